@@ -46,8 +46,9 @@ log = logging.getLogger(__name__)
 STEP_PATHS = 128  # between two turns of the event loop
 QUEUED_MAX = 4096  # for one worker; walks wait at half of it
 CHANGED_MAX = 100_000
-RECENT_MAX = 20_000
+MISSED_MAX = 20_000
 RECENT_S = 0.5
+RECENT_MAX = 4096  # offered paths that are remembered: more than the leader hands out in RECENT_S
 COLLECT_S = 0.5  # changes wait for others, unless a load ends
 UPKEEP_S = 1.0
 ROUND_PAUSE_S = 0.02  # each round looks at all outboxes, so those of a large cluster wait for a multiple of this
@@ -134,7 +135,7 @@ class Supply:
         self._inherited = set(self._recalls.ledger.holders_of)
         self._walks: OrderedDict[str, _Walk] = OrderedDict()
         self._changed: dict[int, bool] = {}  # by inode: whether its blocks have moved
-        self._missed: deque[tuple[int, str]] = deque(maxlen=RECENT_MAX)
+        self._missed: deque[tuple[int, str]] = deque(maxlen=MISSED_MAX)
         self._offered_s: OrderedDict[str, float] = OrderedDict()
         self._loaded: list[str] = []
         self._has_work = asyncio.Event()
