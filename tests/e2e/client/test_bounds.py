@@ -17,6 +17,7 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.client.read.unread import UNREAD
 from pyalluxio.errors import Status
 from pyalluxio.wire.auth.tls import Tls, client_context
 from pyalluxio.wire.blocks.frames import write_request
@@ -250,10 +251,13 @@ async def test_many_large_messages_take_a_bounded_memory(served: Cluster, is_fin
         fs.write_bytes(f"/after-{is_finished}", bytes(8 * MB), write_type="MUST_CACHE")
 
 
-def test_more_paused_readers_than_chunks_in_the_pool_keep_their_streams(served: Cluster) -> None:
+def test_more_paused_readers_than_chunks_in_the_pool_keep_their_streams(
+    served: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A merge reads many files in turns. Ending its streams to make room would cost it seconds for each turn."""
     count = POOL_BYTES // MB + 4
     content = random.Random(1).randbytes(MB) * 16
+    monkeypatch.setattr(UNREAD, "bytes_max", count * len(content))  # as in many clients: one keeps only 21 streams
     with served.file_system(user_short_circuit_enabled="false") as fs, ExitStack() as stack:
         fs.write_bytes("/merged", content, write_type="MUST_CACHE")
         calls_before = metric(served.worker, READ_CALLS)
