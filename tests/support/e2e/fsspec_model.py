@@ -246,8 +246,9 @@ def _is_different(name: str, args: tuple[Any, ...], options: dict[str, Any], tre
         case "lexists":  # the local one alone minds a slash after the name of a file
             return bool(args[0].endswith("/"))
         case "cat_file":  # the local one fails, or reads everything, if the end is before the start
-            start, end, _ = slice(*args[1:]).indices(len(tree.get(f"/{args[0]}") or b""))
-            return start > end or (args[1] or 0) > end
+            length = len(tree.get(f"/{args[0]}") or b"")
+            start, end, _ = slice(*args[1:]).indices(length)
+            return start > end or (args[1] or 0) > end or (args[2] or 0) < -length
         case "read_block":  # the local one fails beyond the end
             return bool(args[1] > len(tree.get(f"/{args[0]}") or b""))
         case "rm" | "rm_file":  # here they delete an empty directory, as fsspec's own `rm` expects
