@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support import archives
+
 ROOT = Path(__file__).resolve().parents[3]
 
 
@@ -23,7 +25,7 @@ def source_of(commit: str, folder: Path, *further: str) -> Path:
     if found.returncode != 0:
         pytest.skip(f"commit {commit} is not in this clone, which `git fetch --unshallow` changes: {found.stderr!r}")
     with tarfile.open(fileobj=io.BytesIO(found.stdout)) as archive:
-        archive.extractall(folder, filter="data")
+        archives.unpack(archive, folder)
     # Release 0.2 needs this name, which conda's Python lacks; with 0 its reads may only wait a little longer.
     if not (folder / "src/pyalluxio/system_calls.py").exists():
         (folder / "src/sitecustomize.py").write_text('import os\nvars(os).setdefault("RWF_NOWAIT", 0)\n')

@@ -16,6 +16,7 @@ from typing import Any
 
 from pyalluxio import FileSystem
 from pyalluxio.client.file_info import FileInfo
+from tests.support import archives
 from tests.support.e2e.cluster import alluxio
 from tests.support.ports import free_port
 
@@ -29,7 +30,7 @@ XATTR = "PYALLUXIO.xattr."
 
 def unpack(sample: Path, folder: Path) -> None:
     with tarfile.open(sample) as archive:
-        archive.extractall(folder, filter="fully_trusted")  # others would change the modes
+        archives.unpack(archive, folder)
         for entry in archive:
             for name, value in entry.pax_headers.items():
                 if name.startswith(XATTR):

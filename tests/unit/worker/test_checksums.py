@@ -54,6 +54,7 @@ from pyalluxio.worker.store import DirectorySpec
 from pyalluxio.worker.ufs.head_starts import append_block
 from pyalluxio.worker.ufs.known_files import KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
+from tests.support import archives
 from tests.support.waiting import until
 from tests.support.worker.damage import flip
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
@@ -464,7 +465,7 @@ async def test_blocks_of_released_versions_are_adopted(tmp_path: Path, sample: P
         members = [
             member for member in archive if member.name.startswith("masters1") and "alluxioworker" in member.name
         ]
-        archive.extractall(tmp_path, members, filter="fully_trusted")
+        archives.unpack(archive, tmp_path, members)
     (folder,) = tmp_path.rglob("alluxioworker")
     contents = {BlockId(int(file.name)): file.read_bytes() for file in folder.glob("[0-9]*")}
     assert contents
