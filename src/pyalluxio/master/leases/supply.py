@@ -336,7 +336,9 @@ class Supply:
         self._offered_s[path] = self._now_s()
         if len(self._offered_s) > RECENT_MAX:
             self._offered_s.popitem(last=False)
-        if with_folders and (folder := paths.parent(path)) not in self._offered_s:  # a mounted folder looks it up first
+        if (folder := paths.parent(path)) in self._offered_s:
+            self._offered_s.move_to_end(folder)
+        elif with_folders:  # a mounted folder looks it up first
             self._offer_to_owner(folder)
 
     async def _count_misses(self) -> None:
