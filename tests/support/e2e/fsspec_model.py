@@ -153,6 +153,9 @@ class Calls:
         shown = Relative(path + pick(("", "", "/")))
         source, target = pick((path, shown, pattern, [path, other])), Relative(new + pick(("", "/")))
         on_disk = OnDisk(self.path("disk/") + pick(("", "/")))
+        copying = {"recursive": flag, "maxdepth": depth}
+        if isinstance(source, list):  # fsspec gives files with one name the same target, and any of a batch may be last
+            copying["batch_size"] = 1
         return pick(
             [
                 *((name, (shown,), {}) for name in ("info", "exists", "lexists", "isfile", "isdir", "read_text")),
@@ -179,8 +182,8 @@ class Calls:
                 ("rm", (path,), {"recursive": flag}),
                 *[("mv", (path, pick((new, other))), {})] * 3,
                 ("cp_file", (path, new), {}),
-                ("copy", (source, target), {"recursive": flag, "maxdepth": depth}),
-                ("get", (source, on_disk), {"recursive": flag, "maxdepth": depth}),
+                ("copy", (source, target), copying),
+                ("get", (source, on_disk), copying),
                 ("put", (on_disk, target), {"recursive": flag, "maxdepth": depth}),
             ]
         )
