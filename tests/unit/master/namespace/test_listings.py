@@ -248,22 +248,25 @@ async def test_a_listed_object_counts_for_changes(age: str) -> None:
 
 
 @each_age
-@pytest.mark.parametrize("lists_parent", [False, True])
+@pytest.mark.parametrize("is_stored_later", [False, True])
 @pytest.mark.parametrize("change", ["rename", "chmod", "rmdir"])
 async def test_a_folder_that_is_created_over_listed_objects_takes_them_along(
-    age: str, change: str, lists_parent: bool
+    age: str, change: str, is_stored_later: bool
 ) -> None:
     """A cache-only file made its folder count as not stored, and a rename left the objects at the old name."""
-    bucket = MemoryBucket(["d/e/f"])
+    bucket = MemoryBucket(["other"] if is_stored_later else ["other", "d/e/f"])
     async with bucket.disk(**{MAX_AGE: age, CACHE_SIZE: "0"}).master() as master:
-        assert await names(master, "/", recursive=True) == ["/d", "/d/e", "/d/e/f"]
+        await names(master, "/", recursive=True)
         await master.create("/d/new")
         await master.complete("/d/new")
-        if lists_parent:
+        if is_stored_later:
+            bucket.store("d/e/f")
+            master.clock.ms += 61_000
             await master.names("/")
         if change == "rename":
             await master.rename("/d", "/moved")
-            assert await names(master, "/", recursive=True) == ["/moved", "/moved/e", "/moved/e/f", "/moved/new"]
+            assert await names(master, "/moved", recursive=True) == ["/moved/e", "/moved/e/f", "/moved/new"]
+            assert "d/e/f" not in bucket.objects
         elif change == "chmod":
             await master.set("/d", mode=0o750, recursive=True)
             assert (await master.status("/d/e/f")).mode == 0o750
@@ -271,6 +274,24 @@ async def test_a_folder_that_is_created_over_listed_objects_takes_them_along(
             await master.delete("/d/new")
             with pytest.raises(DirectoryNotEmpty):
                 await master.delete("/d")
+
+
+@each_age
+async def test_a_listed_name_stays_taken_without_its_page(age: str) -> None:
+    """Its creator owned the folder, and could delete the objects in it."""
+    bucket = MemoryBucket(["p/a/f", "p/b/f", "p/c/f", "p/file"])
+    async with bucket.disk(**{MAX_AGE: age, CACHE_SIZE: "0"}).master() as master:
+        await names(master, "/", recursive=True)
+        await master.set("/p", mode=0o777)
+        with pytest.raises(FileAlreadyExists):
+            await master.mkdir("/p/a")
+        with pytest.raises(AccessDenied):
+            await master.create("/p/b/new", user="eve")
+        await master.create("/p/own/new")
+        await master.complete("/p/own/new")
+        for source, target in (("/p/own", "/p/c"), ("/p/own/new", "/p/file")):
+            with pytest.raises(FileAlreadyExists):
+                await master.rename(source, target)
 
 
 async def test_pages_do_not_open_a_private_folder() -> None:

@@ -10,7 +10,7 @@ from pyalluxio.master.namespace.calls import replaced_permissions
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
-from pyalluxio.master.ops import checks, renamed_paths, ttl_rights
+from pyalluxio.master.ops import checks, older_version, renamed_paths, ttl_rights
 from pyalluxio.master.ops.create_file import already_exists
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import DirectoryVanished
@@ -29,7 +29,6 @@ async def rename(
     wanted = wanted or Wanted()
     await master.published.until_looked_up(request.path)
     await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
-    await metadata.look_up_unstored(request.path)
     if not metadata.revalidation.has_max_age(request.path):
         # Its pages do not move along, and a later deletion would refuse the objects that they have shown.
         await metadata.revalidation.load_listed(request.path, wanted, Descendants.ALL)
@@ -39,6 +38,8 @@ async def rename(
     if not (paths.is_temporary(request.path) and metadata.revalidation.has_max_age(request.new_path)):
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
         await metadata.load_parent(request.new_path)
+        if not paths.is_temporary(request.path) and _is_only_here(master, request.path):
+            await metadata.load_object(request.new_path)  # for a stored source, the bucket refuses a name that is taken
     if master.settings.is_secure and _may_be_directory(master, request.path):
         await metadata.load_before_claim(request.new_path)
     if request.s3_overwrite:
@@ -73,6 +74,12 @@ async def _check_ttl(master: FileSystemMaster, metadata: Metadata, user: str, re
         checks.check_removal(context, lookup(context.tx, request.path))
     await metadata.load_children(request.path, Wanted(), recursive=True, always=True)
     await master.read_in_parts(user, lambda context: ttl_rights.check_move(context, request.path, actions))
+
+
+def _is_only_here(master: FileSystemMaster, path: str) -> bool:
+    with master.view() as context:
+        inode = lookup(context.tx, path).inode
+    return inode is not None and not older_version.is_stored(inode)
 
 
 def _may_be_directory(master: FileSystemMaster, path: str) -> bool:

@@ -37,8 +37,9 @@ from pyalluxio.master.namespace.sync.first_reads import Fetcher, FirstReads
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of
 from pyalluxio.master.namespace.sync.tree_sync import PathResult, TreeSync
-from pyalluxio.master.ops import load_metadata, sync_metadata, sync_tree
+from pyalluxio.master.ops import load_metadata, sync_metadata
 from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.sync_metadata import Change, Decision
 from pyalluxio.master.ops.ufs_steps import StalePlan
@@ -802,8 +803,6 @@ class Metadata:
         if is_answered is False or may_be_listed:
             with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
                 await self.load_missing(path, wanted, even_if_absent=False)
-        if lists and descendants and is_answered is None:
-            await self.look_up_unstored(path)
         if not (lists and descendants) or (needs is Needs.SHOWN and not is_answered):
             return
         if needs is Needs.AVAILABLE and (is_answered is False or self._health(path).is_away):
@@ -811,19 +810,6 @@ class Metadata:
         await self._bring_back_below(path, descendants)
         if not is_answered:
             await self._load_objects(path, wanted, recursive=descendants is Descendants.ALL)
-
-    async def look_up_unstored(self, path: str) -> None:
-        """Ask a bucket for a directory that was created without it, before a change that must reach its objects.
-
-        A listing may have shown them, and left no inode. During an outage, the change reaches only the namespace.
-        """
-        with self._master.view() as context:
-            inode = inode_at(context.tx, path)
-            is_unstored = inode is not None and inode.is_directory and inode.persistence_state != PERSISTED
-            if not is_unstored or self.knows_all_names(context, path):
-                return
-        if self.revalidation.lists_pages(path) and not any(map(sync_tree.is_reserved, paths.components(path))):
-            await self.sync(path, Wanted(is_revalidation=True, keeps_permissions=True), Descendants.NONE)
 
     async def _load_objects(self, path: str, wanted: Wanted, *, recursive: bool) -> None:
         """Load what a listing may have shown below a path without loading it. Raises like `load_children`."""
@@ -844,10 +830,19 @@ class Metadata:
         return False
 
     async def load_parent(self, path: str) -> None:
-        """Load the directory that a new path needs, if only its bucket may know it; writes do not wait for that."""
-        if path != paths.ROOT and self.may_be_object(paths.parent(path)):
+        """Load the directory that a new path needs, like `load_object`."""
+        if path != paths.ROOT:
+            await self.load_object(paths.parent(path))
+
+    async def load_object(self, path: str) -> None:
+        """Load a path that a write is about to use, if only its bucket may know it; an outage does not stop the write.
+
+        A listing may have shown it, and left no inode. A directory that was created in its place would count as not
+        stored, so a rename or a recursive chmod would miss its objects.
+        """
+        if self.may_be_object(path) and BOOKKEEPING not in paths.components(path):
             with suppress(StorageFailed, InvalidPath):
-                await self.load_path(paths.parent(path), Wanted(), even_if_absent=False)
+                await self.load_path(path, Wanted(), even_if_absent=False)
 
     async def load_before_claim(self, directory: str) -> None:
         """In secure mode, load what the storage has of a directory that a user may be about to create.

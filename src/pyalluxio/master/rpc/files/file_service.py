@@ -110,12 +110,12 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         """Compare a path that is to be created, if that is due."""
         wanted = requests.metadata_wanted(request.options.commonOptions)
         if not (write_type.is_through or write_type.is_async) and self._metadata.revalidation.has_max_age(path):
-            # What never reaches the storage costs no request, unless a file that it may have lost is in the way.
+            # A file that never reaches the storage costs no request, unless one that it may have lost is in the way.
             with self._master.view() as context:
                 if not get_status.exists(context, path):
                     wanted = replace(wanted, loading=Loading.NEVER)
         await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
-        if not request.options.recursive:
+        if not (request.options.recursive and write_type.is_through):  # then the storage reports which parents it has
             await self._metadata.load_parent(path)
 
     # --- creating --------------------------------------------------------------------------------------------------
@@ -311,6 +311,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
     async def create_directory(self, request: Any, call: Call) -> Any:
         wanted = requests.create_directory_request(request, is_secure=self._master.settings.is_secure)
         await self._sync(request, wanted.path, wanted.write_type)
+        if not wanted.write_type.is_through:
+            await self._metadata.load_object(wanted.path)
         await self._metadata.load_before_claim(wanted.path)
         try:
             with self._metadata.creating(wanted.path, is_directory=True):
