@@ -467,7 +467,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
             target = self._strip_protocol(path2)
             is_one = sources == [self._strip_protocol(path1)]
             if is_one and sources == [target]:
-                await self._info(target)
+                await self._mv_file(target, target)
                 return
             into = not is_one or stringify_path(path2).endswith("/") or await self._isdir(target)
             pairs = [(one, paths.join(target, paths.name(one)) if into else target) for one in sources]
@@ -478,12 +478,15 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
                     f"{source_of[target]} and {source} would both become {target}, and one would be lost. Nothing was "
                     "moved: give them different targets."
                 )
-        moves = [self._mv_file(source, target) for target, source in source_of.items() if source != target]
+        moves = [self._mv_file(source, target) for target, source in source_of.items()]
         # If a file takes the place of another one that is moved, too, they must be moved in the given order.
         is_chain = any(source != target and source in source_of for source, target in pairs)
         await self._batch(moves, 1 if is_chain else None)
 
     async def _mv_file(self, path1: str, path2: str) -> None:
+        if path1 == path2:
+            await self._info(path1)  # raises if it is missing
+            return
         client = await self.client()
         try:
             await self._load_and_rename(path1, path2)

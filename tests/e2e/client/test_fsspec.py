@@ -556,6 +556,12 @@ def test_the_same_as_the_local_file_system(fs: AlluxioFileSystem, folder: str, t
         assert fsspec_model.compare(fs, f"{folder}/{seed}", tmp_path / str(seed), seed, count=80) == []
 
 
+def test_a_missing_file_cannot_be_moved_into_its_own_folder(fs: AlluxioFileSystem, folder: str) -> None:
+    """The move reported success, since the file seemed to be at its target already."""
+    with pytest.raises(FileNotFoundError):
+        fs.mv(f"{folder}/missing", folder)
+
+
 def test_an_own_folder_in_a_parent_that_is_not(running: Cluster, fs: AlluxioFileSystem, folder: str) -> None:
     """PyArrow creates the folder of a data set before it writes into it."""
     fs.run(fs.run(fs.client).set_attribute, folder, owner="ann")
