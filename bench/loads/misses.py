@@ -156,7 +156,8 @@ def loading(site: Site, way: Way, load: str) -> Iterator[Cell]:
     site.bucket.generate([f"large/{number:06}" for number in range(site.scaled(count))], 64_000_000)
     for command in ("fs ls -R", "fs load"):
         done = way.start(site).alluxio(*command.split(), f"/{BUCKET}/large")
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == 0 or "were evicted before the load ended" in done.stderr, done.stderr
     counts, cell = site.bucket.counts(), partial(Cell, load, form="{:,.0f} MB/s", table="connections of a worker")
+    assert counts["bytes"] >= sum(site.bucket.sizes().values()), "Not all files were loaded."
     yield cell(way.title, counts["bytes"] / counts["span_s"] / 1e6)
     yield cell("the connections allow", counts["connections"] * CONNECTION_BYTES_PER_S / 1e6)
