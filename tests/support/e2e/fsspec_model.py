@@ -82,7 +82,7 @@ class Side:
 
 
 class _Local(LocalFileSystem):
-    """Lets a file be copied onto itself, as every release of ours and fsspec's memory file system do."""
+    """Lets a file be copied onto itself, as release 0.3 and fsspec's memory file system do."""
 
     def cp_file(self, path1: str, path2: str, **options: Any) -> None:
         with contextlib.suppress(shutil.SameFileError):
