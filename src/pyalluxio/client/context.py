@@ -16,6 +16,7 @@ from pyalluxio.client.options import Defaults
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.forks import cached_property
+from pyalluxio.shielding import shield
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 
 if TYPE_CHECKING:
@@ -274,7 +275,7 @@ class Context:
         task = quiet_task(cleanup)
         self._cleanups.add(task)
         task.add_done_callback(self._cleanups.discard)
-        await asyncio.shield(task)
+        await shield(task)
 
     async def close(self) -> None:
         """Discard unfinished files and wait briefly for background requests, then close all connections."""

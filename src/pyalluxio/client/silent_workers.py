@@ -26,6 +26,7 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, Status, Unavailable
 from pyalluxio.hedging.policy import REPLICA_AFTER_S, SAMPLES_MAX, STORAGE_AFTER_S, Hedges, stuck_after_s
 from pyalluxio.hedging.waits import Wait, Watchdog
+from pyalluxio.shielding import shield
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
 
@@ -158,7 +159,7 @@ class SilentWorkers:
 
     async def none_answers(self, addresses: Sequence[WorkerAddress]) -> bool:
         """Ask the workers that are not known to be silent, all at once; return whether all are."""
-        questions = [asyncio.shield(self._question(address)) for address in addresses if address not in self._silent]
+        questions = [shield(self._question(address)) for address in addresses if address not in self._silent]
         for question in asyncio.as_completed(questions):
             if await question:
                 return False
@@ -239,7 +240,7 @@ class SilentWorkers:
         began_s = context.clock() - ASK_AFTER_S
         while True:
             self._needed_at_s = context.clock()
-            answers = await asyncio.shield(self._question(address))
+            answers = await shield(self._question(address))
             waited_s = context.clock() - began_s
             if not answers:
                 context.report_wait(path, f"{address} does not answer", waited_s, timeout_s - waited_s)
@@ -258,7 +259,7 @@ class SilentWorkers:
 
     async def _any_answers(self, addresses: Sequence[WorkerAddress]) -> bool:
         for question in [self._question(address) for address in addresses]:
-            if await asyncio.shield(question):
+            if await shield(question):
                 return True
         return False
 

@@ -13,6 +13,7 @@ import grpc
 
 from pyalluxio import __version__
 from pyalluxio.errors import Aborted, ConfigurationError
+from pyalluxio.shielding import shield
 from pyalluxio.wire import status
 from pyalluxio.wire.gen import csi_pb2 as pb
 
@@ -73,7 +74,7 @@ class Operations:
         task = asyncio.create_task(operation())
         self._running[subject] = task
         task.add_done_callback(lambda _: self._running.pop(subject))
-        return await asyncio.shield(task)
+        return await shield(task)
 
 
 async def serve(socket_path: str, services: Services) -> None:

@@ -21,6 +21,7 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError
 from pyalluxio.portable import at_fork
+from pyalluxio.shielding import shield
 from pyalluxio.wire.client import channel, grpc_after_fork
 
 CLOSE_TIMEOUT_S = 5.0
@@ -108,7 +109,7 @@ class Clients:
             for ended in [one for one in list(self._by_loop) if one.is_closed()]:
                 self._by_loop.pop(ended, None)
             connection = self._by_loop[loop] = _Connection(self._target, self._properties, self._parent)
-        return connection.client or await asyncio.shield(connection.attempt)
+        return connection.client or await shield(connection.attempt)
 
     def connected(self, loop: asyncio.AbstractEventLoop | None) -> AsyncFileSystem | None:
         """Return the client of a loop if there is one already; any thread may ask."""

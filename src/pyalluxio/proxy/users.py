@@ -13,6 +13,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument, ResourceExhausted, Unauthenticated
+from pyalluxio.shielding import shield
 from pyalluxio.wire.auth import tls
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.auth.users import user_of
@@ -58,7 +59,7 @@ class _Client:
     async def __aenter__(self) -> AsyncFileSystem:
         self.request_count += 1
         try:
-            return self.connecting.result() if self.connecting.done() else await asyncio.shield(self.connecting)
+            return self.connecting.result() if self.connecting.done() else await shield(self.connecting)
         except BaseException:
             self.request_count -= 1
             raise

@@ -15,6 +15,7 @@ import pytest
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.master.metastore import snapshot_fetch
 from pyalluxio.master.metastore.store_reserve import RESERVE_BYTES
+from pyalluxio.shielding import shield
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import raft_journal_pb2 as pb
 from pyalluxio.wire.gen.version_pb2 import RAFT_JOURNAL_SERVICE, GetServiceVersionPRequest
@@ -70,7 +71,7 @@ class Writing:
             path = f"/meanwhile/{len(self.acknowledged)}"
             started_s = time.monotonic()
             # Never cancelled in the middle: what was sent counts.
-            await asyncio.shield(self._fs.create_directory(path))
+            await shield(self._fs.create_directory(path))
             self.longest_s = max(self.longest_s, time.monotonic() - started_s)
             self.acknowledged.append(path)
             await pace(0.03)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import random
 from collections import Counter
@@ -16,6 +15,7 @@ from pyalluxio.fuse.ops import locks
 from pyalluxio.fuse.ops.lock_table import Claim, LockTable
 from pyalluxio.fuse.ops.locks import Locks
 from pyalluxio.fuse.recovery import continuation
+from pyalluxio.shielding import shield
 from tests.sim.checker import Violation
 from tests.sim.cluster import system
 from tests.sim.cluster.mounted_locks import COUNTER, EXPIRED, GUARD, LockedMounts
@@ -40,7 +40,7 @@ async def _nothing(*_: object) -> None:
 
 
 async def _set_despite_signals(*arguments: Any, waits: bool) -> None:
-    await asyncio.shield(quiet_task(_set(*arguments, waits=waits)))
+    await shield(quiet_task(_set(*arguments, waits=waits)))
 
 
 def _of_any_owner(table: LockTable, node: Any, owner: int, is_flock: bool) -> Claim | None:

@@ -21,6 +21,7 @@ from pyalluxio.journal.status import JournalStatus
 from pyalluxio.journal.transport.raft_wire import GROUP_ID
 from pyalluxio.journal.transport.ratis_services import ADMIN_SERVICE, STREAMS_MAX, RatisServices
 from pyalluxio.raft.messages import NO_PEER, Configuration, Peer, PeerId, Role
+from pyalluxio.shielding import shield
 from pyalluxio.wire.gen import ratis_pb2
 
 NEWCOMER = "n4:19200"
@@ -96,7 +97,7 @@ async def test_no_one_leads() -> None:
         newcomer = Newcomer(None)
         joining = asyncio.create_task(Joining(newcomer, NEWCOMER, [follows, starting, NEWCOMER]).run())
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(asyncio.shield(joining), 0.7)
+            await asyncio.wait_for(shield(joining), 0.7)
         assert not joining.done()
         joining.cancel()
         assert follower.acts == []

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
 
 from pyalluxio.client.copy.local_names import unfinished_name
 from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidFileSize
+from pyalluxio.shielding import shield
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -330,7 +331,7 @@ async def _opened_in_thread(open_it: Callable[[], T], discard: Callable[[T], Non
 
     opening = asyncio.get_running_loop().run_in_executor(None, open_it)
     try:
-        return await asyncio.shield(opening)
+        return await shield(opening)
     except asyncio.CancelledError:
         opening.add_done_callback(discard_result)
         raise

@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, NoLeader, NotLeader, Status, TlsRefused, Unavailable
 from pyalluxio.retry import JITTER
+from pyalluxio.shielding import shield
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -154,7 +155,7 @@ class LeaderFinder:
         if self._round is None or self._round.done():
             self._round = quiet_task(self._ask_all())
         # Shielded: the round serves other callers too when this one is cancelled.
-        return await asyncio.shield(self._round)
+        return await shield(self._round)
 
     def forget(self, address: str, *, has_refused: bool = False) -> None:
         """Stop believing that `address` leads; the next caller asks again.

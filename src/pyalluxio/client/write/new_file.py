@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pyalluxio import path as paths
 from pyalluxio.client import options as request_options
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, Unimplemented
+from pyalluxio.shielding import shield
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -60,7 +61,7 @@ class NewFile(NamedTuple):
                 publishes_once,
                 renewal_ms,
                 knows_condition,
-            ) = await asyncio.shield(creation)
+            ) = await shield(creation)
         except asyncio.CancelledError:
             await context.to_its_end(cls._undo(context, path, options, creation))
             raise

@@ -17,6 +17,7 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.block_writer import greet, put_block, put_file
 from pyalluxio.client.write.placement import lacks_descriptors
 from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.shielding import shield
 from pyalluxio.wire.blocks.small_blocks import PUBLISHED_ELSEWHERE
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockRequest
 
@@ -111,7 +112,7 @@ class SmallWrite:
             self.may_be_stored = True
             self._calls.append((address, call := quiet_task(self._put(address, block_id, attempt.ufs_command()))))
             if may_ask_several:
-                await asyncio.shield(call)
+                await shield(call)
 
         try:
             await workers.open(ask, 0, block_id=block_id, survives_restart=not workers.can_start_over)

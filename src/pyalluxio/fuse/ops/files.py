@@ -49,6 +49,7 @@ from pyalluxio.fuse.rules.versions import AfterLock
 from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget
 from pyalluxio.fuse.write.draft import Draft, Write
 from pyalluxio.fuse.write.staging import Staging
+from pyalluxio.shielding import shield
 
 log = logging.getLogger(__name__)
 
@@ -242,7 +243,7 @@ class Files:
             return SENT
         if node in self._drafts and self._drafts[node].is_new_stream and self._belongs_to_writer(handle):
             # Git reads a pack before it closes it. If this reader is killed, another process may still want the file.
-            await asyncio.shield(quiet_task(self.sync(node)))
+            await shield(quiet_task(self.sync(node)))
         async with self._tree.gate.using(node):
             if not node.attributes.is_complete and not await self._require_content(node):
                 return b""
@@ -356,7 +357,7 @@ class Files:
             await asyncio.sleep(CREATION_POLL_S)
         await self._tree.show_growth(node)
         if node in self._dropping:  # perhaps for another holder of a shared lock
-            await asyncio.shield(self._dropping[node])
+            await shield(self._dropping[node])
 
     async def _drop_old_pages(self, node: Node) -> None:
         try:

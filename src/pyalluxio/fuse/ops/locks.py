@@ -42,6 +42,7 @@ from pyalluxio.fuse.kernel.refusals import Refused
 from pyalluxio.fuse.ops.files import Files
 from pyalluxio.fuse.ops.lock_table import Claim, LockTable
 from pyalluxio.obs.log import once
+from pyalluxio.shielding import shield
 from pyalluxio.wire.sessions import LAST_BYTE, RANGES_MAX, Range, Ranges, common, covers, exclusive, with_range, without
 
 log = logging.getLogger(__name__)
@@ -399,7 +400,7 @@ class Locks:
         if claim.path and not covers(ranges, exclusive(claim.ranges)):
             await self._until_closed_are_stored()
             if claim.node.is_dirty or self._files.has_failed(claim.handle_id):
-                await asyncio.shield(quiet_task(self._files.sync(claim.node)))
+                await shield(quiet_task(self._files.sync(claim.node)))
 
     async def _until_closed_are_stored(self) -> None:
         if self._storing:

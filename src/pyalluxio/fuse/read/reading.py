@@ -37,6 +37,7 @@ from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.read import holds
 from pyalluxio.fuse.read.cached_reads import THREAD_BYTES_MIN, CachedReads
+from pyalluxio.shielding import shield
 
 # How often one read starts again with a file that was found elsewhere; concurrent reads replace each other's reader.
 FINDS_MAX = 3
@@ -148,7 +149,7 @@ class Reading:
         if start is None or offset >= START_BYTES or (start.done() and start.exception()):
             return await self._read_anywhere(offset, count)
         end = min(offset + count, node.attributes.size_bytes)
-        first = await asyncio.shield(start)
+        first = await shield(start)
         if end >= len(first):
             self._start = None
         is_within = end <= len(first)

@@ -26,6 +26,7 @@ from pyalluxio.fuse.kernel.connection import Answering, Handler
 from pyalluxio.fuse.kernel.protocol import NUMBER, Op, Request, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
 from pyalluxio.fuse.ops.files import Files
+from pyalluxio.shielding import shield
 
 # The repetition may itself have waited for the cluster, to look up the directories of its path.
 REPEATED_WITHIN_S = 5.0
@@ -130,7 +131,7 @@ class InterruptedChanges:
 
     async def _watch(self, change: _Change, within_s: float) -> None:
         """Wait for the end of a change and for its repetition. If none comes, release what the kernel never got."""
-        number, reply = await asyncio.shield(change.answering)
+        number, reply = await shield(change.answering)
         if not number:  # after a failure, the repetition is simply another attempt
             await asyncio.wait([change.settled], timeout=within_s)
         if change.settled.done():
@@ -168,13 +169,13 @@ async def _reply(reply: bytes, _: Request) -> bytes:
 
 
 async def _result_of(answering: Answering, _: Request) -> bytes:
-    number, reply = await asyncio.shield(answering)
+    number, reply = await shield(answering)
     if number:
         raise Refused(number)
     return reply
 
 
 async def _after(change: _Change, usual: Handler, request: Request) -> bytes:
-    if await asyncio.shield(change.settled):
+    if await shield(change.settled):
         raise stale()
     return await usual(request)

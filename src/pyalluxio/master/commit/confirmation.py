@@ -18,6 +18,7 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import NotLeader, Unavailable
 from pyalluxio.ids import Index, Term
 from pyalluxio.master.commit.waits import Wait, waiting_for
+from pyalluxio.shielding import shield
 from pyalluxio.ufs.limits import confirming
 
 # How long a caller waits for the quorum's answer.
@@ -53,7 +54,7 @@ class Confirmation:
         if self._next is None:
             self._next = quiet_task(asyncio.create_task(self._round(self._current), name="leadership-round"))
         with waiting_for(Wait.LEADERSHIP):
-            await asyncio.shield(self._next)
+            await shield(self._next)
 
     async def _round(self, before: asyncio.Future[None] | None) -> None:
         if before is not None and not before.done():

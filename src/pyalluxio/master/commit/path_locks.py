@@ -27,6 +27,7 @@ from pyalluxio.errors import Busy, DeadlineExceeded
 from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.path import ROOT
+from pyalluxio.shielding import shield
 
 LOCKS_MAX = 10_000
 # Waiters checked in one step of the loop: including their own work once they are served, it takes about 10 ms.
@@ -271,7 +272,7 @@ class _Holding:
             try:
                 with waiting_for(Wait.LOCK):
                     async with asyncio.timeout(self._timeout_s):
-                        await asyncio.shield(lock.granted)
+                        await shield(lock.granted)
             except BaseException as error:
                 self._locks._leave(lock)
                 if isinstance(error, TimeoutError):

@@ -38,6 +38,7 @@ from pyalluxio.master.jobs.walk import leads_again
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks, credentials
 from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.shielding import shield
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.sasl import ANONYMOUS, Identity
 
@@ -208,7 +209,7 @@ class Jobs:
 
     async def _whole(self, change: Coroutine[Any, Any, T]) -> T:
         """Carry out a change even if its caller gives up meanwhile: the journal and this leader have to agree."""
-        return await asyncio.shield(self._begin(change))
+        return await shield(self._begin(change))
 
     def _begin(self, change: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.create_task(change, name="change-job")

@@ -34,6 +34,7 @@ from pyalluxio.master.metastore.store_marker import StoreMarker, Trust
 from pyalluxio.master.metastore.store_reserve import STEP_BYTES
 from pyalluxio.master.state import features
 from pyalluxio.raft.messages import LogPosition
+from pyalluxio.shielding import shield
 
 log = logging.getLogger(__name__)
 
@@ -152,7 +153,7 @@ class DurableState:
         taking = asyncio.create_task(self._checkpoint(state_durable), name="snapshot")
         self._taking.add(taking)
         taking.add_done_callback(self._taking.discard)
-        return await asyncio.shield(taking)
+        return await shield(taking)
 
     async def _checkpoint(self, state_durable: Callable[[Index], None]) -> Snapshot:
         async with self._in_use:

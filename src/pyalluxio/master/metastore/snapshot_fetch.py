@@ -23,6 +23,7 @@ from pyalluxio.ids import Index, Term
 from pyalluxio.master.metastore.snapshots import FORMAT, Chunk, Receiving, Snapshot, Snapshots
 from pyalluxio.raft.messages import LogPosition
 from pyalluxio.retry import RetryPolicy
+from pyalluxio.shielding import shield
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import raft_journal_pb2 as pb
 from pyalluxio.wire.methods import method
@@ -198,7 +199,7 @@ class SnapshotFetch:
                     await asyncio.sleep(RETRIES.pause_s(max(1, failures)))
             return await asyncio.to_thread(receiving.finish)
         except BaseException:
-            await asyncio.shield(asyncio.to_thread(receiving.abort))
+            await shield(asyncio.to_thread(receiving.abort))
             raise
 
     async def _fetch_some(self, master: Master, position: LogPosition, transfer: _Transfer) -> None:

@@ -76,6 +76,7 @@ from pyalluxio.master.state.intents import NUMBER_BITS
 from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_uri
 from pyalluxio.master.state.tx import INODES, WRITERS, Store
 from pyalluxio.path import has_prefix, is_temporary
+from pyalluxio.shielding import shield
 from pyalluxio.ufs.registry import use_of_server_rights
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.tls import SECURE
@@ -420,7 +421,7 @@ class FileSystemMaster:
         task.add_done_callback(self._at_work.discard)
         try:
             with waiting_for(Wait.STORAGE):
-                return await asyncio.shield(task)
+                return await shield(task)
         except asyncio.CancelledError as cancelled:
             task.add_done_callback(_log_given_up)
             if lost_leadership(cancelled):

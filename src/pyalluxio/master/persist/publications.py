@@ -43,6 +43,7 @@ from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler, WaitingFil
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.retry import now_s
+from pyalluxio.shielding import shield
 from pyalluxio.ufs import Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.reserved_paths import overflowed_block_of
 from pyalluxio.wire.gen import publication_pb2 as pb
@@ -193,7 +194,7 @@ class Publications:
             if event is Event.LOSE_TRACK and not self._is_bucket(report):
                 lease.publication.look_count = len(PAUSES_S)  # in a folder, a call that has returned is over
             elif event is not Event.LOSE_TRACK and report.kind != Kind.HIDDEN:
-                await asyncio.shield(lease.task)
+                await shield(lease.task)
             return
         if event is Event.LOSE_TRACK or (
             event is Event.REFUSE and report.kind == Kind.HIDDEN and key not in self._published.open
@@ -440,7 +441,7 @@ class Publications:
             found = await self._reconciler.status_of_stored(publication)
             if self._lease(publication.key) is lease and lease.lock is not None:
                 lease.expires = False
-                await asyncio.shield(master.run_in_background(finish(found, lease.lock), "complete-hidden"))
+                await shield(master.run_in_background(finish(found, lease.lock), "complete-hidden"))
                 return
         async with master.locks.hold(locked, LOCK_TIMEOUT_S) as lock:
             found = await self._reconciler.status(publication)

@@ -23,6 +23,7 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.path import is_temporary
+from pyalluxio.shielding import shield
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.interface import (
     ABSENT,
@@ -86,7 +87,7 @@ class LocalWriter(UfsWriter):
     async def _synced(self) -> None:
         """Raise the error of the latest sync: Linux reports it once, and the final fsync would succeed."""
         if self._syncing is not None:
-            await asyncio.shield(self._syncing)
+            await shield(self._syncing)
 
     async def expected_hash(self) -> str | None:
         return content_hash_of(await in_thread(os.fstat, self._descriptor))

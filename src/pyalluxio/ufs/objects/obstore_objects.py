@@ -26,6 +26,7 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.retry import Retry, RetryPolicy
+from pyalluxio.shielding import shield
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, UfsWriter, warn_of_gap
 from pyalluxio.ufs.objects import hedged_requests, metadata_names
@@ -102,7 +103,7 @@ class ObstoreObjects(Objects):
         if self._opening is None:
             self._opening = asyncio.ensure_future(asyncio.to_thread(self._open_store))
         try:
-            return await asyncio.shield(self._opening)
+            return await shield(self._opening)
         except Exception as error:
             self._opening = None
             raise translated(error, self._place, self._place.bucket) from None
@@ -119,7 +120,7 @@ class ObstoreObjects(Objects):
         if open_store not in self._other_stores:
             self._other_stores[open_store] = asyncio.ensure_future(asyncio.to_thread(open_store))
         try:
-            return await asyncio.shield(self._other_stores[open_store])
+            return await shield(self._other_stores[open_store])
         except Exception as error:
             self._other_stores.pop(open_store, None)
             raise translated(error, self._place, self._place.bucket) from None

@@ -18,6 +18,7 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote, urlsplit
 
+from pyalluxio.shielding import shield
 from pyalluxio.ufs.attributes import USER_PREFIX, Attributes
 from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
@@ -110,7 +111,7 @@ class DirectRequests:
         if self._url.scheme == "https" and self._tls is None:
             loading = asyncio.to_thread(ssl.create_default_context, cadata=self._network.authorities.decode())
             self._tls = asyncio.ensure_future(loading)
-        tls = None if self._tls is None else await asyncio.shield(self._tls)
+        tls = None if self._tls is None else await shield(self._tls)
         host, port = self._url.hostname or "", self._url.port or (443 if tls else 80)
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             _, link = await asyncio.get_running_loop().create_connection(lambda: _Link(self._keep), host, port, ssl=tls)

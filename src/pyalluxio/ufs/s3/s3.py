@@ -30,6 +30,7 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.fairness.threads import FairThreads
+from pyalluxio.shielding import shield
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest, digest_from
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
@@ -138,7 +139,7 @@ class S3Objects(ObstoreObjects):
         """Replace the connection if there is a better one. Requests that fail together share one attempt."""
         if self._correcting is None or self._correcting.done():
             self._correcting = asyncio.ensure_future(asyncio.to_thread(corrected, refused, code))
-        connection = await asyncio.shield(self._correcting)
+        connection = await shield(self._correcting)
         if self._connection is refused:
             self._connection, self._place = connection, connection.settings.place
 

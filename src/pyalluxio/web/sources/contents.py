@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ResourceExhausted
 from pyalluxio.master.metastore.paced_writes import Pace
+from pyalluxio.shielding import shield
 from pyalluxio.web.auth.visitor import VISITOR
 from pyalluxio.wire.auth.users import text_of
 
@@ -88,7 +89,7 @@ class Contents:
             task = self._loads[key] = asyncio.create_task(self._load(folder, user, after, begin, count))
             task.add_done_callback(lambda done: self._loaded(key, done))
         async with asyncio.timeout(ANSWER_S):
-            return await asyncio.shield(task)
+            return await shield(task)
 
     async def _load(self, folder: str, user: str, after: str, begin: str, count: int) -> list[FileInfo]:
         found: list[FileInfo] = []

@@ -26,6 +26,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from pyalluxio.errors import AlluxioError, ConfigurationError, Unauthenticated, Unavailable, from_status
+from pyalluxio.shielding import shield
 from pyalluxio.wire.auth.credentials import Credential, check_form, hash_of, is_token, utc
 from pyalluxio.wire.auth.sasl import CERTIFICATE, JWT, TOKEN, Identity
 
@@ -126,7 +127,7 @@ class Verifier:
                     raise Unavailable(f"This server is verifying {QUESTIONS_MAX} credentials, the maximum; try again.")
                 question = lane.questions[credential] = asyncio.create_task(self._answer(credential, lane))
                 question.add_done_callback(lambda _: lane.questions.pop(credential))
-            verdict = await asyncio.shield(question)
+            verdict = await shield(question)
         if isinstance(verdict, AlluxioError):
             raise _copy_of(verdict)
         return verdict

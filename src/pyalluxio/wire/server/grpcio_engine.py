@@ -18,6 +18,7 @@ import grpc
 from grpc import aio
 
 from pyalluxio.errors import Status
+from pyalluxio.shielding import shield
 from pyalluxio.wire.auth.sasl import ANONYMOUS, CHANNEL_ID_HEADER
 from pyalluxio.wire.methods import Method
 from pyalluxio.wire.server.dispatcher import Dispatcher, not_served
@@ -107,7 +108,7 @@ class _Stream:
         if request is not aio.EOF:
             return request
         # Shielded, because grpcio cannot end a call whose first write was interrupted.
-        if self._commits and not await asyncio.shield(self._is_open()):
+        if self._commits and not await shield(self._is_open()):
             raise asyncio.CancelledError
         return None
 

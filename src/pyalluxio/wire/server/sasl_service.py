@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, Unauthenticated, Unavailable
+from pyalluxio.shielding import shield
 from pyalluxio.wire.auth import tls, users
 from pyalluxio.wire.auth.callers import Caller, certificate_of, common_name_of, is_node
 from pyalluxio.wire.auth.credentials import Credential
@@ -196,7 +197,7 @@ class SaslService:
             return
 
         async def enforce() -> None:
-            reason = await asyncio.shield(ended)
+            reason = await shield(ended)
             await asyncio.sleep(RENEWAL_TIMEOUT_S)
             task.cancel(reason)
 

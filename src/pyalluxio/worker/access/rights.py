@@ -19,6 +19,7 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, ResourceExhausted, Status, Unavailable, from_status
+from pyalluxio.shielding import shield
 from pyalluxio.wire.auth.grants import QUESTIONS_MAX, GrantKey, key_id_of
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.auth.users import holder_of
@@ -119,12 +120,12 @@ class Rights:
 
         Raises:   PermissionDenied.  NotFound: there is no such file.  Unavailable: no master answers.
         """
-        return _grant_of(await asyncio.shield(self._enqueue(identity, question)))
+        return _grant_of(await shield(self._enqueue(identity, question)))
 
     async def require_all(self, identity: Identity, questions: Iterable[Question]) -> None:
         """Return if the master grants all of them. Raises like `answer`."""
         for answer in [self._enqueue(identity, question) for question in questions]:
-            _grant_of(await asyncio.shield(answer))
+            _grant_of(await shield(answer))
 
     def _enqueue(self, identity: Identity, question: Question) -> asyncio.Future[Any]:
         if (length := max(len(question.ufs_path), len(question.target_ufs_path))) > PATH_LENGTH_MAX:

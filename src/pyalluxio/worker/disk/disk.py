@@ -24,6 +24,7 @@ from typing import Any, Generic, TypeVar
 from pyalluxio.errors import Unavailable
 from pyalluxio.fairness.threads import Backlog
 from pyalluxio.fairness.turns import current_name
+from pyalluxio.shielding import shield
 
 TRANSFERS_MAX = 16
 CLOSE_TIMEOUT_S = 5.0
@@ -144,7 +145,7 @@ class Disk:
     async def _claimed(self, call: _Call[_T]) -> _T:
         """Return the result. A cancelled caller waits for it, too: it would otherwise close a file in use."""
         try:
-            return await asyncio.shield(call.done)
+            return await shield(call.done)
         except asyncio.CancelledError:
             while not call.done.done():
                 with suppress(asyncio.CancelledError):

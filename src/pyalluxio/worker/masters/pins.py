@@ -15,6 +15,7 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.ids import InodeId
+from pyalluxio.shielding import shield
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.masters.writers_pins import WritersPins
@@ -75,7 +76,7 @@ class PinList:
         """End unneeded pins since a writer needs space; return whether there were any. Shared by concurrent callers."""
         if self._making_room is None:
             self._making_room = asyncio.create_task(self._make_room(), name="make-room")
-        return await asyncio.shield(self._making_room)
+        return await shield(self._making_room)
 
     async def _make_room(self) -> bool:
         unpinned = self._unpinned

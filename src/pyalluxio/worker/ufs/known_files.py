@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError, NotFound, UfsFileChanged, Unavailable
 from pyalluxio.ids import InodeId
+from pyalluxio.shielding import shield
 from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.worker.ufs.ufs_mounts import is_same_path
@@ -174,7 +175,7 @@ class KnownFiles:
         if syncing is None:
             syncing = self._syncing[path] = asyncio.create_task(self._resync(path))
             syncing.add_done_callback(lambda _: self._syncing.pop(path, None))
-        await asyncio.shield(syncing)
+        await shield(syncing)
 
     async def _resync(self, path: str) -> None:
         log.info("%s changed in the under storage; the master compares it now", path)

@@ -6,6 +6,7 @@ import asyncio
 from typing import Any
 
 from pyalluxio.errors import AlreadyExists
+from pyalluxio.shielding import shield
 from pyalluxio.ufs import CreateOptions, UfsWriter
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.worker import metrics as counters
@@ -117,7 +118,7 @@ class UfsFile:
             async with self._publication.agreed(self.position, expected_hash, self._digest) as published:
                 publishing = asyncio.ensure_future(self._publish_agreed(published))
                 try:
-                    await asyncio.shield(publishing)
+                    await shield(publishing)
                 except asyncio.CancelledError:
                     # The client has died. The storage may still name the file, and the master has to learn of that.
                     await asyncio.gather(publishing, return_exceptions=True)

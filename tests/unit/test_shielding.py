@@ -1,0 +1,65 @@
+"""Shared work outlives the callers that give up on it, in the same way on every Python."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import weakref
+
+import pytest
+
+from pyalluxio.shielding import shield
+
+
+async def abandoned() -> asyncio.Future[int]:
+    """Return work whose first waiter was cancelled."""
+    work: asyncio.Future[int] = asyncio.Future()
+    waiter = shield(work)
+    waiter.cancel()
+    await asyncio.wait([waiter])
+    return work
+
+
+async def test_other_waiters_get_the_result() -> None:
+    work = await abandoned()
+    waiter = shield(work)
+    work.set_result(7)
+    assert (await waiter, await shield(work)) == (7, 7)
+
+
+async def test_cancelled_work_cancels_its_waiters() -> None:
+    work = await abandoned()
+    waiter = shield(work)
+    work.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await waiter
+
+
+async def test_a_handled_error_is_not_logged(caplog: pytest.LogCaptureFixture) -> None:
+    """A job would print tracebacks after each timeout."""
+    work = await abandoned()
+    waiter, too_late = shield(work), shield(work)
+    work.set_exception(KeyError("handled"))
+    too_late.cancel()
+    with pytest.raises(KeyError):
+        await waiter
+    assert caplog.records == []
+
+
+async def test_an_unhandled_error_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    """A bug in a server's background work would leave no trace."""
+    (await abandoned()).set_exception(KeyError("a bug"))
+    await asyncio.sleep(0)
+    gc.collect()
+    assert "a bug" in caplog.text
+
+
+async def test_work_does_not_keep_cancelled_waiters() -> None:
+    """Memory would grow with each call that times out during an outage."""
+    work: asyncio.Future[int] = asyncio.Future()
+    waiter = shield(work)
+    reference = weakref.ref(waiter)
+    waiter.cancel()
+    del waiter
+    await asyncio.sleep(0)
+    assert reference() is None
