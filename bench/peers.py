@@ -30,6 +30,7 @@ from bench.runner import Way
 from bench.site import ROOT, START_TIMEOUT_S, Missing, Site, output_of, program
 
 S3_PEERS = Path(os.environ.get("PYALLUXIO_S3_PEERS") or ROOT / ".peer/s3")
+FETCH_SEAWEEDFS = "sh tests/peer/fetch_seaweedfs.sh .peer/seaweedfs"
 FETCH_S3 = "sh tests/peer/fetch_s3.sh .peer/s3"
 BLOCKCACHES = 128  # one fails under several threads, so each name has one of these, with a lock
 OFFICIAL_MASTERS, OFFICIAL_WORKER = (19991, 19992, 19993), (29999, 30000)  # the ports in tests/peer/cluster.sh
@@ -115,7 +116,7 @@ def seaweedfs(site: Site) -> str:
     folder, ports = site.new_folder(), {name: free_port() for name in ("master", "volume", "filer", "s3")}
     identity = {"name": "bench", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin"]}
     (folder / "s3.json").write_text(json.dumps({"identities": [identity]}))
-    words = [program("weed", FETCH_S3, S3_PEERS / "programs/bin"), "server", f"-dir={folder}", f"-ip={HOST}"]
+    words = [program("weed", FETCH_SEAWEEDFS, ROOT / ".peer/seaweedfs/bin"), "server", f"-dir={folder}", f"-ip={HOST}"]
     words += [f"-ip.bind={HOST}", "-s3", f"-s3.config={folder / 's3.json'}", "-s3.port.iceberg=0"]
     words += ["-master.telemetry=false", "-volume.max=50", "-master.volumeSizeLimitMB=1024"]
     for name, port in ports.items():

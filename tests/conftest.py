@@ -24,7 +24,7 @@ from tests.peer.hdfs import HdfsServer, hdfs_server
 from tests.support import own_logging, ports, turns
 from tests.support.hosts import network
 from tests.support.scale import IS_FULL
-from tests.support.storage import azure_server, ceph_server, gcs_server
+from tests.support.storage import azure_server, ceph_server, gcs_server, seaweedfs_server
 from tests.support.storage.azure_server import AzureServer
 from tests.support.storage.s3_server import S3Server, s3_server
 
@@ -59,6 +59,13 @@ def hdfs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HdfsServer]:
 def ceph(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ceph_server.CephServer]:
     """A Ceph gateway for one file, since its objects fill memory. The tests have the markers `ceph` and `full`."""
     with ceph_server.ceph_server(tmp_path_factory.mktemp("ceph")) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def seaweedfs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
+    """A SeaweedFS for one file; each test makes its own bucket. They have the marker `seaweedfs`."""
+    with seaweedfs_server.seaweedfs_server(tmp_path_factory.mktemp("seaweedfs")) as server:
         yield server
 
 
@@ -139,6 +146,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     reasons = {
         "azure": None if azure_server.is_there() else azure_server.WHY_MISSING,
         "ceph": None if ceph_server.is_there() else ceph_server.WHY_MISSING,
+        "seaweedfs": None if seaweedfs_server.is_there() else seaweedfs_server.WHY_MISSING,
         "java": official.why_missing() if official.jars() is None else None,
         "hdfs": hdfs_peer.why_missing() if hdfs_peer.jars() is None else None,
         "hosts": network.why_impossible(),

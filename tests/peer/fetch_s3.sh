@@ -1,6 +1,6 @@
 #!/bin/sh
 # fetch_s3.sh DIR: puts clients and peers of the S3 endpoint into DIR: the aws command line, s3fs, DuckDB with httpfs,
-# SeaweedFS, Hadoop's s3a and the official proxy. Needs micromamba and mvn.
+# Hadoop's s3a and the official proxy. Needs micromamba and mvn.
 # They have an environment of their own, because each needs other versions of botocore or DuckDB than the tests.
 set -e
 here=$(CDPATH='' cd -P -- "$(dirname -- "$0")" && pwd)
@@ -10,7 +10,7 @@ folder=$1
 mkdir -p "$folder"
 folder=$(CDPATH='' cd -- "$folder" && pwd)
 
-micromamba create -q -y -p "$folder/programs" -c conda-forge awscli s3fs duckdb-cli duckdb-extension-httpfs seaweedfs
+micromamba create -q -y -p "$folder/programs" -c conda-forge awscli s3fs duckdb-cli duckdb-extension-httpfs
 copy() { # one Maven at a time, because all share ~/.m2
   flock "$here" mvn -q -B dependency:copy -Dartifact="$1" -DoutputDirectory="$folder/$2"
 }

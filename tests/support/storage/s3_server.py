@@ -57,17 +57,9 @@ class S3Server:
         self.client.put_object(Bucket=bucket, Key=key, Body=data)
 
     def put_many(self, bucket: str, keys: Iterable[str]) -> None:
-        """Store small objects; past moto's HTTP server, which takes some 10 ms for each."""
-        if _given.port:
-            with ThreadPoolExecutor(16) as threads:
-                list(threads.map(lambda key: self.put(bucket, key), keys))
-            return
-        from moto.core import DEFAULT_ACCOUNT_ID
-        from moto.s3.models import s3_backends
-
-        backend = s3_backends[DEFAULT_ACCOUNT_ID]["aws"]
-        for key in keys:
-            backend.put_object(bucket, key, b"x")
+        """Store small objects."""
+        with ThreadPoolExecutor(8) as threads:
+            list(threads.map(lambda key: self.put(bucket, key), keys))
 
     def keys(self, bucket: str) -> list[str]:
         pages = self.client.get_paginator("list_objects_v2").paginate(Bucket=bucket)
@@ -75,6 +67,17 @@ class S3Server:
 
     def unfinished_uploads(self, bucket: str) -> list[str]:
         return [item["Key"] for item in self.client.list_multipart_uploads(Bucket=bucket).get("Uploads", ())]
+
+
+class _MotoServer(S3Server):
+    def put_many(self, bucket: str, keys: Iterable[str]) -> None:
+        """Store small objects past the HTTP server, which takes some 10 ms for each."""
+        from moto.core import DEFAULT_ACCOUNT_ID
+        from moto.s3.models import s3_backends
+
+        backend = s3_backends[DEFAULT_ACCOUNT_ID]["aws"]
+        for key in keys:
+            backend.put_object(bucket, key, b"x")
 
 
 @cache
@@ -122,6 +125,6 @@ def moto_server(address: str) -> Iterator[S3Server]:
     server.start()
     try:
         host, port = server.get_host_and_port()
-        yield S3Server(f"http://{host}:{port}")
+        yield _MotoServer(f"http://{host}:{port}")
     finally:
         server.stop()
