@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+import fcntl
 import json
 import os
 import random
@@ -269,7 +270,12 @@ def test_changes_of_a_map_survive_a_crash_during_their_commit(host: Host, fs: Fi
 
 @pytest.mark.parametrize(
     "release",
-    [pytest.param("", id="this version"), "100f9ef8", pytest.param("28190f90", id="format 2", marks=pytest.mark.full)],
+    [
+        pytest.param("", id="this version"),
+        "6d7f78d7",
+        "100f9ef8",
+        pytest.param("28190f90", id="format 2", marks=pytest.mark.full),
+    ],
 )
 def test_an_upgrade_runs_the_callers_version_and_writers_continue(host: Host, fs: FileSystem, release: str) -> None:
     """In the foreground, where the service manager watches the first process.
@@ -297,7 +303,10 @@ def test_an_upgrade_runs_the_callers_version_and_writers_continue(host: Host, fs
         temporary.write(b"temporary")
         for name, writer in writers.items():
             writer.write(firsts[name])
+        fcntl.lockf(reader, fcntl.LOCK_SH)
         assert "Upgraded" in host.run(f"PYTHONPATH=newer alluxio fuse upgrade {folder}")
+        lock = f"from fcntl import *; lockf(open('{folder}/epoch/1', 'r+'), LOCK_EX | LOCK_NB)"
+        assert "BlockingIOError" in host.run(f'{sys.executable} -c "{lock}"', code=1)
         for writer in writers.values():
             writer.write(b" second")
         os.posix_fadvise(temporary.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)

@@ -60,7 +60,7 @@ def test_one_master(released: Path) -> None:
 
 
 @needs_fuse
-@only("f4286669", "100f9ef8")
+@only("f4286669", "100f9ef8", "6d7f78d7")
 def test_features_from_the_journal_alone(released: Path) -> None:
     """Without its metastore a master replays the old entries; the S3 endpoint and the mount read their own records."""
     cluster = released / "masters1/cluster"
@@ -87,7 +87,36 @@ def test_features_from_the_journal_alone(released: Path) -> None:
         run("stop", cluster)
 
 
-@only("100f9ef8")
+@needs_fuse
+@only("6d7f78d7")
+@pytest.mark.parametrize("has_metastore", [True, pytest.param(False, marks=pytest.mark.full)])
+def test_appends_and_sessions_continue(released: Path, has_metastore: bool) -> None:
+    """Lines that only a worker has must reach the storage. A lock must neither get two holders nor last for ever."""
+    cluster, lines = released / "masters1/cluster", b"".join(sample.LINES) + b"more"
+    stored = cluster / "ufs/work/growing"
+    assert stored.read_bytes() == sample.LINES[0]
+    if not has_metastore:
+        shutil.rmtree(cluster / "master1/metastore")
+    try:
+        run("start", cluster, *own_ports())
+        with connect(cluster) as fs, mounted.host(released / "host", client_properties(cluster)) as host:
+            for path, write_type in (("/stored/a/MUST_CACHE.log", "MUST_CACHE"), ("/work/growing", "ASYNC_THROUGH")):
+                fs.append(path, b"more", write_type=write_type)
+                assert fs.read_bytes(path) == lines
+            fs.persist("/work/growing")
+            wait_until(lambda: stored.read_bytes() == lines, 60, "the appended lines in the storage")
+            locked = host.mount(path="/work").folder / "locked"
+            host.run(f"flock --nonblock --conflict-exit-code 7 {locked} true", code=7)
+            assert not fs.get_status("/work/unfinished").is_completed
+            run("stop", cluster)
+            run("start", cluster, f"{sample.SESSION_TIMEOUT}3s")
+            host.run(f"flock --wait 60 {locked} true")
+            assert not fs.exists("/work/unfinished")
+    finally:
+        run("stop", cluster)
+
+
+@only("100f9ef8", "6d7f78d7")
 @pytest.mark.parametrize("has_metastore", [True, pytest.param(False, marks=pytest.mark.full)])
 def test_tokens_keep_their_limits_and_revocations_stay(released: Path, has_metastore: bool) -> None:
     """An upgrade must neither lock a job out, nor let a revoked credential in again."""
@@ -111,7 +140,7 @@ def test_tokens_keep_their_limits_and_revocations_stay(released: Path, has_metas
 
 
 @needs_fuse
-@only("100f9ef8")
+@only("100f9ef8", "6d7f78d7")
 def test_the_folder_of_up_keeps_its_storage_and_its_partial_blocks(released: Path) -> None:
     """After `pip install --upgrade`, a plain `up` continues with a warm cache."""
     stored = released / "home/data/large"
@@ -119,13 +148,23 @@ def test_the_folder_of_up_keeps_its_storage_and_its_partial_blocks(released: Pat
     # Only the cache still has these bytes, and the stored file looks unchanged.
     stored.write_bytes(sample.LARGE[: sample.CACHED_AT] + bytes(sample.CACHED_BYTES) + sample.LARGE[end:])
     os.utime(stored, ns=(before.st_atime_ns, before.st_mtime_ns))
-    with sample.up_cluster(released) as fs:
+    with sample.up_cluster(released) as (fs, _):
         wait_until(lambda: 0 < fs.get_status("/data/large").in_alluxio_percentage < 100, 60, "the partial block")
         assert sample.cached_part(fs) == sample.LARGE[sample.CACHED_AT : end]
         assert hashlib.sha256(fs.read_bytes("/data/large")).digest() == hashlib.sha256(sample.LARGE).digest()
         assert fs.read_bytes("/data/written") == sample.MOVED
         fs.write_bytes("/data/written", b"newer", overwrite=True)
     assert (released / "home/data/written").read_bytes() == b"newer"
+
+
+@needs_fuse
+@only("6d7f78d7")
+def test_the_folder_of_up_keeps_its_settings_and_its_mounted_folder(released: Path) -> None:
+    """A storage that was read-only must not become writable by an upgrade."""
+    with sample.up_cluster(released) as (fs, host):
+        assert host.run(f"cd {sample.UP_HOME}/mounted; cat first; stat -c %a first") == "weights\n600\n"
+        assert "Read-only" in host.run(f"rm {sample.UP_HOME}/mounted/first", code=1)
+        assert fs.mount_table()["/models"].properties["alluxio.underfs.metadata.max.age"] == "immutable"
 
 
 @pytest.mark.hosts

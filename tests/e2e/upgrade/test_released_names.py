@@ -12,7 +12,7 @@ import pytest
 
 from pyalluxio.client.path_calls import _InternalOptions
 from tests.support.e2e import public_names
-from tests.support.e2e.older_program import LAST, LEVELS, ROOT, source_of
+from tests.support.e2e.older_program import LEVELS, ROOT, source_of
 
 pytestmark = pytest.mark.e2e
 
@@ -27,7 +27,7 @@ def names_of(root: Path) -> set[str]:
 @pytest.mark.parametrize("release", LEVELS)
 def test_no_name_is_gone(release: str, tmp_path: Path) -> None:
     released = names_of(source_of(release, tmp_path, "docs/reference", "deploy").parent)
-    kinds = {"command", "property", "route", "metric", "python", *(("mount", "chart") if release == LAST else ())}
+    kinds = {"command", "property", "route", "metric", "python", *(("mount", "chart") if LEVELS[release] >= 3 else ())}
     assert {name.split()[0] for name in released} >= kinds
     # These parameters are still accepted, but the signature does not show them.
     hidden = tuple(f".create_file({name})" for name in _InternalOptions._fields)

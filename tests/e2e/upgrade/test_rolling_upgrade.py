@@ -29,6 +29,8 @@ CALLS = 20 if IS_FULL else 8
 STORED_FILES = 5
 # Between calls. Without it the job takes both cores, and each restart takes three times as long.
 PAUSE_S = 0.0 if IS_FULL else 0.04
+# The last release, and the last one after which the feature level rises.
+IN_GATE = {LAST, [release for release, level in LEVELS.items() if level < HIGHEST][-1]}
 
 
 class Job:
@@ -122,7 +124,7 @@ async def until_reported(masters: Quorum, text: str) -> None:
             release,
             goes_back,
             id=f"{release} {'back first' if goes_back else 'at once'}",
-            marks=[pytest.mark.full] if goes_back or release != LAST else [],
+            marks=[pytest.mark.full] if goes_back or release not in IN_GATE else [],
         )
         for release in LEVELS
         for goes_back in (False, True)

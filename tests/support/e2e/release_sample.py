@@ -43,6 +43,8 @@ UP_HOME = "/srv"
 UP_FOLDER = ".local/state/pyalluxio/up"
 LARGE = bytes(range(251)) * 50_000
 CACHED_AT, CACHED_BYTES = 5 << 20, 1000
+LINES = [b"line %d\n" % number * 300 for number in range(4)]
+SESSION_TIMEOUT = "-Dalluxio.master.session.timeout="
 
 
 def write_sample(archive: Path, place: Path) -> None:
@@ -65,7 +67,7 @@ def write_sample(archive: Path, place: Path) -> None:
 def write_cluster(place: Path) -> None:
     cluster = place / "masters1/cluster"
     try:
-        run("start", cluster, *own_ports())
+        run("start", cluster, *own_ports(), f"{SESSION_TIMEOUT}1h")
         client = client_properties(cluster)
         with connect(cluster) as fs:
             fill(fs, cluster / "ufs")
@@ -79,8 +81,24 @@ def write_cluster(place: Path) -> None:
                 (cluster.parent / f"{name}.json").write_text(json.dumps(content, indent=1))
         backed_up = alluxio("journal", "backup", "--local", place / "backup", overrides=client)
         assert backed_up.returncode == 0, backed_up.stderr
+        leave_work(place, cluster)
     finally:
         run("stop", cluster)
+
+
+def leave_work(place: Path, cluster: Path) -> None:
+    """Leave appends that are not stored yet, and the session of a crashed mount with a lock and an incomplete file."""
+    with connect(cluster) as fs, mounted.host(place / "crashed", client_properties(cluster)) as host:
+        for name in ("growing", "locked"):
+            fs.write_bytes(f"/work/{name}", LINES[0], recursive=True, write_type="CACHE_THROUGH")
+        for line in LINES[1:]:
+            fs.append("/work/growing", line, write_type="ASYNC_THROUGH", persistence_wait_ms=CENTURY_MS)
+        mount = host.mount(path="/work")
+        writer = host.start(f"cd {mount.folder}; exec 8< locked; flock 8; exec 9> unfinished; echo; read || true")
+        assert writer.stdout is not None and writer.stdout.readline() == "\n"
+        mount.crash()
+        mounted.finish(writer)
+        assert not fs.get_status("/work/unfinished").is_completed
 
 
 @contextlib.contextmanager
@@ -111,8 +129,8 @@ def write_secure(place: Path) -> None:
 
 
 @contextlib.contextmanager
-def up_cluster(place: Path, *words: str) -> Iterator[FileSystem]:
-    """Run `alluxio up` for the user whose home is `place / "home"`, and provide a client."""
+def up_cluster(place: Path, *words: str) -> Iterator[tuple[FileSystem, mounted.Host]]:
+    """Run `alluxio up` for the user whose home is `place / "home"`; provide a client, and that user's shell."""
     user = User(Path(UP_HOME), "http://127.0.0.1:1")
     with mounted.host(place / "up-host", {}) as host:
         host.environment = user.variables
@@ -121,7 +139,7 @@ def up_cluster(place: Path, *words: str) -> Iterator[FileSystem]:
             host.run(shlex.join(["alluxio", *user.up_words, *words]))
             client = client_properties(place / "home" / UP_FOLDER)
             with FileSystem(properties=client | {"alluxio.user.short.circuit.enabled": "false"}) as fs:
-                yield fs
+                yield fs, host
         finally:
             host.run("alluxio down")
 
@@ -135,7 +153,9 @@ def cached_part(fs: FileSystem) -> bytes:
 def write_up(place: Path) -> None:
     (place / "home/data").mkdir(parents=True)
     (place / "home/data/large").write_bytes(LARGE)
-    with up_cluster(place, f"{UP_HOME}/data", "--cache-size", "200MB") as fs:
+    with up_cluster(place, f"{UP_HOME}/data", "--cache-size", "200MB") as (fs, host):
+        host.run(f"cd {UP_HOME}; mkdir models; echo weights > models/first")
+        host.run(f"cd {UP_HOME}; alluxio up models --readonly --max-age immutable --mount mounted -o fmask=177")
         fs.write_bytes("/data/written", MOVED)
         cached_part(fs)
         wait_until(lambda: 0 < fs.get_status("/data/large").in_alluxio_percentage < 100, 60, "a partial block")
@@ -166,6 +186,9 @@ def fill(fs: FileSystem, storage: Path) -> None:
     fs.write_bytes("/stored/a/b/cold", chance.randbytes(3000), write_type="THROUGH")
     fs.write_bytes("/stored/a/b/replaced", b"the first version", write_type="CACHE_THROUGH")
     fs.write_bytes("/stored/a/b/replaced", b"the second one", write_type="ASYNC_THROUGH", overwrite=True)
+    for write_type in ("MUST_CACHE", "CACHE_THROUGH"):
+        for line in LINES:
+            fs.append(f"/stored/a/{write_type}.log", line, write_type=write_type, block_size_bytes=4096)
     assert fs.jobs.ended(fs.jobs.load("/stored/a/b")).is_complete
     assert fs.jobs.ended(fs.jobs.copy("/stored/a/b", "/stored/copy")).is_complete
     fs.quotas.set(user="alice", cached="30MB", pinned="5MB")
