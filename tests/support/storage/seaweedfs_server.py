@@ -50,8 +50,9 @@ def seaweedfs_server(folder: Path) -> Iterator[S3Server]:
     (folder / "master.toml").write_text("[master.volume_growth]\ncopy_1 = 1\n")  # instead of seven for each bucket
     ports = {name: free_port() for name in ("master", "volume", "filer", "s3")}
     command = [str(PROGRAM), "-logtostderr", "server", f"-dir={folder}", *_OPTIONS]
+    grpc_ports = {name: free_port() for name in ports}
     for name, port in ports.items():
-        command += [f"-{name}.port={port}", f"-{name}.port.grpc={free_port()}"]
+        command += [f"-{name}.port={port}", f"-{name}.port.grpc={grpc_ports[name]}"]
     variables = {"PATH": os.defpath, "HOME": str(folder), "TMPDIR": str(folder)}
     log = folder / "weed.log"
 
@@ -71,6 +72,8 @@ def seaweedfs_server(folder: Path) -> Iterator[S3Server]:
             yield server
         finally:
             process.kill()  # an orderly stop waits for ten seconds
+            for name, port in grpc_ports.items():  # no option moves these
+                Path(f"/tmp/seaweedfs-{name}-grpc-{port}.sock").unlink(missing_ok=True)
 
 
 def _stores(server: S3Server) -> bool:

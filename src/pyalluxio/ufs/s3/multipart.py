@@ -26,7 +26,7 @@ from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsEr
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest
-from pyalluxio.ufs.interface import Condition, UfsWriter
+from pyalluxio.ufs.interface import Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import Stored
@@ -426,7 +426,13 @@ async def copy_object(
     try:
         return await preferred(objects, limits, source, target, condition)
     except (NotOffered, InvalidArgument):
-        return await fallback(objects, limits, source, target, condition)
+        pass
+    except AlreadyExists as error:
+        if preferred is _copy_parts or isinstance(error, ConditionFailed):
+            raise
+        # The refusal may be wrong; see `_copy_part`. Parts can be checked before they replace the target.
+        await _require_unchanged(objects, source)
+    return await fallback(objects, limits, source, target, condition)
 
 
 def _condition(source: Stored) -> dict[str, str]:
@@ -447,10 +453,19 @@ async def _copy_whole(
         return await request()
 
 
-async def _require_unchanged(objects: S3Requests, source: Stored) -> None:
+async def _require_unchanged(objects: S3Requests, source: Stored, *, with_time: bool = False) -> Stored:
+    """Return the source as a HEAD shows it now. Raises AlreadyExists: it is another version.
+
+    with_time  also compare the times, which tell if it was replaced and restored; listings round them differently
+    """
     found = await objects.head(source.key)
-    if found is None or found.content_hash != source.content_hash:
+    if (
+        found is None
+        or found.content_hash != source.content_hash
+        or (with_time and found.last_modified_ms != source.last_modified_ms)
+    ):
         raise AlreadyExists(f"{source.key} changed in the under storage while it was copied.") from None
+    return found
 
 
 async def _copy_parts(
@@ -505,7 +520,13 @@ async def _copy_parts_once(
 async def _copy_part(
     objects: S3Requests, source: Stored, target: str, upload_id: str, number: int, begin: int, end: int
 ) -> str:
-    part = await objects.ask(
+    """Copy a range of this version of the source into an upload, and return the part's ETag.
+
+    SeaweedFS 4.18 refuses the correct ETag of an object that was uploaded in parts. So if a refused source turns out to
+    be unchanged, it is copied without the condition, and compared again afterwards.
+    """
+    request = functools.partial(
+        objects.ask,
         "upload_part_copy",
         source.key,
         Key=target,
@@ -513,8 +534,13 @@ async def _copy_part(
         PartNumber=number,
         CopySource=objects.place_of(source.key),
         CopySourceRange=f"bytes={begin}-{end - 1}",
-        **_condition(source),
     )
+    try:
+        part = await request(**_condition(source))
+    except AlreadyExists:
+        before = await _require_unchanged(objects, source)
+        part = await request()
+        await _require_unchanged(objects, before, with_time=True)
     if "ETag" not in part.get("CopyPartResult", {}):
         # The service has treated the request as the upload of an empty part.
         raise NotOffered(f"{source.key} was not copied: the service does not support copying parts.")
