@@ -32,6 +32,7 @@ ADDITIONS = {
         "directPort": 10002,
         "directSecret": 10003,
         "readPort": 10090,
+        "callPort": 10091,
         "rpcPort": 10004,
         "canRenew": 10010,
     },

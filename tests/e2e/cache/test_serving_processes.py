@@ -23,8 +23,10 @@ from pyalluxio.wire.blocks.frames import data_of_read_response, write_request
 from pyalluxio.wire.client.channel import Channel, ChannelOptions, Stream
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import process_pb2
+from pyalluxio.wire.links.read_links import OPEN_WAIT_S
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.rpc.service import SERVICE
+from pyalluxio.worker.serving.hit_sharing import LINKS_AHEAD
 from tests.support.certificates import Authority
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import HOST, PROCESSES, Cluster, ServerProcess
@@ -246,14 +248,14 @@ async def test_a_killed_serving_process_leaves_nothing_locked(served: Cluster, w
 def test_read_links_are_spread_and_need_no_main_process(served: Cluster, worker: ServerProcess) -> None:
     """All links arrive at the main process, whose one core would limit the worker."""
     cached_block(served, "/spread")
-    pids = [worker.pid, *serving_pids(worker)]  # the writer's link has had the first turn
+    pids = [*serving_pids(worker), worker.pid]
     with served.file_system(**REMOTE) as one, served.file_system(**REMOTE) as other:
         for fs, pid in zip((one, other), pids, strict=True):
             before = io_bytes(pid)[1]
             with fs.open("/spread") as file:
                 assert all(file.pread(at, MB) == CONTENT[:MB] for at in (9 * MB, 3 * MB, 30 * MB))
             assert io_bytes(pid)[1] - before >= 2 * MB
-        with other.open("/spread") as file:
+        with one.open("/spread") as file:
             counted = metric(worker, "Worker_BytesReadCache")
             os.kill(worker.pid, signal.SIGSTOP)
             try:
@@ -261,6 +263,65 @@ def test_read_links_are_spread_and_need_no_main_process(served: Cluster, worker:
             finally:
                 os.kill(worker.pid, signal.SIGCONT)
             assert metric(worker, "Worker_BytesReadCache") == counted + 100_000
+
+
+async def written_by(pids: list[int], *channels: Channel) -> list[int]:
+    """Begin a block of a megabyte on each channel, then commit all; return how many each process has written."""
+    before = [io_bytes(pid)[1] for pid in pids]
+    commands = [(channel, pb.WriteRequestCommand(id=next(_new_blocks))) for channel in channels]
+    for writer in await asyncio.gather(*(RemoteWriter.open(*each, WriteLimits()) for each in commands)):
+        await writer.write(memoryview(CONTENT)[:MB])
+        await writer.close()
+    return [(io_bytes(pid)[1] - earlier) // MB for pid, earlier in zip(pids, before, strict=True)]
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "TLS"])
+async def test_writes_are_spread_over_the_serving_processes(tmp_path: Path, is_encrypted: bool) -> None:
+    """The main process would limit them to one core. It has all gRPC connections here, so a fallback shows."""
+    node = Authority(tmp_path).issue("node", HOST).properties(mutual=True) if is_encrypted else {}
+    with cluster.running(tmp_path / "cluster", master=node | MASTER, worker={**node, PROCESSES: "3"}) as running:
+        worker = running.worker
+        pids = [worker.pid, *until_serving(worker, 2)]
+        await until(lambda: metric(worker, "alluxio_worker_serving_processes") == 3)
+        steer(worker, MAIN)
+        async with connected(worker, tls=Tls.named(node.get)) as channel:
+            for _ in range(2):  # on new links, and on the same ones
+                assert await written_by(pids, *[channel] * 6) == [0, 3, 3]
+
+
+async def test_a_burst_of_writers_waits_for_the_serving_process(worker: ServerProcess) -> None:
+    """It asks for only a few links ahead, and its handshakes may take longer than a reader would wait."""
+    (serving,), count = serving_pids(worker), LINKS_AHEAD + 4
+    await until(lambda: metric(worker, "alluxio_worker_serving_processes") == 2)
+    steer(worker, MAIN)
+    async with AsyncExitStack() as stack:
+        channels = [await stack.enter_async_context(connected(worker)) for _ in range(count)]
+        os.kill(serving, signal.SIGSTOP)
+        asyncio.get_running_loop().call_later(1.5 * OPEN_WAIT_S, os.kill, serving, signal.SIGCONT)
+        assert await written_by([worker.pid, serving], *channels) == [0, count]
+
+
+async def test_the_main_process_takes_writes_only_while_it_is_alone(worker: ServerProcess) -> None:
+    """A busy client would keep a link from that time for ever."""
+    (killed,) = serving_pids(worker)
+
+    def successors() -> list[int]:
+        return [one.pid for one in proc.with_variable(ready.SERVES_FOR_VARIABLE, str(worker.pid)) if one.pid != killed]
+
+    steer(worker, MAIN)
+    async with connected(worker) as channel:
+        os.kill(killed, signal.SIGKILL)
+        await until(successors)
+        (starting,) = successors()
+        os.kill(starting, signal.SIGSTOP)
+        try:
+            assert await written_by([worker.pid, starting], channel, channel) == [2, 0]
+            assert len(channel._call_links.idle) == 2
+        finally:
+            os.kill(starting, signal.SIGCONT)
+        until_serving(worker, 1)
+        await until(lambda: metric(worker, "alluxio_worker_serving_processes") == 2)
+        assert await written_by([worker.pid, starting], channel, channel) == [0, 2]
 
 
 def test_a_reader_outlives_its_serving_process(served: Cluster, worker: ServerProcess) -> None:

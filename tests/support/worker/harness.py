@@ -229,7 +229,7 @@ async def running_worker(
     server.keep_silent = LinkedLogins(links[1]).keep_silent if is_lent else service.writes.paused.keep
     await server.start()
     if server.direct is not None and (read_port := server.serve_reads(replies.answer)) is not None:
-        server.direct.pass_read_links(read_port.adopt)
+        server.direct.pass_links(read_port.adopt, read_port.adopt)
     caching.start()
     channel = Channel(f"127.0.0.1:{server.port}", ChannelOptions(user="tester", tls=options.tls if options else None))
     worker = WorkerUnderTest(blocks, metrics, folder, store, server, channel, files, caching, reads, hits)

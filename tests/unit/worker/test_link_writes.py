@@ -1,4 +1,4 @@
-"""WriteBlock on a read link: whole blocks or none, the worker's own errors, bounds, and what a megabyte costs."""
+"""WriteBlock on a link: whole blocks or none, the worker's own errors, bounds, and what a megabyte costs."""
 
 from __future__ import annotations
 
@@ -13,11 +13,15 @@ import pytest
 from pyalluxio.client.write.block_writer import RemoteWriter, Space, WriteLimits, block_command
 from pyalluxio.errors import DeadlineExceeded, ResourceExhausted, Unavailable
 from pyalluxio.ids import block_id
+from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.blocks import checksums
+from pyalluxio.wire.blocks.read_frames import CALL_PREFACE
 from pyalluxio.wire.links import read_links
 from pyalluxio.wire.server import link_call, read_port
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from tests.support.certificates import Authority
+from tests.support.configuration import conf_of
 from tests.support.waiting import until
 from tests.support.worker.harness import WorkerUnderTest, running_worker
 
@@ -27,10 +31,14 @@ DATA = memoryview(random.Random(1).randbytes(3 * MB + 7))
 ENDLESS = memoryview(bytes(64 * MB))  # more than the worker and both sockets hold
 
 
-@pytest.fixture(params=[False, True], ids=["main process", "serving process"])
+@pytest.fixture(params=["main process", "serving process", "TLS"])
 async def worker(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[WorkerUnderTest]:
-    options = ServerOptions(is_fair=True, inbound_message_bytes_max=2 * MB)
-    async with running_worker(tmp_path, 12 * MB, is_lent=request.param, has_links=True, options=options) as running:
+    tls, is_lent = None, request.param == "serving process"
+    if request.param == "TLS":
+        properties = Authority(tmp_path).issue("node", "127.0.0.1").properties(mutual=True)
+        tls = Tls.of_server(conf_of(properties, role="worker"), "127.0.0.1")
+    options = ServerOptions(tls=tls, is_fair=True, inbound_message_bytes_max=2 * MB)
+    async with running_worker(tmp_path, 12 * MB, is_lent=is_lent, has_links=True, options=options) as running:
         yield running
         await until(lambda: not running.server.reads.calls and not running.server.budget.large_bytes)
 
@@ -123,7 +131,7 @@ async def test_a_writer_leaves_a_worker_whose_login_has_failed(
     """Only gRPC's keepalive notices a dead host, for which a close would otherwise wait half an hour."""
     monkeypatch.setattr(read_links, "LAST_CALLS_S", 0.1)
     writer = await begin(worker)
-    worker.channel._read_links.end()
+    worker.channel._call_links.end()
     with pytest.raises(Unavailable):
         await writer.write(ENDLESS)
 
@@ -151,7 +159,34 @@ async def test_writers_leave_links_to_readers(
 async def test_a_link_that_was_closed_while_idle_fails_no_block(worker: WorkerUnderTest) -> None:
     await finish(worker, await begin(worker))
     next(iter(worker.server.reads.links)).drop("its place is needed")
-    await finish(worker, await begin(worker, B), B)
+    writer = await begin(worker, B)
+    assert worker.server.reads.calls
+    await finish(worker, writer, B)
+
+
+async def test_requests_of_any_size_arrive_whole(worker: WorkerUnderTest) -> None:
+    """With TLS, one read may end within a record, or bring several requests."""
+    writer, sizes = await begin(worker), random.Random(2)
+    while writer.position < 2 * MB:
+        size = max(1, sizes.choice((0, 0, 1, 2, 3, 17)) * (16 << 10) + sizes.randrange(-40, 40))
+        await writer.write(DATA[writer.position :][:size])
+    await finish(worker, writer)
+
+
+async def test_a_worker_without_call_links(worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Version 0.4 takes calls on read links, but not with TLS."""
+    success = worker.server._sasl._success
+
+    def as_released(first: Any) -> Any:
+        reply = success(first)
+        reply.ClearField("callPort")
+        return reply
+
+    monkeypatch.setattr(worker.server._sasl, "_success", as_released)
+    del worker.server.direct.takers[CALL_PREFACE]
+    writer = await begin(worker)
+    assert len(worker.server.reads.calls) == (1 if worker.channel.options.tls is None else 0)
+    await finish(worker, writer)
 
 
 async def test_no_block_is_committed_after_the_end_of_its_login(worker: WorkerUnderTest) -> None:

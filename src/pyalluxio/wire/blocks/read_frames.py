@@ -16,7 +16,11 @@ a thread can use it without a lock, and TCP alone paces a long reply.
 
 A CALL carries a streaming RPC, such as WriteBlock, without the copies of gRPC. After the first frame, the client sends
 each request behind its length (`MESSAGE`), and then `END_OF_REQUESTS`. Closing the link cancels the call, and a link
-is not used again after an error. With TLS these calls stay on gRPC, since a link would copy each record, too.
+is not used again after an error.
+
+A worker chooses a link's process before the handshake, so the preface is all that it knows. A *call link* therefore
+begins with `CALL_PREFACE`; the answer and all the rest are the same. Workers of version 0.4 offer none: they take calls
+on read links, and only without TLS.
 
 A range of a few bytes and the stream of a whole block are the same request. The range of a PATH counts in the file,
 from its end if the offset is negative, and is cut at that end. It is sent only if it lies in one block and fits into
@@ -37,6 +41,7 @@ from pyalluxio.wire.blocks.checksums import SPAN_BYTES, Bytes, crc32c
 
 # Neither a frame of a direct call nor HTTP/2 or TLS begins like this. The digit is the version.
 PREFACE: Final = b"\xff\xff\xff\xffrd2\n"
+CALL_PREFACE: Final = b"\xff\xff\xff\xffcl1\n"
 
 # kind, flags, length of the id, length of the subject, block id or stamp, offset, length
 REQUEST: Final = struct.Struct("<BHHIqqq")

@@ -58,6 +58,8 @@ _SASL_SERVICE = "alluxio.grpc.sasl.SaslAuthenticationService"
 # status of a stream, so none would ever arrive. gRPC only needs the loop once more, to finish the cancelled stream.
 TASKS_ARE_CANCELLED: ContextVar[bool] = ContextVar("tasks_are_cancelled", default=False)
 _CANCELLED_WITHIN_S = 0.005
+# Of a stream, before it uses gRPC. An idle link may have lost its process, or its calls belong to another by now.
+LINK_ATTEMPTS = 3
 
 
 class ChannelOptions(NamedTuple):
@@ -119,6 +121,7 @@ class Channel:
         self._sasl_lock = asyncio.Lock()
         self._link: DirectLink | None = None
         self._read_links: ReadLinks | None = None
+        self._call_links: ReadLinks | None = None
         self._idle_links: list[ReadLink] = []
         self._is_closed = False
 
@@ -241,7 +244,7 @@ class Channel:
         from pyalluxio.wire.gen import sasl_pb2
 
         offer, options = Offer(reply.directPort, reply.directSecret, reply.rpcPort), self.options
-        self._read_links, self._idle_links = None, []
+        self._read_links, self._call_links, self._idle_links = None, None, []
         if not (offer.port or reply.readPort) or not self.address.endswith(f":{offer.rpc_port}"):
             return
         # The channel's id is the proof of its login. Only servers of version 0.2 read the names, and need no password.
@@ -264,6 +267,11 @@ class Channel:
             self._read_links = ReadLinks(self.address, reply.readPort, text, options.tls)
             self._idle_links = self._read_links.idle
             self._end_with_login(self._read_links.end_soon)
+            if reply.callPort:
+                self._call_links = ReadLinks(self.address, reply.callPort, text, options.tls, for_calls=True)
+                self._end_with_login(self._call_links.end_soon)
+            elif options.tls is None:  # a worker of version 0.4
+                self._call_links = self._read_links
 
     def _end_with_login(self, end_soon: Callable[[], None]) -> None:
         # Also when a program drops its file system without closing it.
@@ -425,15 +433,19 @@ class Channel:
         return Stream(self, rpc, call, raw, metadata)
 
     async def bulk_stream(self, rpc: Method) -> Stream | LinkStream:
-        """Like `stream`, for large requests: on a read link if there is one. The caller sets a deadline."""
+        """Like `stream`, for large requests: on a link if there is one. The caller sets a deadline."""
         with self._calling():
             metadata = await self._metadata(True)
-        if self._read_links is not None and (link := await self._read_links.take_for_call()) is not None:
+        for _ in range(LINK_ATTEMPTS):
+            if self._call_links is None or (link := await self._call_links.take_for_call()) is None:
+                break
             from pyalluxio.wire.links.link_stream import LinkStream
 
             stream = LinkStream(link, rpc, self._note_for(metadata))
             if await stream.begin(metadata):
                 return stream
+            if not stream.has_failed:  # the worker has no place for it
+                break
         return await self.stream(rpc)
 
     async def close(self, *, waits: bool = False) -> None:
@@ -447,8 +459,9 @@ class Channel:
         self._is_closed = True
         if self._link is not None:
             self._link.end(self._closed())
-        if self._read_links is not None:
-            self._read_links.end(interrupts=True)
+        for links in (self._read_links, self._call_links):
+            if links is not None:
+                links.end(interrupts=True)
         if self._sasl is not None and TASKS_ARE_CANCELLED.get():
             self._sasl.cancel()
             await asyncio.sleep(_CANCELLED_WITHIN_S)

@@ -1,4 +1,4 @@
-"""The client's end of a streaming call on a read link. Its bytes go from the caller's buffer to the socket."""
+"""The client's end of a streaming call on a link. Its bytes go from the caller's buffer to the socket."""
 
 from __future__ import annotations
 
@@ -32,6 +32,10 @@ class LinkStream:
         self._failure: AlluxioError | None = None
         self._is_in_step = self._has_sent_all = False
         link.timeout_s, link.has_call = math.inf, True
+
+    @property
+    def has_failed(self) -> bool:
+        return self._failure is not None
 
     async def begin(self, headers: tuple[tuple[str, str], ...]) -> bool:
         """Return whether the server takes the call on this link. If it does not, it has not begun it."""

@@ -31,6 +31,7 @@ _LATE_MS = int(LATE_S * 1000)
 # A frame that takes so long is late as a whole, even if no single wait for its pieces is.
 TRICKLES_AFTER_S = 0.1
 _NOT_READY = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+_NO_SIGNAL = int(getattr(socket, "MSG_NOSIGNAL", 0))
 _STATUS_COUNT = len(Status)
 _NOTHING = memoryview(b"")
 
@@ -70,7 +71,6 @@ class ReadLink:
         self.idle: list[ReadLink] | None = idle
         self._address = address
         self._socket = connection
-        self._send_flags = getattr(socket, "MSG_NOSIGNAL", 0)
         self._loop = asyncio.get_running_loop()
         self._on_loop = SocketWaits(self._loop, connection)
         self._head = memoryview(bytearray(HEAD.size))
@@ -85,7 +85,7 @@ class ReadLink:
     @property
     def has_input(self) -> bool:
         """Whether bytes or the end of the connection have arrived."""
-        return bool(self._poll.poll(0))
+        return bool(self._poll.poll(0) or (self._tls is not None and self._tls.pending()))
 
     async def ask(self, request: bytes) -> None:
         """Send a request. Raises LinkFailed."""
@@ -203,16 +203,15 @@ class ReadLink:
         with suppress(OSError):
             socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # that of TLS would go on without encryption
 
-    async def greet(self, greeting: bytes, context: ssl.SSLContext | None, server_name: str) -> None:
+    async def greet(self, preface: bytes, greeting: bytes, context: ssl.SSLContext | None, server_name: str) -> None:
         """Join a login, on the event loop. Raises the worker's refusal; LinkFailed; OSError."""
-        await self.send(PREFACE)
+        await self.send(preface)
         await self._receive(echo := self._head[: len(PREFACE)])
         if bytes(echo) != PREFACE:
             raise self._failed("it is not the port of a worker")
         if context is not None:
             tls = context.wrap_socket(self._socket, server_hostname=server_name, do_handshake_on_connect=False)
             self._socket = self._on_loop.connection = self._tls = tls
-            self._send_flags = 0
             while True:
                 try:
                     tls.do_handshake()
@@ -228,7 +227,7 @@ class ReadLink:
         """Return when the socket has taken all bytes. Raises LinkFailed."""
         while True:
             try:
-                data = data[self._socket.send(data, self._send_flags | flags) :]
+                data = data[self._socket.send(data, _NO_SIGNAL | flags if self._tls is None else 0) :]
             except _NOT_READY:
                 pass
             except OSError as error:

@@ -7,6 +7,7 @@ Rule 3: links end with their login, and when they are not used. They take at mos
 Rule 4: a forked child closes its copies, so that it neither uses the links of its parent nor keeps them open.
 Rule 5: streaming calls keep their links for long, so they take at most half of them. They fail soon after their login,
         whose keepalive notices a worker that hangs.
+Rule 6: call links are a pool of their own. A call waits for a slow handshake, since gRPC may reach the main process.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from typing import Any
 
 from pyalluxio.portable import at_fork
 from pyalluxio.wire.auth.tls import Tls, files_of
+from pyalluxio.wire.blocks.read_frames import CALL_PREFACE, PREFACE
 from pyalluxio.wire.links.direct_link import LAST_CALLS_S
 from pyalluxio.wire.links.read_link import ReadLink, close_all
 from pyalluxio.wire.links.socket_waits import connect
@@ -61,12 +63,13 @@ at_fork(after_in_child=_close_inherited)
 class ReadLinks:
     """The offer of the worker at `address` ("host:port"). Only `idle` may be used outside the event loop."""
 
-    def __init__(self, address: str, port: int, greeting: bytes, tls: Tls | None) -> None:
+    def __init__(self, address: str, port: int, greeting: bytes, tls: Tls | None, *, for_calls: bool = False) -> None:
         self.idle: list[ReadLink] = []  # the latest last
         self._address = address
         self._port = port
         self._greeting = greeting
         self._tls = tls
+        self._for_calls = for_calls
         self._loop = asyncio.get_running_loop()
         self._process_id = os.getpid()
         self._links: weakref.WeakSet[ReadLink] = weakref.WeakSet()
@@ -90,14 +93,20 @@ class ReadLinks:
                 task = self._loop.create_task(self._open(), name="read-link", context=Context())
                 self._opening.add(task)
                 task.add_done_callback(self._opening.discard)
-                if self._open_at_s or not (await asyncio.wait([task], timeout=OPEN_WAIT_S))[0]:
+                if self._open_at_s or not await self._ends_in_time(task):
                     self._open_at_s = self._loop.time() + OPEN_TIMEOUT_S
+
+    async def _ends_in_time(self, opening: asyncio.Task[None]) -> bool:
+        await asyncio.wait([opening], timeout=OPEN_WAIT_S)
+        if self._for_calls and self._places and not opening.done():  # it has connected, so there is no firewall
+            await asyncio.wait([opening], timeout=OPEN_TIMEOUT_S)
+        return opening.done()
 
     async def take_for_call(self) -> ReadLink | None:
         """Like `take`, for a streaming call."""
         calls_max = _links_max() // 2
         is_full = len(_ALL) >= calls_max and sum(link.has_call for link in _all_links()) >= calls_max
-        return None if is_full or self._tls is not None else await self.take()
+        return None if is_full else await self.take()
 
     def _may_open(self) -> bool:
         if self._is_ended or self._loop.time() < self._open_at_s:
@@ -121,15 +130,17 @@ class ReadLinks:
                 _ALL.add(weakref.ref(link, _ALL.discard))
                 self._links.add(link)
                 context = None if self._tls is None else files_of(self._tls).read().client
-                await link.greet(self._greeting, context, host.removesuffix("."))
+                preface = CALL_PREFACE if self._for_calls else PREFACE
+                await link.greet(preface, self._greeting, context, host.removesuffix("."))
             link.release()
             link, self._pause_s, self._open_at_s = None, 0.0, 0.0
             if self._idle_check is None:
                 self._close_unused()
         except Exception as error:  # without a pause, `take` would try again for ever
             if not self._pause_s:
-                text = "Reads from %s use gRPC, which is slower: cannot use its port %d (%s)."
-                log.info(text, self._address, self._port, str(error) or "no answer")
+                text = "%s %s use gRPC, which is slower: cannot use its port %d (%s)."
+                what = "Writes to" if self._for_calls else "Reads from"
+                log.info(text, what, self._address, self._port, str(error) or "no answer")
             self._pause_s = min(max(OPEN_AGAIN_AFTER_S, 2 * self._pause_s), OPEN_AGAIN_AFTER_MAX_S)
             self._open_at_s, self._places = self._loop.time() + self._pause_s, []
         finally:

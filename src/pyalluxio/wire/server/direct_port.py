@@ -31,7 +31,7 @@ from google.protobuf.message import DecodeError
 from pyalluxio.errors import AlluxioError, RemoteProtocolError, Status, Unauthenticated, Unavailable
 from pyalluxio.fairness.intake import Intake
 from pyalluxio.wire.auth.tls import ServerContexts
-from pyalluxio.wire.blocks.read_frames import PREFACE
+from pyalluxio.wire.blocks.read_frames import CALL_PREFACE, PREFACE
 from pyalluxio.wire.budget import CALL_BYTES, Account, Budget, message_too_large
 from pyalluxio.wire.gen import sasl_pb2
 from pyalluxio.wire.links import call_frames
@@ -83,7 +83,7 @@ class DirectPort:
         self.is_stopping = False
         self.gate = gate
         self.contexts: ServerContexts | None = None
-        self.take_read_link: Callable[[int], None] | None = None
+        self.takers: dict[bytes, Callable[[int], None]] = {}  # of links, by preface
         self._listener: Listener | None = None
 
     async def start(self, host: str, port: int) -> int:
@@ -119,10 +119,10 @@ class DirectPort:
         for link in list(self.links):
             link.close()
 
-    def pass_read_links(self, take: Callable[[int], None]) -> None:
-        """Have `take` called with the descriptor of each read link, which it has to close."""
+    def pass_links(self, take_read_link: Callable[[int], None], take_call_link: Callable[[int], None]) -> None:
+        """Have a function called with the descriptor of each link of its kind, which it has to close."""
         assert self._listener is not None, "the port has started"
-        self.take_read_link = take
+        self.takers = {PREFACE: take_read_link, CALL_PREFACE: take_call_link}
         self._listener.passing_max = self._listener.connections_max
 
     def require_place(self) -> None:
@@ -257,13 +257,13 @@ class _Link(asyncio.Protocol):
             return b""
 
     def data_received(self, data: bytes) -> None:
-        if self._first_bytes is not None and self._port.take_read_link is not None:
+        if self._first_bytes is not None and (takers := self._port.takers):
             data = self._first_bytes = self._first_bytes + data
-            if data == PREFACE:
+            if data in takers:
                 with suppress(OSError):  # no descriptor is free, and the client uses gRPC
-                    self._port.take_read_link(os.dup(self._socket.transport.get_extra_info("socket").fileno()))
+                    takers[data](os.dup(self._socket.transport.get_extra_info("socket").fileno()))
                 self._socket.transport.abort()
-            if PREFACE.startswith(data):
+            if any(preface.startswith(data) for preface in takers):
                 return
         self._first_bytes = None
         if self._channel_id or self._intake is None or self._port.contexts is None:

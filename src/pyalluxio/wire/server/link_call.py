@@ -1,7 +1,10 @@
-"""A streaming call on a read link, as its dispatcher sees it. Each request is received straight into its own buffer.
+"""A streaming call on a link, as its dispatcher sees it. Each request is received straight into its own buffer.
 
 The socket is read only when the handler asks for a request, so TCP paces the client, and a call holds one request in
 the server's `Budget`. A client that closes the link cancels the call, also if its last request has arrived.
+
+With TLS, records are decrypted into that buffer. Only those at its ends are copied, since they may have bytes of the
+next request.
 """
 
 from __future__ import annotations
@@ -17,14 +20,21 @@ from pyalluxio.wire.blocks import read_frames
 from pyalluxio.wire.blocks.buffers import blank
 from pyalluxio.wire.blocks.read_frames import LAST, MESSAGE
 from pyalluxio.wire.budget import CALL_BYTES, Account, message_too_large
+from pyalluxio.wire.links.encryption import RECORD_BYTES
 
 DRAIN_TIMEOUT_S = 5.0
+DECRYPTED_AHEAD_BYTES = 2 * RECORD_BYTES
 _DRAINED_BYTES = 16 << 10
+_ENCRYPTED_BYTES_MAX = 256 << 10  # of one read from the socket
+_NOTHING = memoryview(b"")
 
 
 class Link(Protocol):
     """What a call needs of its link."""
 
+    @property
+    def is_encrypted(self) -> bool: ...
+    def decrypt(self, data: memoryview, into: memoryview) -> memoryview: ...
     def send(self, head: bytes) -> None: ...
     def drop(self, why: str) -> None: ...
     async def until_room(self) -> None: ...
@@ -41,6 +51,7 @@ class LinkCall:
         self._loop = asyncio.get_running_loop()
         self._wake = asyncio.Event()
         self._is_watching = self._has_all_requests = self._has_succeeded = False
+        self._ahead = _NOTHING  # decrypted, and not yet asked for
         self._hang_up = select.poll()
         self._hang_up.register(connection, select.POLLRDHUP)
         account.wake, account.on_evicted = self._wake.set, lambda error: link.drop(str(error))
@@ -83,7 +94,7 @@ class LinkCall:
         self._link.send(read_frames.head(0, text=response))
 
     def end(self, status: Status, text: str) -> None:
-        self._has_succeeded = status is Status.OK and self._has_all_requests
+        self._has_succeeded = status is Status.OK and self._has_all_requests and not self._ahead
         self._link.send(read_frames.head(LAST) if status is Status.OK else read_frames.refusal(status, text))
 
     async def finish(self) -> None:
@@ -99,7 +110,7 @@ class LinkCall:
     async def _fill(self, view: memoryview) -> None:
         while view:
             try:
-                count = self._socket.recv_into(view)
+                count = self._decrypt_into(view) if self._link.is_encrypted else self._socket.recv_into(view)
             except BlockingIOError:
                 self._watch()
                 self._wake.clear()
@@ -111,6 +122,22 @@ class LinkCall:
                 await self._until_cancelled()
             self._account.moved_bytes += count
             view = view[count:]
+
+    def _decrypt_into(self, view: memoryview) -> int:
+        """Like the socket's `recv_into`. A read may complete an earlier record, so it leaves room for one."""
+        if not self._ahead:
+            if not (data := self._socket.recv(min(max(len(view) - RECORD_BYTES, RECORD_BYTES), _ENCRYPTED_BYTES_MAX))):
+                return 0
+            room_bytes = len(data) + RECORD_BYTES
+            into = view if len(view) >= room_bytes else memoryview(bytearray(room_bytes))
+            if not (plain := self._link.decrypt(memoryview(data), into)):
+                raise BlockingIOError
+            if into is view:
+                return len(plain)
+            self._ahead = plain
+        count = min(len(view), len(self._ahead))
+        view[:count], self._ahead = self._ahead[:count], self._ahead[count:] or _NOTHING
+        return count
 
     async def _until_cancelled(self) -> None:
         """Have the link cancel the call. Raising here would let that cancellation interrupt the handler's clean-up."""

@@ -53,7 +53,7 @@ from pyalluxio.wire.server.dispatcher import Dispatcher
 from pyalluxio.wire.server.engine import Gate, ServerOptions
 from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.wire.server.http2.listening import peer_name
-from pyalluxio.wire.server.link_call import LinkCall
+from pyalluxio.wire.server.link_call import DECRYPTED_AHEAD_BYTES, LinkCall
 
 log = logging.getLogger(__name__)
 
@@ -103,14 +103,17 @@ class ReadPort:
         self._idle_s = options.idle_ms / 1000
         self._sweep_timer: asyncio.TimerHandle | None = None
 
-    def adopt(self, descriptor: int) -> None:
-        """Serve a connection whose preface has been read; it is closed here."""
+    def adopt(self, descriptor: int, must_move: Callable[[], bool] = lambda: False) -> None:
+        """Serve a connection whose preface has been read; it is closed here.
+
+        must_move  is asked before each call. If true, the link is closed, and its client opens another
+        """
         if self.is_stopping or not open_files.has_room_for_connection(descriptor):
             os.close(descriptor)
             return
         if len(self.ungreeted) >= min(UNGREETED_MAX, open_files.share(DESCRIPTORS_SHARE)):
             next(iter(self.ungreeted)).drop("it has not greeted, and its place is needed")
-        ReadLink(self, socket.socket(fileno=descriptor))
+        ReadLink(self, socket.socket(fileno=descriptor), must_move)
         self._sweep_timer = self._sweep_timer or self.loop.call_later(SWEEP_S, self._sweep)
 
     def admit(self, link: ReadLink) -> None:
@@ -161,13 +164,14 @@ class ReadLink:
 
     call: Call
 
-    def __init__(self, port: ReadPort, connection: socket.socket) -> None:
+    def __init__(self, port: ReadPort, connection: socket.socket, must_move: Callable[[], bool]) -> None:
         self.identity = ANONYMOUS
         self.channel_id = ""  # until the greeting
         self.is_busy = self.is_stopped = False
         self.may_rest: Callable[[], bool] | None = None
         self.used_s = port.ungreeted[self] = now_s()
         self._port = port
+        self._must_move = must_move
         self._socket = connection
         self._descriptor = connection.fileno()  # -1 once it is dropped
         self._session: TlsSession | None = None
@@ -247,7 +251,8 @@ class ReadLink:
                 self.drop("its client has left")
                 return
             if self._port.contexts is not None:
-                data = self._decrypt(self._port.contexts, data)
+                self._session = self._session or accept(self._port.contexts, self._port.budget, self.drop)
+                data = bytes(self.decrypt(memoryview(data), memoryview(bytearray(len(data) + RECORD_BYTES))))
         except BlockingIOError:
             return
         except OSError as error:  # also of TLS
@@ -255,11 +260,11 @@ class ReadLink:
             return
         self._take(self._input + data)
 
-    def _decrypt(self, contexts: ServerContexts, data: bytes) -> bytes:
-        session = self._session = self._session or accept(contexts, self._port.budget, self.drop)
-        if session is None:
-            return b""
-        plain = bytes(session.decrypt(memoryview(data), memoryview(bytearray(len(data) + RECORD_BYTES))))
+    def decrypt(self, data: memoryview, into: memoryview) -> memoryview:
+        """Like `TlsSession.decrypt`; the end of the session is an error, too."""
+        if (session := self._session) is None:
+            return _NOTHING
+        plain = session.decrypt(data, into)
         if output := session.take_output():
             self._write(b"".join(output))
         if session.has_ended:
@@ -353,10 +358,14 @@ class ReadLink:
         self._start(self._finish(CALL_NAMES[kind], rest))
 
     def _begin_call(self, head: bytes) -> None:
+        if self._must_move():
+            self.drop("its calls belong to another process")
+            return
         port, (path, headers) = self._port, parse_head(head)
         handler, account = port.dispatcher.handlers.get(path), Account(port.budget, self._account.user)
-        has_room = len(port.calls) < _links_max() // 2 and account.hold_small(2 * CALL_BYTES + len(head))
-        if handler and handler.authenticated and handler.method.client_streaming and has_room and not self.is_encrypted:
+        held_bytes = 2 * CALL_BYTES + len(head) + (DECRYPTED_AHEAD_BYTES if self.is_encrypted else 0)
+        has_room = len(port.calls) < _links_max() // 2 and account.hold_small(held_bytes)
+        if handler and handler.authenticated and handler.method.client_streaming and has_room:
             self.call = Call(self.identity, self.channel_id, headers, self)
             port.calls[self] = LinkCall(self, self._socket, account, port.message_bytes_max)
             self._start(self._serve(handler, account))

@@ -214,7 +214,7 @@ class SaslService:
         if self.offer is not None and first.directVersion == VERSION:
             reply.directPort, reply.directSecret, reply.rpcPort = self.offer
             if self.offers_reads:
-                reply.readPort = self.offer.port
+                reply.readPort = reply.callPort = self.offer.port
         return reply
 
     async def _until_ended(self, messages: _Messages, ended: asyncio.Future[AlluxioError]) -> AlluxioError | None:

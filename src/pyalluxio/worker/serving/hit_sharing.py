@@ -1,10 +1,13 @@
 """What lets each process of a worker answer hits: the index of blocks, a log for its hits, and a share of the links.
 
     main process      the directories, with the descriptor of the index; then the descriptor of a log
-    serving process   an empty message for each read link that it is ready to take
+    serving process   an empty message for each link that it is ready to take
     main process      the descriptor of a link
 
-Links go to the processes in turn. One that is stuck, or stops, asks for no more, and is passed over.
+Read links go to all processes in turn. One that is stuck, or stops, asks for no more, and is passed over.
+
+Call links carry writes, which would keep the main process from the work that only it can do. So they go to the serving
+processes in turn, and wait if none is ready. The main process serves them only as long as it is alone.
 """
 
 from __future__ import annotations
@@ -21,8 +24,9 @@ from pyalluxio.errors import Unavailable
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.blocks.read_frames import IS_AHEAD, STORAGE_WAIT_S
+from pyalluxio.wire.server import open_files
 from pyalluxio.wire.server.handlers import Call
-from pyalluxio.wire.server.read_port import ReadPort
+from pyalluxio.wire.server.read_port import DESCRIPTORS_SHARE, ReadPort
 from pyalluxio.wire.server.server import Server
 from pyalluxio.worker.access.guard import Guard
 from pyalluxio.worker.disk.block_index import BlockIndex
@@ -44,6 +48,8 @@ from pyalluxio.worker.serving.messages import opening, packed, unpacked
 
 # So many links may be on their way to one process.
 LINKS_AHEAD = 16
+# They wait at most until a stuck process is killed. Further clients use gRPC.
+WAITING_LINKS_MAX = 256
 
 
 class SharedHits:
@@ -73,14 +79,16 @@ class SharedHits:
         reads.at_once = partial(self.replies.at_once, is_checked=True)
         self._turns: deque[Exchange | None] = deque([None])  # None: this process
         self._wanted_links: dict[Exchange, int] = {}
+        self._call_turns: deque[Exchange] = deque()
+        self._call_links: deque[tuple[ReadPort, int]] = deque()  # that wait for a process
 
     def close(self) -> None:
         self._on_close.close()
 
     def serve_links(self, server: Server) -> None:
-        """Have the direct port of the main process's server take read links, if there is one."""
+        """Have the direct port of the main process's server take links, if there is one."""
         if server.direct is not None and (port := server.serve_reads(self.replies.answer)) is not None:
-            server.direct.pass_read_links(partial(self._hand_out, port))
+            server.direct.pass_links(partial(self._hand_out, port), partial(self._queue_call_link, port))
 
     def _hand_out(self, own: ReadPort, descriptor: int) -> None:
         self._turns.rotate()
@@ -88,7 +96,26 @@ class SharedHits:
             self._turns.rotate()
         if exchange is None:
             own.adopt(descriptor)
-            return
+        else:
+            self._pass(exchange, descriptor)
+
+    def _queue_call_link(self, own: ReadPort, descriptor: int) -> None:
+        self._call_links.append((own, descriptor))
+        self._hand_out_call_links()
+        if len(self._call_links) > min(WAITING_LINKS_MAX, open_files.share(DESCRIPTORS_SHARE)):
+            os.close(self._call_links.popleft()[1])
+
+    def _hand_out_call_links(self) -> None:
+        turns = self._call_turns
+        while self._call_links and not turns:
+            own, descriptor = self._call_links.popleft()
+            own.adopt(descriptor, must_move=lambda: bool(turns))
+        while self._call_links and any(self._wanted_links.values()):
+            turns.rotate()
+            if self._wanted_links[turns[0]]:
+                self._pass(turns[0], self._call_links.popleft()[1])
+
+    def _pass(self, exchange: Exchange, descriptor: int) -> None:
         with suppress(OSError):  # no descriptor is free, and the client uses gRPC
             exchange.post(b"", descriptor)
             self._wanted_links[exchange] -= 1
@@ -105,9 +132,15 @@ class SharedHits:
             try:
                 while await exchange.receive() is not None:
                     self._wanted_links[exchange] += 1
+                    if exchange not in self._call_turns:  # not sooner: it is still starting
+                        self._call_turns.append(exchange)
+                    self._hand_out_call_links()
             finally:
                 self._turns.remove(exchange)
                 del self._wanted_links[exchange]
+                if exchange in self._call_turns:
+                    self._call_turns.remove(exchange)
+                self._hand_out_call_links()
 
     @asynccontextmanager
     async def opened(self, call: Call, request: Any, *, finishes: bool = True) -> AsyncIterator[Source]:
