@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Self
 
 from fsspec.asyn import AbstractAsyncStreamedFile, AsyncFileSystem
 
@@ -51,14 +51,17 @@ class AsyncAlluxioFile(AbstractAsyncStreamedFile):  # type: ignore[misc]
 
     async def discard(self) -> None:
         """Drop what was written; a file that it was to replace stays."""
-        if not self.closed and isinstance(self._core, AsyncFileWriter):
+        if isinstance(self._core, AsyncFileWriter):
             self.closed = True
             await self._core.cancel()
 
-    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if kind is not None:
-            await self.discard()
-        await self.close()
+    async def __aenter__(self) -> Self:
+        await self._core.__aenter__()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *rest: object) -> None:
+        self.closed = True
+        await self._core.__aexit__(kind, *rest)
 
     def __del__(self) -> None:
         return  # the loop may have ended; what was not closed is not completed

@@ -265,6 +265,7 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
             self.closed = True
             if on_close is OnClose.DISCARD:
                 self.discard()
+                self._on_error.report_discard()
             return
         super().close()
         self._buffered = b""

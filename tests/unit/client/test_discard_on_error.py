@@ -6,15 +6,18 @@ import asyncio
 import contextlib
 import io
 import opcode
+import subprocess
+import sys
 from collections.abc import AsyncIterator, Iterator
 from types import TracebackType
 
 import pytest
 
 from pyalluxio.client.write import discard_on_error
-from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose, require_known_python
+from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.errors import Unimplemented
-from tests.support.client.small_cluster import small_cluster
+from pyalluxio.fsspec import AlluxioFileSystem
+from tests.support.client.small_cluster import SmallCluster, small_cluster
 
 
 class File(io.RawIOBase):
@@ -140,26 +143,89 @@ def unchecked() -> Iterator[None]:
 
 @pytest.mark.usefixtures("unchecked")
 def test_the_self_check_passes_while_a_block_fails() -> None:
-    """The first file of a program may be the report of a failure."""
+    """That is when it usually runs."""
     with pytest.raises(KeyError), contextlib.ExitStack() as stack:
-        stack.callback(require_known_python)
+        stack.callback(discard_on_error._passes_self_check)
         raise KeyError
+    assert discard_on_error._passes_self_check()
 
 
 @pytest.mark.usefixtures("unchecked")
 @pytest.mark.parametrize(
     ("name", "value"),
-    [("_LEAVES_WITH", None), ("_LEAVES_WITH", opcode.opmap["CALL"]), ("_AWAITING", ()), ("_AWAITING", None)],
+    [("_LEAVES_WITH", None), ("_LEAVES_WITH", opcode.opmap["CALL"]), ("_awaiting", frozenset), ("_awaiting", None)],
     ids=["no such instruction", "every call looks like it", "another await", "the check raises"],
 )
-async def test_an_unknown_python_writes_nothing(monkeypatch: pytest.MonkeyPatch, name: str, value: object) -> None:
-    """It would store half-written files, or discard whole ones."""
+async def test_an_unknown_python_refuses_only_an_ambiguous_close(
+    monkeypatch: pytest.MonkeyPatch, name: str, value: object
+) -> None:
+    """A guess would store half-written files, or silently discard whole ones."""
+    monkeypatch.setattr(discard_on_error, name, value)
     async with small_cluster() as cluster:
-        await cluster.fs.write_bytes("/f", b"old", write_type="MUST_CACHE")
-        discard_on_error._passes_self_check.cache_clear()
-        monkeypatch.setattr(discard_on_error, name, value)
-        for path in ("/f", "/new"):
-            with pytest.raises(Unimplemented, match=r"Cannot write files with CPython 3\..* Use CPython 3\.11"):
-                await cluster.fs.create_file(path, overwrite=True)
-        assert await cluster.fs.read_bytes("/f") == b"old"
-        assert not await cluster.fs.exists("/new")
+        fs = cluster.fs
+        files = [await fs.create_file(path, write_type="MUST_CACHE") for path in ("/plain", "/with", "/ambiguous")]
+        for file in files:
+            await file.write(b"data")
+        plain, with_block, ambiguous = files
+        await plain.close()
+        try:
+            raise KeyError
+        except KeyError:
+            await fs.write_bytes("/report", b"data", write_type="MUST_CACHE")
+            async with with_block:  # as servers end their files
+                pass
+            with pytest.raises(Unimplemented, match=r"/ambiguous is discarded: .* KeyError .* CPython 3\."):
+                await ambiguous.close()
+        await ambiguous.close()
+        assert [await fs.read_bytes(path) for path in ("/plain", "/with", "/report")] == [b"data"] * 3
+        assert not is_complete(cluster, "/ambiguous")
+
+
+def is_complete(cluster: SmallCluster, path: str) -> bool:
+    return path in cluster.names.files and cluster.names.files[path].completed
+
+
+WRAPPED = """
+import io, sys, fsspec, pyalluxio
+from pyalluxio.client.write import discard_on_error
+from pyalluxio.errors import Unimplemented
+
+discard_on_error._LEAVES_WITH = None
+target = sys.argv[1]
+for name, fs in ("own", pyalluxio.FileSystem(target)), ("fsspec", fsspec.filesystem("alluxio", target=target)):
+    with io.TextIOWrapper(fs.open(f"/{name}-whole", "wb")) as text:
+        text.write("whole")
+    try:
+        with io.TextIOWrapper(fs.open(f"/{name}-half", "wb")) as text:
+            text.write("half")
+            raise KeyError
+    except Unimplemented as error:
+        print(type(error.__context__).__name__)
+    text.close()
+"""
+
+
+async def test_wrapped_files_on_an_unknown_python() -> None:
+    """A refused file must stay discarded: wrappers close it again when they are freed."""
+    async with small_cluster() as cluster:
+        command = [sys.executable, "-c", WRAPPED, f"127.0.0.1:{cluster.masters[0].port}"]
+        output = await asyncio.to_thread(subprocess.check_output, command, text=True, timeout=120)
+        assert output.split() == ["KeyError"] * 2
+        for name in ("own", "fsspec"):
+            assert await cluster.fs.read_bytes(f"/{name}-whole") == b"whole"
+            assert not is_complete(cluster, f"/{name}-half")
+
+
+async def test_an_async_file_of_fsspec_leaves_close_to_its_own_block() -> None:
+    """A `close` in a `finally` clause would store half of the file."""
+    async with small_cluster() as cluster:
+        fs = AlluxioFileSystem(f"127.0.0.1:{cluster.masters[0].port}", asynchronous=True, skip_instance_cache=True)
+        with pytest.raises(KeyError):
+            async with await fs.open_async("/half", "wb") as file:
+                try:
+                    await file.write(b"half")
+                    raise KeyError
+                finally:
+                    await file.close()
+        await (await fs.client()).close()
+        assert not is_complete(cluster, "/half")

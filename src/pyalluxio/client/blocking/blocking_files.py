@@ -186,6 +186,7 @@ class FileWriter(io.RawIOBase):
         on_close = self._on_error.on_close()
         if on_close is OnClose.DISCARD:
             self.cancel()
+            self._on_error.report_discard()
         return on_close is OnClose.COMPLETE
 
     def close(self) -> None:

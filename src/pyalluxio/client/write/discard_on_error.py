@@ -10,8 +10,9 @@ handles and PyArrow's writers, which own the file below them. Half a file must n
 
 Python has no interface that tells the last two cases apart: in both, `close` has no arguments and `sys.exception()` is
 the same. A simpler rule would either publish half a file or discard a whole one. So the instruction that each caller is
-executing decides. Instructions may change with any release of Python, which is why `require_known_python` tries the
-method out before the first file is created.
+executing decides. Instructions may change with any release of Python, so the first such `close` tries the method out.
+If it does not work, that `close` discards the file and raises. Nothing else looks at instructions, and servers never
+get there, because they end each file by its own `with` block.
 
 A forked child inherits the open files of its parent, and closes them when it leaves their `with` blocks or ends. They
 still belong to the parent, so in the child they count as closed, and neither `close` nor `cancel` does anything.
@@ -24,7 +25,7 @@ import functools
 import logging
 import platform
 import sys
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from enum import Enum
 from opcode import opmap
 from types import FrameType
@@ -35,8 +36,6 @@ from pyalluxio.portable import at_fork
 log = logging.getLogger(__name__)
 
 _LEAVES_WITH = opmap.get("WITH_EXCEPT_START")  # calls `__exit__` or `__aexit__` with the exception
-# In an `async with`, these follow it, and await the result of `__aexit__`.
-_AWAITING = frozenset(map(opmap.get, ("GET_AWAITABLE", "PUSH_NULL", "LOAD_CONST", "SEND", "CACHE", "YIELD_VALUE")))
 _CLOSING = frozenset({"close", "__exit__", "__del__"})
 
 _fork_depth = 0  # each write asks for it, and the process id would take a system call
@@ -54,7 +53,7 @@ class OnClose(Enum):
     """What a `close` does."""
 
     COMPLETE = "complete"
-    DISCARD = "discard"
+    DISCARD = "discard"  # and then call `report_discard`
     WAIT = "wait"  # the end of the file's own `with` block decides, or the process that opened it
 
 
@@ -113,25 +112,20 @@ class DiscardOnError:
         if self._is_in_with:
             self.is_waiting = True
             return OnClose.WAIT
-        if not any(map(_is_leaving_with, _callers())):
+        if _passes_self_check() and not any(map(_is_leaving_with, _callers())):
             return OnClose.COMPLETE
-        log.warning(
-            "%s is discarded, because %s ended the `with` block that wrote it.", self._path, type(error).__name__
-        )
         return OnClose.DISCARD
 
-
-def require_known_python() -> None:
-    """Raise Unimplemented if this interpreter does not show that an exception is ending a `with` block.
-
-    Call it before a file is created, so that nothing has been replaced or written when it fails.
-    """
-    if not _passes_self_check():
-        raise Unimplemented(
-            f"Cannot write files with {platform.python_implementation()} {platform.python_version()}: pyalluxio cannot "
-            "detect there that an exception ends a `with` block, and would store half-written files. Use CPython 3.11 "
-            "to 3.14, or upgrade pyalluxio."
-        )
+    def report_discard(self) -> None:
+        """Log that `close` has discarded the file, or raise Unimplemented if the program may not have failed at all."""
+        error = type(sys.exception()).__name__
+        if not _passes_self_check():
+            raise Unimplemented(
+                f"{self._path} is discarded: it was closed while {error} was being handled, and on "
+                f"{platform.python_implementation()} {platform.python_version()} pyalluxio cannot detect whether that "
+                "error interrupted the writing. Give the file a `with` block of its own, or upgrade pyalluxio."
+            )
+        log.warning("%s is discarded, because %s ended the `with` block that wrote it.", self._path, error)
 
 
 @functools.cache
@@ -188,9 +182,21 @@ class _Probe:
 def _is_leaving_with(frame: FrameType) -> bool:
     """Return whether a frame is leaving a `with` or `async with` block by an exception."""
     code, offset = frame.f_code.co_code, frame.f_lasti
-    while offset > 0 and code[offset] in _AWAITING:
+    while offset > 0 and code[offset] in _awaiting():
         offset -= 2  # the size of an instruction
     return offset >= 0 and code[offset] == _LEAVES_WITH
+
+
+@functools.cache
+def _awaiting() -> frozenset[int]:
+    """Return the instructions that this interpreter compiles an `await` to, such as that of `__aexit__`."""
+
+    async def sample(work: Awaitable[None]) -> None:
+        await work
+
+    instructions = sample.__code__.co_code[::2]
+    first = instructions.index(opmap["GET_AWAITABLE"])
+    return frozenset(instructions[first : instructions.index(opmap["YIELD_VALUE"], first) + 1])
 
 
 def _is_closing() -> bool:

@@ -16,7 +16,7 @@ from pyalluxio.client.file_info import BlockInfo, WorkerAddress
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.client.write.attempt import Attempt, WriteOptions
 from pyalluxio.client.write.block_links import LinkedWrite
-from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose, require_known_python
+from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.plan import Plan, Support, WritePlan, choose_plan
 from pyalluxio.client.write.small import NeedsStream, SmallWrite
@@ -63,7 +63,6 @@ class AsyncFileWriter:
         creating        the options of CreateFile
         may_start_over  the caller writes the file again if it `is_refused`, so the master may just reserve it
         """
-        require_known_python()
         # A file that is written through needs its inode first: that hides its object until it has its attributes.
         if may_start_over and not options.is_through:
             plan = _plan_for(context, creating, options, creating.lengthBytes, knows_ids=True)
@@ -198,6 +197,7 @@ class AsyncFileWriter:
             return
         if on_close is OnClose.DISCARD:
             await self.cancel()
+            self._on_error.report_discard()
             return
         self._state = State.CLOSING
         try:

@@ -114,9 +114,8 @@ class Streamed:
     async def complete(self, length: int) -> FileInfo:
         """Complete the file with this length; return the status with which it was created."""
         await self.write(length, b"")
-        writer = await self._drained()
-        await writer.close()
-        return writer.status
+        async with await self._drained() as writer:
+            return writer.status
 
     async def discard(self) -> None:
         sending, self._sending = self._sending, None
