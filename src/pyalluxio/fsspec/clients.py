@@ -14,6 +14,8 @@ import os
 from collections.abc import AsyncGenerator, Mapping
 from weakref import WeakSet
 
+from fsspec import asyn
+
 from pyalluxio import conf
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.append.files import flush_unclosed
@@ -29,6 +31,12 @@ CLOSE_TIMEOUT_S = 5.0
 _ALL: WeakSet[Clients] = WeakSet()
 _CLOSING: set[concurrent.futures.Future[None]] = set()
 at_fork(after_in_child=_CLOSING.clear)
+
+# A forked child inherits fsspec's loop without the thread that runs it, so its first call would wait forever. fsspec
+# 2025.3.0 leaves that to the program, and later versions drop the loop but keep its lock. `reset_lock` drops both.
+at_fork(after_in_child=asyn.reset_lock)
+if asyn.iothread[0] is not None and not asyn.iothread[0].is_alive():  # the fork came before this import
+    asyn.reset_lock()
 
 
 @atexit.register

@@ -56,6 +56,20 @@ fork_inside(file, function, begin, lambda: fs.read_bytes("/f"))
 print(fs.read_bytes("/f"))
 """
 
+LOOP_OF_FSSPEC = """
+import fsspec.asyn, signal
+
+def read():
+    return fsspec.filesystem("alluxio", target=sys.argv[2]).cat("/f")
+
+exec(sys.argv[1])
+if not os.fork():
+    signal.alarm(50)
+    print(read(), flush=True)
+    os._exit(0)
+assert os.wait()[1] == 0
+"""
+
 CERTIFICATES = """
 from pyalluxio.wire.auth.tls import Tls, files_of
 
@@ -101,6 +115,19 @@ async def test_a_fork_while_prefetching_begins(place: tuple[str, str, str]) -> N
         target = f"127.0.0.1:{cluster.masters[0].port}"
         printed = await asyncio.to_thread(run_python, "-c", SHARED + DATA_LOADER, *place, target, timeout_s=TIMEOUT_S)
     assert printed == "b'data'\n" * 2
+
+
+@pytest.mark.parametrize(
+    "in_parent",
+    ["read()", "fsspec.asyn.get_loop()", "import pyalluxio.fsspec; fsspec.asyn.get_lock().acquire()"],
+    ids=["used by us", "used by another file system", "being created"],
+)
+async def test_a_child_does_not_wait_for_the_loop_of_fsspec(in_parent: str) -> None:
+    """Its thread stays in the parent. With fsspec 2025.3.0, which `datasets` 4.0 requires, loaders would hang."""
+    async with small_cluster() as cluster:
+        await cluster.fs.write_bytes("/f", b"data", write_type="MUST_CACHE")
+        words = ("-c", SHARED + LOOP_OF_FSSPEC, in_parent, f"127.0.0.1:{cluster.masters[0].port}")
+        assert await asyncio.to_thread(run_python, *words, timeout_s=TIMEOUT_S) == "b'data'\n"
 
 
 def test_a_fork_while_certificates_are_checked(tmp_path: Path) -> None:
