@@ -32,6 +32,7 @@ class LazyGroup(click.Group):
         super().__init__(name, help=help, context_settings=HELP_NAMES, epilog=epilog, no_args_is_help=False)
         self.places = places
         self.invoke_without_command = True
+        self.callback = _show_usage_without_command
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted({*self.places, *self.commands})
@@ -57,13 +58,6 @@ class LazyGroup(click.Group):
             raise click.UsageError(f'Unknown command "{args[0]}".{nearest(args[0], self.list_commands(ctx))}', ctx)
         return super().resolve_command(ctx, args)
 
-    def invoke(self, ctx: click.Context) -> object:
-        # Without a command: the usage, which is an answer and no error.
-        if not ctx._protected_args and not ctx.args:
-            click.echo(ctx.get_help())
-            return None
-        return super().invoke(ctx)
-
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         rows = [(name, self._summary(ctx, name)) for name in self.list_commands(ctx)]
         with formatter.section("Commands"):
@@ -75,6 +69,13 @@ class LazyGroup(click.Group):
             return "" if place.hidden else place.summary
         command = self.commands[name]
         return "" if command.hidden else command.get_short_help_str(limit=100)
+
+
+def _show_usage_without_command() -> None:
+    """Print the help of a group that was called alone, which is not an error."""
+    context = click.get_current_context()
+    if context.invoked_subcommand is None:
+        click.echo(context.get_help())
 
 
 def nearest(word: str, known: Sequence[str]) -> str:

@@ -332,7 +332,7 @@ def _compiled_encoder(attributes: dict[str, Any]) -> Callable[[Any], bytes]:
             parts.append(f'b"".join({items}) if (value := entry.{attribute}) else b""')
             continue
         write = known[f"write_{attribute}"] = _writer(field)
-        if field.is_repeated:
+        if _is_repeated(field):
             items = f"[{tag!r} + write_{attribute}(item) for item in value]"
             parts.append(f'b"".join({items}) if (value := entry.{attribute}) else b""')
         elif attribute in _UNIQUE or (field.type == field.TYPE_STRING and attribute not in _RECURRING_TEXTS):
@@ -381,7 +381,7 @@ def _compiled_decoder(cls: type[Struct], attributes: dict[str, Any]) -> Callable
             value += ' + ""'
         if name in defaults or field.message_type is not None:
             known[f"default_{name}"] = defaults.get(name)
-            is_given = f"m.{field.name}" if field.is_repeated else f'm.HasField("{field.name}")'
+            is_given = f"m.{field.name}" if _is_repeated(field) else f'm.HasField("{field.name}")'
             value = f"{value} if {is_given} else default_{name}"
         arguments.append(value if len(arguments) == position else f"{name}={value}")
     exec(f"def decode(m):\n    return cls({', '.join(arguments)})", known)
@@ -393,6 +393,11 @@ def _map_item(field: Any) -> str:
     value = field.message_type.fields_by_name["value"]
     encoded = "item[1]" if value.type == value.TYPE_BYTES else "item[1].encode()"
     return f'b"\\x0a" + sized(item[0].encode()) + b"\\x12" + sized({encoded})'
+
+
+def _is_repeated(field: Any) -> bool:
+    """Return whether a field is a list or map. protobuf 5.29 and 6.30 have only `label`, which version 7 lacks."""
+    return bool(field.is_repeated if hasattr(field, "is_repeated") else field.label == field.LABEL_REPEATED)
 
 
 def _tag(field: Any) -> bytes:
@@ -410,7 +415,7 @@ def _reader(field: Any) -> Callable[[Any], Any] | None:
         return _text_map if field.message_type.fields_by_name["value"].type == field.TYPE_STRING else _bytes_map
     if field.enum_type is not None:
         return _ENUMS[field.enum_type.full_name]
-    if not field.is_repeated:
+    if not _is_repeated(field):
         return None
     return _texts if field.type == field.TYPE_STRING else tuple
 

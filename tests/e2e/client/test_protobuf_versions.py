@@ -1,4 +1,4 @@
-"""The client beside the versions of protobuf and grpcio that other libraries of a program ask for."""
+"""Client and servers beside the versions of protobuf and grpcio that other libraries of a program ask for."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ ROOT = Path(__file__).resolve().parents[3]
 # The first pair is what pyproject.toml allows at least.
 PAIRS = [
     ("protobuf==5.29.*", "grpcio==1.66.*"),
+    ("protobuf==6.30.*", "grpcio==1.71.*"),
     ("protobuf==6.*", "grpcio==1.76.*"),
     ("protobuf==7.*", "grpcio==1.86.*"),
 ]
@@ -46,6 +47,7 @@ def test_the_client_with_other_versions(protobuf: str, grpcio: str, tmp_path: Pa
     assert found[0].startswith(protobuf.partition("==")[2].rstrip("*"))
     assert found[2].startswith(str(tmp_path))
     run("-m", "pytest", "-q", "-n", "0", "tests/unit/client/test_files.py", "tests/unit/client/test_other_processes.py")
+    run("-m", "pytest", "-q", "-n", "0", "tests/unit/journal/test_codec.py", "tests/e2e/test_main_job.py")
 
 
 def test_the_oldest_versions_are_those_of_the_package() -> None:

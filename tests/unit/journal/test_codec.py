@@ -6,6 +6,7 @@ import re
 import typing
 
 import pytest
+from google.protobuf.message_factory import GetMessageClass
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -126,7 +127,8 @@ def test_every_variant_of_the_message_is_read() -> None:
 def _smallest(field: typing.Any) -> dict[str, object]:
     """Return values for the required fields of a payload, and only those."""
     kinds = {field.TYPE_STRING: "x", field.TYPE_ENUM: 1, field.TYPE_BOOL: True}
-    return {f.name: kinds[f.type] for f in field.message_type.fields if f.is_required}
+    required = GetMessageClass(field.message_type)().FindInitializationErrors()
+    return {f.name: kinds[f.type] for f in field.message_type.fields if f.name in required}
 
 
 GOLDEN = [

@@ -26,7 +26,7 @@ MISSING = {
 PLURALS = {"job_masters": "job_master", "job_workers": "job_worker"}
 
 
-class Target(click.Choice[str]):
+class Target(click.Choice):  # type: ignore[type-arg]  # click 8.1 cannot subscript it
     """One of the targets; processes that only Alluxio has are skipped or refused with an explanation."""
 
     def __init__(self, *more: str) -> None:
