@@ -21,13 +21,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
-from pyalluxio import system_calls
-
 # Output beyond this is dropped: a report has some kB.
 OUTPUT_BYTES_MAX = 16 << 20
 LINES_MAX = 200
 LINE_LENGTH_MAX = 4096
 CHUNK_BYTES = 1 << 16
+# The ends of processes are polled, since not every Linux has descriptors for them.
+POLL_S = 0.02
 # The last output of a process may arrive after its end.
 OUTPUT_DELAY_S = 0.5
 # A terminated process has this long to undo its work; then it is killed.
@@ -94,9 +94,10 @@ def run(
 
 def _wait(selector: selectors.BaseSelector, running: Sequence[_Running]) -> None:
     if running:
-        next_end_s = min(each.ends_s for each in running) - time.monotonic()
-        for key, _ in selector.select(max(0.0, next_end_s)):
+        for key, _ in selector.select(POLL_S):
             key.data()
+        for each in running:
+            each.note_end()
 
 
 class _Running:
@@ -123,9 +124,8 @@ class _Running:
             )
         assert self._process.stdout is not None
         assert self._process.stderr is not None
-        self._end = system_calls.pidfd_open(self._process.pid)
         self._open = {self._process.stdout.fileno(): self._read_output, self._process.stderr.fileno(): self._read_lines}
-        for descriptor, read in {**self._open, self._end: self._note_end}.items():
+        for descriptor, read in self._open.items():
             selector.register(descriptor, selectors.EVENT_READ, read)
         self._decoder = codecs.getincrementaldecoder("utf-8")("replace")
         self._rest = ""
@@ -158,10 +158,11 @@ class _Running:
             del self._open[descriptor]
         return chunk
 
-    def _note_end(self) -> None:
-        self._selector.unregister(self._end)
-        self.command.exit_code = self._process.wait()
-        self.ends_s = time.monotonic() + OUTPUT_DELAY_S
+    def note_end(self) -> None:
+        """Record the exit code if the process has just ended."""
+        if self.command.exit_code is None and self._process.poll() is not None:
+            self.command.exit_code = self._process.returncode
+            self.ends_s = time.monotonic() + OUTPUT_DELAY_S
 
     def is_over(self) -> bool:
         """Return whether all output has arrived, or the time for it is over."""
@@ -175,7 +176,6 @@ class _Running:
         """End the process if it still runs, with SIGTERM first, and release its resources."""
         if self.command.exit_code is None:
             self.signal(signal.SIGTERM)
-            self._selector.unregister(self._end)
             try:
                 self._process.wait(END_TIMEOUT_S)
             except subprocess.TimeoutExpired:
@@ -183,7 +183,6 @@ class _Running:
                 self._process.wait(END_TIMEOUT_S)
         for descriptor in self._open:
             self._selector.unregister(descriptor)
-        os.close(self._end)
         for stream in (self._process.stdout, self._process.stderr):
             assert stream is not None
             stream.close()

@@ -19,7 +19,9 @@ from pathlib import Path
 
 from pyalluxio import system_calls
 
+POLL_S = 0.02
 _LISTEN = "0A"
+_STATE, _THREADS, _START_TICKS = 0, 17, 19  # in the result of `_stat`
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,46 +45,69 @@ class Identity:
 
     def signal(self, number: signal.Signals) -> bool:
         """Send a signal to this very process; return False when it has ended."""
-        with self._descriptor() as descriptor:
+        with contextlib.suppress(ProcessLookupError), self._descriptor() as descriptor:
             if descriptor is None:
-                return False
-            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.pid, number)
+            else:
                 system_calls.pidfd_send_signal(descriptor, number)
-                return True
-            return False
+            return True
+        return False
 
     def wait(self, timeout_s: float) -> bool:
         """Return whether it has ended; waits that long for it."""
-        with self._descriptor() as descriptor:
-            if descriptor is None:
-                return True
-            poll = select.poll()
-            poll.register(descriptor, select.POLLIN)
-            return bool(poll.poll(max(0, timeout_s) * 1000))
+        deadline_s = time.monotonic() + timeout_s
+        with contextlib.suppress(ProcessLookupError), self._descriptor() as descriptor:
+            if descriptor is not None:
+                poll = select.poll()
+                poll.register(descriptor, select.POLLIN)
+                return bool(poll.poll(max(0, timeout_s) * 1000))
+            while self._has_threads():
+                if time.monotonic() >= deadline_s:
+                    return False
+                time.sleep(POLL_S)
+        return True
+
+    def _has_threads(self) -> bool:
+        """Return whether any thread is left. Others may hold ports and locks when the main one is already a zombie."""
+        fields = _stat(self.pid)
+        if not fields or int(fields[_START_TICKS]) != self.start_ticks:
+            return False
+        return fields[_STATE] not in "ZX" or int(fields[_THREADS]) > 1
 
     @contextlib.contextmanager
     def _descriptor(self) -> Iterator[int | None]:
-        # The descriptor stays with the process even when its id is used again; so the check comes after the opening.
+        """Provide a descriptor of the process, or None if the system has none: before Linux 5.3, and in sandboxes.
+
+        Raises:   ProcessLookupError: it has ended.
+        """
         try:
             descriptor = system_calls.pidfd_open(self.pid)
-        except ProcessLookupError:
-            yield None
-            return
+        except OSError:
+            descriptor = None
         try:
-            yield descriptor if self.is_alive() else None
+            # The descriptor stays with the process even when its id is used again, so the check follows the opening.
+            if not self.is_alive():
+                raise ProcessLookupError
+            yield descriptor
         finally:
-            os.close(descriptor)
+            if descriptor is not None:
+                os.close(descriptor)
 
 
 def start_ticks(pid: int) -> int | None:
     """Return when process `pid` started, in clock ticks since boot; None when it does not run."""
+    fields = _stat(pid)
+    return int(fields[_START_TICKS]) if fields and fields[_STATE] not in "ZX" else None
+
+
+def _stat(pid: int) -> list[str]:
+    """Return the fields of /proc/PID/stat from the state on; none if there is no such process."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
     except (FileNotFoundError, ProcessLookupError):
-        return None
+        return []
     # The name in parentheses may hold anything, blanks and parentheses too; the fields begin after the last one.
-    fields = stat.rpartition(")")[2].split()
-    return None if fields[0] in "ZX" else int(fields[19])
+    return stat.rpartition(")")[2].split()
 
 
 def current() -> Identity:
