@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import urllib3
 from tests.support.certificates import Authority
 from tests.support.storage.environment import DEAD_PROXY, storage_environment
 from tests.support.storage.odd_service import OddService, odd_service
@@ -16,6 +17,7 @@ from tests.support.storage.s3_server import S3Server
 
 from pyalluxio import ufs
 from pyalluxio.errors import AlluxioError, ConfigurationError
+from pyalluxio.ufs.objects.http_connections import Connections
 from pyalluxio.ufs.objects.network import Network
 from pyalluxio.ufs.s3.settings import ANONYMOUS
 
@@ -29,7 +31,7 @@ def environment(tmp_path: Path) -> Iterator[None]:
 
 @pytest.fixture
 def authority(tmp_path: Path) -> Authority:
-    return Authority(tmp_path)
+    return Authority(tmp_path, is_plain=True)
 
 
 @pytest.fixture
@@ -101,6 +103,24 @@ async def test_another_authority_is_not_trusted(s3: S3Server, odd: OddService, t
         await store.open_described("/f", 0, 9)
     await store.close()
     assert not odd.requests
+
+
+@pytest.mark.parametrize(("host", "is_trusted"), [("other.invalid", True), ("127.0.0.1", False)])
+def test_plain_requests_verify_host_and_authority(
+    s3: S3Server, authority: Authority, tmp_path: Path, host: str, is_trusted: bool
+) -> None:
+    """They have a TLS context of our own, and versions of urllib3 differ in what they leave to it."""
+    os.environ["SSL_CERT_FILE"] = str((authority if is_trusted else Authority(tmp_path, "other")).file)
+    with odd_service(s3.endpoint, tls=authority.issue("storage", host)) as odd:
+        with pytest.raises(urllib3.exceptions.SSLError, match="match" if is_trusted else "issuer"):
+            Connections(Network.of_environment(with_tls(odd))).request("GET", with_tls(odd), retries=False)
+        assert not odd.requests
+
+
+def test_no_client_takes_the_default_context_of_python() -> None:
+    """It would refuse many private authorities, but only from Python 3.13 on."""
+    files = Path(ufs.__file__).parents[1].rglob("*.py")
+    assert [file.name for file in files if "create_default_context" in file.read_text()] == ["trust.py"]
 
 
 @pytest.mark.parametrize(("content", "problem"), [(None, "cannot be read"), ("text", "is not a list of certificates")])

@@ -33,14 +33,17 @@ class Files:
 
 
 class Authority:
-    """Signs certificates; everything is written into `folder`."""
+    """Signs certificates; everything is written into `folder`.
 
-    def __init__(self, folder: Path, name: str = "cluster") -> None:
+    is_plain  it lacks the extensions that Python demands by default from 3.13 on, as many private authorities do
+    """
+
+    def __init__(self, folder: Path, name: str = "cluster", *, is_plain: bool = False) -> None:
         self._folder = folder
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"{name} authority")])
         now = datetime.now(UTC)
-        certificate = (
+        builder = (
             x509.CertificateBuilder()
             .subject_name(self._name)
             .issuer_name(self._name)
@@ -49,11 +52,11 @@ class Authority:
             .not_valid_before(now - timedelta(days=30))
             .not_valid_after(now + timedelta(days=30))
             .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-            # Python 3.13 demands these two, and the identifier in what it issues.
-            .add_extension(x509.KeyUsage(*[False] * 5, True, True, False, False), critical=True)
-            .add_extension(x509.SubjectKeyIdentifier.from_public_key(self._key.public_key()), critical=False)
-            .sign(self._key, hashes.SHA256())
         )
+        if not is_plain:
+            builder = builder.add_extension(x509.KeyUsage(*[False] * 5, True, True, False, False), critical=True)
+            builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(self._key.public_key()), False)
+        certificate = builder.sign(self._key, hashes.SHA256())
         self.file = folder / f"{name}-ca.pem"
         self.file.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
 

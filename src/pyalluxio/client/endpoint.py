@@ -20,6 +20,7 @@ from pyalluxio.client.masters.connection import login_user
 from pyalluxio.conf.addresses import own_machine
 from pyalluxio.errors import ConfigurationError, InvalidArgument, Unavailable
 from pyalluxio.passwords import MASK
+from pyalluxio.trust import verifying_context
 from pyalluxio.wire.auth import tls
 
 log = logging.getLogger(__name__)
@@ -169,7 +170,7 @@ def _probe(access: _Access, *, uses_system_authorities: bool) -> None:
     try:
         with socket.create_connection((parts.hostname, parts.port), CONNECT_TIMEOUT_S) as connection:
             if access.ca and uses_system_authorities:
-                ssl.create_default_context().wrap_socket(connection, server_hostname=parts.hostname).close()
+                verifying_context().wrap_socket(connection, server_hostname=parts.hostname).close()
     except ssl.SSLCertVerificationError as error:
         # Not an error: outside Linux, a library may trust other authorities than Python does.
         log.warning(

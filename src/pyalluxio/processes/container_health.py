@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import http.client
 import re
-import ssl
 import sys
 from pathlib import Path
 
 from pyalluxio.conf import Configuration, load
 from pyalluxio.errors import AlluxioError
+from pyalluxio.trust import verifying_context
 
 TIMEOUT_S = 4.0
 ANSWER_BYTES_MAX = 4096
@@ -44,7 +44,7 @@ def _connection(conf: Configuration, role: str) -> http.client.HTTPConnection:
     host = "127.0.0.1" if host in ("0.0.0.0", "::") else host
     if not conf.boolean("alluxio.network.tls.enabled"):
         return http.client.HTTPConnection(host, port, TIMEOUT_S)
-    context = ssl.create_default_context(cafile=conf.text_or_none("alluxio.network.tls.ca.path"))
+    context = verifying_context(cafile=conf.text_or_none("alluxio.network.tls.ca.path"))
     context.check_hostname = False  # the certificate is for the node's name, not for its loopback address
     if certificate := conf.text_or_none("alluxio.network.tls.certificate.path"):
         context.load_cert_chain(certificate, conf.text_or_none("alluxio.network.tls.key.path"))

@@ -22,6 +22,7 @@ from pyalluxio import __version__
 from pyalluxio.conf import text_file
 from pyalluxio.errors import ConfigurationError, Unavailable
 from pyalluxio.master.auth.issuers import Issuer, is_protected, is_url
+from pyalluxio.trust import verifying_context
 
 DISCOVERY: Final = "/.well-known/openid-configuration"
 TIMEOUT_S: Final = 5.0
@@ -120,11 +121,9 @@ def _connection(issuer: Issuer, url: SplitResult, timeout_s: float) -> http.clie
     if url.scheme == "http":
         return http.client.HTTPConnection(host, url.port or 80, timeout=timeout_s)
     try:
-        context = ssl.create_default_context(cafile=issuer.ca or None)
+        context = verifying_context(cafile=issuer.ca or None)
     except OSError as error:
         raise Unavailable(f"Cannot use {issuer.ca} ({issuer.key('ca.path')}): {error.strerror}.") from None
-    # The authorities of many Kubernetes clusters lack the extensions that Python 3.13 demands by default.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     address = getproxies().get("https")
     if not address or proxy_bypass(url.netloc) or is_protected(f"http://{url.netloc}"):
         return http.client.HTTPSConnection(host, url.port or 443, timeout=timeout_s, context=context)

@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 from xml.etree import ElementTree as ET
 
+from pyalluxio.trust import accept_private_authorities
 from pyalluxio.ufs.objects.error_tables import REPEATED_STATUSES
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, READ_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.request_threads import stop_if_cancelled
@@ -57,6 +58,9 @@ def _pool(network: Network, proxy: str | None) -> Any:
             stop_if_cancelled()
 
     logging.getLogger("urllib3").setLevel(logging.ERROR)  # it logs the URL of each retry, which may have a SAS
+    context = accept_private_authorities(urllib3.util.ssl_.create_urllib3_context())
+    if not network.authorities:  # the service has no TLS, but the host of its tokens may
+        context.load_default_certs()
     options: dict[str, Any] = {
         "timeout": urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=READ_TIMEOUT_S),
         "retries": Retry(
@@ -69,6 +73,7 @@ def _pool(network: Network, proxy: str | None) -> Any:
         ),
         "maxsize": CONNECTIONS_MAX,
         "ca_certs": network.authorities_file(),
+        "ssl_context": context,
     }
     if proxy is None:
         return urllib3.PoolManager(**options)

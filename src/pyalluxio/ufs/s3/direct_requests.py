@@ -19,6 +19,7 @@ from typing import Any
 from urllib.parse import quote, urlsplit
 
 from pyalluxio.shielding import shield
+from pyalluxio.trust import verifying_context
 from pyalluxio.ufs.attributes import USER_PREFIX, Attributes
 from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
@@ -109,7 +110,7 @@ class DirectRequests:
             if not link.transport.is_closing():
                 return link
         if self._url.scheme == "https" and self._tls is None:
-            loading = asyncio.to_thread(ssl.create_default_context, cadata=self._network.authorities.decode())
+            loading = asyncio.to_thread(verifying_context, cadata=self._network.authorities.decode())
             self._tls = asyncio.ensure_future(loading)
         tls = None if self._tls is None else await shield(self._tls)
         host, port = self._url.hostname or "", self._url.port or (443 if tls else 80)
