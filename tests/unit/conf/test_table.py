@@ -33,6 +33,7 @@ OWN_KEYS = {
     "alluxio.security.certificates.dir",
     "alluxio.job.bandwidth.max",
     "alluxio.network.fair.queueing.enabled",
+    "alluxio.underfs.readonly.folders",
     "alluxio.underfs.request.rate.max",
     "alluxio.underfs.bandwidth.max",
     "alluxio.job.batches.max",

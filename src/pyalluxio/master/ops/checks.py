@@ -24,7 +24,7 @@ from pyalluxio.master.state.acl import ALL, EXECUTE, NONE, READ, WRITE, Acl, for
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, ancestors, lookup, path_of
 from pyalluxio.master.state.inode_tree import inode as inode_of
-from pyalluxio.master.state.mount_table import split_uri
+from pyalluxio.master.state.mount_table import read_only_folders, split_uri
 from pyalluxio.master.state.tx import EDGES, INODES, UFS_MODES
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_reserved
 from pyalluxio.wire.auth.groups import belongs
@@ -387,14 +387,21 @@ def denied(user: str, bits: int, path: str, inode: Inode) -> AccessDenied:
     )
 
 
-def check_writable_mount(context: ReadContext, path: str) -> None:
-    """Check that the mount point that covers a path is not read-only.
+def check_writable_mount(context: ReadContext, path: str, *, recursive: bool = False) -> None:
+    """Check that a path is neither in a read-only mount, nor in a read-only folder of its mount.
+
+    recursive  the change also concerns everything below the path
 
     Raises:  AccessDenied.
     """
     mount = context.mounts.mount_of(path)
     if mount.read_only:
         raise ReadOnly(f"{path} is in the read-only mount point {mount.path}.")
+    for folder in read_only_folders(mount.path, dict(mount.properties)) if mount.properties else ():
+        if paths.has_prefix(path, folder):
+            raise ReadOnly(f"{path} cannot be changed: its mount is read-only in {folder}.")
+        if recursive and paths.is_below(folder, path):
+            raise ReadOnly(f"{path} cannot be changed: its mount is read-only in a folder below it.")
 
 
 def check_ufs_mode(context: ReadContext, path: str, operation: str) -> None:

@@ -477,7 +477,7 @@ def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
     if not request.is_expiry:
         checks.check_removal(context, found)
     if not request.alluxio_only:
-        checks.check_writable_mount(context, path)
+        checks.check_writable_mount(context, path, recursive=True)
     inode = found.inode
     if inode is None:
         raise FileDoesNotExist.at(path)
@@ -538,6 +538,8 @@ def _check_mounts(context: ReadContext, request: DeleteRequest) -> None:
     read_only = [mount.path for mount in inside if mount.read_only]
     if read_only:
         raise ReadOnly(f"{request.path} contains read-only mount points: {', '.join(read_only)}.")
+    for mount in inside:
+        checks.check_writable_mount(context, mount.path, recursive=True)
 
 
 def _unmount(context: OpContext, path: str) -> None:

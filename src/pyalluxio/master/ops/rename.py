@@ -359,8 +359,8 @@ def _check(context: ReadContext, request: RenameRequest) -> _Checked | None:
     checks.check_removal(context, source)
     checks.check_parent_permission(context, target, WRITE)
     checks.check_new_name(context, target)
-    checks.check_writable_mount(context, path)
-    checks.check_writable_mount(context, new_path)
+    checks.check_writable_mount(context, path, recursive=True)
+    checks.check_writable_mount(context, new_path, recursive=True)
     inode = source.inode
     if inode is None:
         raise FileDoesNotExist.at(path)

@@ -212,10 +212,10 @@ def _check_target(context: ReadContext, request: SetAttributeRequest) -> tuple[L
         )
     found = lookup(context.tx, request.path)
     if request.changes_permissions:
-        checks.check_writable_mount(context, request.path)
+        checks.check_writable_mount(context, request.path, recursive=request.recursive)
         if request.recursive:
             for mount in context.mounts.below(request.path):
-                checks.check_writable_mount(context, mount.path)
+                checks.check_writable_mount(context, mount.path, recursive=True)
     inode = found.inode
     if inode is None:
         raise FileDoesNotExist.at(request.path)

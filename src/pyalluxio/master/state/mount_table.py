@@ -8,12 +8,21 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import NamedTuple
+from urllib.parse import unquote
 
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidPath
 from pyalluxio.passwords import shown_uri
+
+READ_ONLY_FOLDERS = "alluxio.underfs.readonly.folders"
+
+
+def read_only_folders(top: str, options: Mapping[str, str]) -> list[str]:
+    """Return the folders that the options of a mount protect, below its path or its URI."""
+    names = filter(None, map(str.strip, options.get(READ_ONLY_FOLDERS, "").split(",")))
+    return [normalise_uri(f"{top}/{unquote(name)}") for name in names]
 
 
 class MountInfo(Struct, frozen=True):

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from pyalluxio.errors import AccessDenied, InvalidPath, StorageUnavailable, Unknown
+from pyalluxio.errors import AccessDenied, InvalidPath, ReadOnly, StorageUnavailable, Unknown
 from pyalluxio.master.rpc.files import mount_calls
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import CACHE_THROUGH, Disk, Harness, new_storage, settle
@@ -38,6 +38,28 @@ async def test_mount_and_unmount() -> None:
         assert list(await table(cluster)) == ["/"]
         await until(lambda: storage.opened == 0)
     disk.check()
+
+
+async def test_read_only_folders() -> None:
+    """Changes of the folders above one would reach its files, too."""
+    async with Disk().master() as cluster:
+        storage = await cluster.new_mount("/m", properties={"alluxio.underfs.readonly.folders": "a/b%2Cc/, new/kept"})
+        await storage.put("/top/a/b,c/f")
+        await cluster.names("/m", recursive=True)
+        await cluster.create("/m/a/b,c2")
+        await cluster.mkdir("/m/other")
+        for change in (
+            cluster.create("/m/a/b,c/new"),
+            cluster.delete("/m/a/b,c/f"),
+            cluster.delete("/m/a", recursive=True),
+            cluster.delete("/m", recursive=True, deleteMountPoint=True),
+            cluster.rename("/m/a", "/m/moved"),
+            cluster.rename("/m/other", "/m/new"),
+            cluster.set("/", mode=0o777, recursive=True),
+        ):
+            with pytest.raises(ReadOnly, match="is read-only in"):
+                await change
+        assert "/top/a/b,c/f" in storage.paths()
 
 
 REFUSED = {

@@ -37,7 +37,7 @@ def check_paths(context: ReadContext, request: JobRequest) -> None:
     found, inode = checks.existing(context, source, bits=READ)
     if request.kind is JobKind.MOVE:
         checks.check_removal(context, found)
-        checks.check_writable_mount(context, source)
+        checks.check_writable_mount(context, source, recursive=True)
         inside = [mount.path for mount in (context.mounts.mount_of(source), *context.mounts.below(source))]
         if mount := next((path for path in inside if paths.has_prefix(path, source)), None):
             raise InvalidPath(f"{source} cannot be moved: {mount} is a mount point. Unmount it first.")
