@@ -148,6 +148,51 @@ def test_from_a_bucket_to_a_cached_read(user: User, s3: S3Server, service: OddSe
     assert not service.seen(is_download)
 
 
+@mounted.needs_fuse
+def test_repeating_it_takes_nothing_away(user: User, s3: S3Server, service: OddService, bucket: str) -> None:
+    """A user who adds a mounted folder does not repeat --readonly, and would find out by a deleted object."""
+    up, table = shlex.join(["alluxio", *user.up_words, f"s3://{bucket}"]), f"{bucket}/shop/2026/may orders.csv"
+    for key in ("t/fixed", "changing"):
+        s3.put(bucket, key, b"old")
+    with mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        host.run(f"{up} --readonly --max-age 0")
+        assert get(user, table) == TABLE
+        assert "Read-only" in host.run(f"{up} --mount data -o fmask=177; rm data/t/fixed", code=1)
+        service.requests.clear()
+        assert "Mounting" not in host.run(f"{up}/t --max-age immutable --readonly; {up} --writable")
+        assert get(user, table) == TABLE
+        assert not service.seen(lambda request: is_download(request) and request.headers.get("range") != "bytes=0-0")
+        assert host.run(f"(alluxio down; {up}) > /dev/null; stat -c %a data/changing") == "600\n"
+        for content in (b"old", b"new"):
+            for key in ("t/fixed", "changing"):
+                s3.put(bucket, key, content)
+            assert (get(user, f"{bucket}/t/fixed"), get(user, f"{bucket}/changing")) == (b"old", content)
+        assert (put(user, f"{bucket}/t/fixed"), put(user, f"{bucket}/top")) == (403, 200)
+        assert "Read-only" in host.run("mv data/t data/moved", code=1)
+        assert "t/fixed" in s3.keys(bucket)
+        host.run("alluxio down")
+
+
+@pytest.mark.full
+@mounted.needs_fuse
+def test_settings_follow_their_storage(user: User) -> None:
+    """A wider storage gives a folder another path. After `fs unmount`, nothing of the old storage may apply."""
+    (user.home / "all/part/in").mkdir(parents=True)
+    up = shlex.join(["alluxio", *user.up_words])
+    with mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        host.run(f"{up} all/part --readonly --max-age 1h --mount data; {up} all/part/in --max-age 2h; {up} all")
+        assert host.run("alluxio fsadmin pathConf show /all/part").endswith("max.age=1h\n")
+        assert host.run("alluxio fsadmin pathConf show /all/part/in").endswith("max.age=2h\n")
+        assert (host.run("ls data"), put(user, "all/part/new"), put(user, "all/new")) == ("in\n", 403, 200)
+        host.run(f"alluxio fs updateMount --readonly /all; {up} all")
+        assert put(user, "all/new") == 403
+        host.run(f"alluxio fs unmount /all; alluxio down; {up} all")
+        assert (put(user, "all/part/new"), "/all" in host.run("alluxio fsadmin pathConf list")) == (200, False)
+        host.run("alluxio down")
+
+
 @pytest.mark.full
 def test_again_and_with_more(user: User, s3: S3Server, bucket: str, tmp_path: Path) -> None:
     """Users repeat the command, widen it, and add storages; none of that may disturb a job or hide a storage."""

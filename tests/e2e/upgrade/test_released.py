@@ -163,6 +163,7 @@ def test_the_folder_of_up_keeps_its_settings_and_its_mounted_folder(released: Pa
     """A storage that was read-only must not become writable by an upgrade."""
     with sample.up_cluster(released) as (fs, host):
         assert host.run(f"cd {sample.UP_HOME}/mounted; cat first; stat -c %a first") == "weights\n600\n"
+        host.run(f"alluxio up {sample.UP_HOME}/models")
         assert "Read-only" in host.run(f"rm {sample.UP_HOME}/mounted/first", code=1)
         assert fs.mount_table()["/models"].properties["alluxio.underfs.metadata.max.age"] == "immutable"
 

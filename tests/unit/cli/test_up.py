@@ -11,7 +11,8 @@ from unittest import mock
 import pytest
 
 from pyalluxio import conf
-from pyalluxio.cli.up import environment, sizes, storage
+from pyalluxio.cli.fs.mount import properties_of
+from pyalluxio.cli.up import environment, settings, sizes, storage
 from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.cli.up.sizes import GB, MB, Room
 from pyalluxio.conf import up_cluster
@@ -148,6 +149,78 @@ def test_an_archived_table_is_not_the_example(service: OddService, s3: S3Server)
     s3.put(bucket, "old.csv", b"larger")
     service.answer(lambda request: request.path.endswith("old.csv"), s3_error(403, "InvalidObjectState"))
     assert storage.prepared(storage.Storage(f"s3://{bucket}/", "/b"), conf.Configuration(), 1).example == "new.csv"
+
+
+def planned(uri, *known, name=None, is_read_only=None, defaults=(), **options) -> settings.Plan:
+    request = settings.Request(uri, name, is_read_only, options, dict(defaults))
+    return settings.plan(request, known, lambda each, address: each)
+
+
+def test_a_setting_stays_until_an_option_changes_it() -> None:
+    """New files would lose their encryption, and jobs their bucket's name. The installation's keys may be replaced."""
+    first = planned("s3://b/", name="mine", is_read_only=True, defaults={"key": "old"}, kms="1", other="2").storage
+    again = planned("s3://b/", first, defaults={"key": "new", "kms": "0"}).storage
+    assert (again.path, again.is_read_only, again.options) == ("/mine", True, {"key": "new", "kms": "1", "other": "2"})
+    changed = planned("s3://b/", again, is_read_only=False, other="").storage
+    assert (changed.is_read_only, changed.options) == (False, {"kms": "1"})
+
+
+def test_a_folder_keeps_its_settings_in_a_wider_storage() -> None:
+    part = planned("s3://b/a,b", name="mine", is_read_only=True, kms="1", **{storage.AGE: "immutable"}).storage
+    whole, _, ages = planned("s3://b/", part)
+    assert (whole.path, whole.is_read_only, ages) == ("/mine", False, {"/mine/a,b": {storage.AGE: "immutable"}})
+    assert whole.options == {"kms": "1", "alluxio.underfs.readonly.folders": "a%2Cb"}
+    assert planned("s3://b/a,b/c", whole).named.is_read_only
+    assert planned("s3://b/a,b", whole, is_read_only=False).storage.options == {"kms": "1"}
+    with pytest.raises(AlluxioError, match="All of s3://b/a,b is read-only"):
+        planned("s3://b/a,b/c", whole, is_read_only=False)
+    with pytest.raises(AlluxioError, match="kms applies to all of s3://b:"):
+        planned("s3://b/c", whole, kms="2")
+    with pytest.raises(AlluxioError, match="another kms"):
+        planned("s3://b/", part, planned("s3://b/c", kms="2").storage)
+
+
+def test_options_of_a_mounted_folder_add_up() -> None:
+    assert settings.mount_options("ro,fmask=077", ["fmask=022"]) == "ro,fmask=022"
+    assert settings.mount_options("ro,rw", ["ro"]) == "rw,ro"
+    assert settings.mount_options("ro,allow_other", ["defaults", "uid=1"]) == "uid=1"
+
+
+def test_a_shell_without_an_address_finds_the_same_bucket(service: OddService) -> None:
+    """Amazon may have a bucket of that name, which would take its place."""
+    del os.environ["AWS_ENDPOINT_URL"]
+    os.environ["HTTPS_PROXY"] = os.environ["https_proxy"] = service.endpoint  # so that nothing can leave this host
+    last = {storage.ENDPOINT: service.endpoint}
+    found = storage.prepared(storage.Storage("s3://shop/", "/shop"), conf.Configuration(), 1, last)
+    assert (found.place[0], found.example) == (service.endpoint, "2026/orders.csv")
+
+
+@pytest.mark.parametrize(
+    ("key", "advice"),
+    [
+        ("alluxio.underfs.s3.endpont", "Did you mean alluxio.underfs.s3.endpoint?"),
+        ("aluxio.underfs.s3.region", "Did you mean alluxio.underfs.s3.region?"),
+        ("alluxio.underfs.max.age", "max.age?"),
+        ("s3a.secretkey", "Did you mean s3a.secretKey?"),
+        ("fs.s3a.encrpytion.key", "Did you mean fs.s3a.encryption.key?"),
+        ("region", "alluxio.underfs.s3.region"),
+        ("alluxio.nothing", "has no effect"),
+        ("aws.secretKey", ""),
+        ("dfs.ha.namenodes.lake", ""),
+        ("fs.azure.account.key.shop.dfs.core.windows.net", ""),
+        ("fs.s3a.bucket.b.encryption.algorithm", ""),
+    ],
+)
+def test_a_misspelled_option_is_reported(key: str, advice: str, capsys: pytest.CaptureFixture[str]) -> None:
+    """It has no effect, so the bucket is sought at another address, or its files are not encrypted."""
+    assert properties_of([f"{key}={SECRET}"]) == {key: SECRET}
+    warning = capsys.readouterr().err
+    assert (advice in warning and SECRET not in warning) if advice else not warning
+
+
+def test_up_names_the_nearest_option_before_it_fails(alluxio: Run, service: OddService) -> None:
+    _, _, err = alluxio("up", "s3://missing", "--option", "alluxio.underfs.s3.regoin=north")
+    assert "Did you mean alluxio.underfs.s3.region?" in err
 
 
 def test_down_without_a_cache(alluxio: Run, service: OddService) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pyalluxio import path as paths
-from pyalluxio.cli.forms import TEXT, form_options, show
+from pyalluxio.cli.forms import TEXT, form_options, printable, show
 from pyalluxio.cli.fs.support import arity, fs_command, paths_argument, run, run_each
 from pyalluxio.errors import InvalidArgument, Unknown
 from pyalluxio.passwords import without_passwords
@@ -33,12 +33,19 @@ def mount_options(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def properties_of(texts: Sequence[str]) -> dict[str, str]:
-    """Return the properties of `key=value` texts. InvalidArgument: no key; a text may be secret and is not shown."""
+    """Return the properties of `key=value` texts, and warn of misspelled keys.
+
+    Raises:   InvalidArgument: no key; a text may be secret and is not shown.
+    """
+    from pyalluxio.cli.storage.option_names import warning_for
+
     properties = {}
     for text in texts:
         key, separator, value = text.partition("=")
         if not separator or not key:
             raise InvalidArgument("--option needs key=value.")
+        if warning := warning_for(key):
+            click.echo(f"Warning: {printable(warning)}", err=True)
         properties[key] = value
     return properties
 

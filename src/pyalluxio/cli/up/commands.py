@@ -17,16 +17,18 @@ from pyalluxio import conf
 from pyalluxio.cli.cluster import slow_storage
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.forms import printable
-from pyalluxio.cli.fs.mount import properties_of
+from pyalluxio.cli.fs.mount import properties_of, warn_of_options
 from pyalluxio.cli.fs.support import bytes_of
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.storage.opening import option_option, options_for_other_cluster
-from pyalluxio.cli.up import environment, host_cache, lines, sizes
+from pyalluxio.cli.up import environment, host_cache, lines, settings, sizes
 from pyalluxio.cli.up import storage as storages
 from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.cli.up.storage import Storage
 from pyalluxio.conf.addresses import master_rpc_addresses
+from pyalluxio.conf.sources import is_mistyped
+from pyalluxio.conf.table import TABLE
 from pyalluxio.conf.values import parse_age_s, parse_size_bytes
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
 from pyalluxio.fuse.kernel import device, mount_table
@@ -75,8 +77,10 @@ folder_option = click.option(
     "--port", type=click.IntRange(1, 65535), help=f"Of the S3 endpoint.  [default: {host_cache.STANDARD_PORT}]"
 )
 @click.option("--name", help="The bucket's name at the endpoint.  [default: its own, or the folder's]")
-@click.option("--readonly", "is_read_only", is_flag=True, help="Refuse writes to the storage.")
-@click.option("--anonymous", is_flag=True, help="Read a public bucket without credentials.")
+@click.option(
+    "--readonly/--writable", "is_read_only", default=None, help="Refuse writes to STORAGE, or allow them again."
+)
+@click.option("--anonymous/--no-anonymous", default=None, help="Read a public bucket without credentials.")
 @option_option
 @folder_option
 @click.pass_obj
@@ -91,8 +95,8 @@ def up(
     cache_size: str | None,
     port: int | None,
     name: str | None,
-    is_read_only: bool,
-    anonymous: bool,
+    is_read_only: bool | None,
+    anonymous: bool | None,
     properties: Sequence[str],
     folder: Path | None,
 ) -> None:
@@ -100,7 +104,8 @@ def up(
 
     STORAGE is s3://bucket, gs://bucket, az://container or hdfs://namenode, each with or without a folder, or a local
     folder. The credentials are those of this shell. A further STORAGE is added to the running cache; without one, the
-    cache starts as it was. It serves only your own programs on this host.
+    cache starts as it was. Every setting stays until an option changes it. The cache serves only your own programs on
+    this host.
 
     \b
     Examples:
@@ -116,18 +121,24 @@ def up(
     if mount_options and mount_at is None:
         raise click.UsageError("-o needs the folder that it is for: add --mount DIR.")
     installation = invocation.configuration("master")
-    if of_mount := parse_mount_options(mount_options).properties:
-        conf.load("fuse", overrides=of_mount)  # refuses invalid ones
     if max_age is not None:
         properties = [*properties, _age_option(max_age)]
+    if anonymous is not None:
+        properties = [*properties, f"{storages.ANONYMOUS}={'true' if anonymous else ''}"]
     of_user = dict(os.environ)
     environment.prepare_for_servers()
     folder = folder.expanduser().resolve() if folder else host_cache.default_folder()
     before = HostCache.at(folder, report)
+    if mount_at is not None:
+        mount_at = mount_table.canonical(os.path.expanduser(mount_at))  # noqa: PTH111 - a mount there may not answer
+        kept = before.settings[mount_at].options if mount_at in before.settings else ""
+        if of_mount := parse_mount_options([settings.mount_options(kept, mount_options)]).properties:
+            conf.load("fuse", overrides=of_mount)  # refuses invalid ones
+    before.refresh_storages()
     if url is None and not demo:
         if not before.storages:
             raise InvalidArgument(f"Name a storage, as in `{_program()} up s3://my-bucket`, or try --demo.")
-        if name or is_read_only or anonymous or properties or (mount_at and len(before.storages) > 1):
+        if name or is_read_only is not None or properties or (mount_at and len(before.storages) > 1):
             raise click.UsageError(
                 "--mount, --name, --readonly, --anonymous, --max-age and --option need their STORAGE."
             )
@@ -138,38 +149,41 @@ def up(
     wanted = _for_machine(before, cache_size) | _for_own_user(before) | wanted | {PROXY_PORT: str(port)}
     for_checks = installation.with_overrides(wanted)
 
-    storage = None
-    if demo:
-        uri = str(folder / DEMO)
-        options = storages.MAX_AGE | slow_storage.OPTIONS | properties_of(properties)
-        storage = Storage(uri, storages.path_of(uri, name), options, is_read_only, slow_storage.SAMPLE)
-    elif url is not None:
-        uri = storages.uri_of(url)
-        if uri.startswith("/") and (folder.is_relative_to(uri) or Path(uri).is_relative_to(folder)):
+    def prepare(storage: Storage, address: Mapping[str, str]) -> Storage:
+        if demo:
+            return replace(storage, example=slow_storage.SAMPLE)
+        return storages.prepared(storage, for_checks, port, address)
+
+    request = None
+    if demo or url is not None:
+        uri = str(folder / DEMO) if url is None else storages.uri_of(url)
+        if not demo and uri.startswith("/") and (folder.is_relative_to(uri) or Path(uri).is_relative_to(folder)):
             raise InvalidArgument(f"{uri} overlaps with the cache's folder {folder}: name another one with --dir.")
-        given = properties_of(properties) | ({storages.ANONYMOUS: "true"} if anonymous else {})
-        storage = Storage(uri, "", options_for_other_cluster(installation, uri, given), is_read_only)
-        storage = replace(storages.prepared(storage, for_checks, port), path=storages.path_of(uri, name))
-    if mount_at is not None:
-        mount_at = mount_table.canonical(os.path.expanduser(mount_at))  # noqa: PTH111 - a mount there may not answer
+        defaults = storages.MAX_AGE | slow_storage.OPTIONS if demo else options_for_other_cluster(installation, uri, {})
+        request = settings.Request(uri, name, is_read_only, _options(uri, properties), defaults)
+    plan = settings.plan(request, before.storages.values(), prepare) if request else None
+    storage = plan.named if plan else None
     if not folder.exists():  # or a refusal would leave an empty one
         _require_ready(before, port, mount_at, storage)
 
     with HostCache.locked(folder, report) as cache, cache.undone_on_failure():
         _require_ready(cache, port, mount_at, storage)
+        was_running = bool(cache.running())
         _start(cache, invocation, wanted, storage, for_checks)
         if demo:
             slow_storage.write_sample(folder / DEMO)
-        is_as_before = storage is None
-        storage = cache.call(partial(cache.attach, wanted=storage)) or next(reversed(cache.storages.values()), None)
+        cache.call(cache.read_storages)
+        if request and cache.storages != before.storages:  # for example, another `up` had the lock first
+            plan = settings.plan(request, cache.storages.values(), prepare)
+        cache.call(partial(cache.attach, plan=plan))
+        storage = plan.named if plan else next(reversed(cache.storages.values()), None)
         cache.end_dead_mounts()
-        if not is_as_before:
-            cache.folders = {each: path for each, path in cache.folders.items() if mount_table.at(each)}
+        cache.forget_unmounted_folders(was_running=was_running and plan is not None)
         cache.save()
         if storage is None:
             raise InvalidArgument(f"All storages were unmounted: name one, as in `{_program()} up s3://my-bucket`.")
         for each, path in (cache.folders | ({mount_at: storage.path} if mount_at else {})).items():
-            cache.mount_folder(each, path, ",".join(mount_options) if mount_options and each == mount_at else None)
+            cache.mount_folder(each, path, mount_options if each == mount_at else ())
         cache.is_up = True
         cache.save()
         cache.announce()
@@ -178,6 +192,13 @@ def up(
     click.echo(_summary(cache, storage, is_found=_is_found(cache, of_user)))
     if demo:
         _show_two_reads(folder)
+
+
+def _options(uri: str, texts: Sequence[str]) -> dict[str, str]:
+    """Return the options to remember, by their current names, so that a later one replaces them."""
+    options = properties_of(texts)
+    warn_of_options(uri, options)
+    return {TABLE.successor(key) or key: value for key, value in options.items() if not is_mistyped(key)}
 
 
 def _show_two_reads(folder: Path) -> None:
@@ -317,7 +338,7 @@ def _summary(cache: HostCache, storage: Storage, *, is_found: bool) -> str:
         ("", ""),
         ("endpoint", f"{endpoint}, as s3:/{storage.path}{', read-only' * storage.is_read_only}"),
         ("client", f"{named}{'' if is_found else '    (the configuration of this shell names another cluster)'}"),
-        *(("also", f"{each} as s3:/{each.path}") for each in others),
+        *(("also", f"{each} as s3:/{each.path}{', read-only' * each.is_read_only}") for each in others),
         ("writes", f"{WRITE_TYPES.get(cache.write_type, 'are never stored')} ({cache.write_type})"),
         ("cache", f"up to {size} in {cache.folder}"),
         ("status", cache.existing.web_page),
@@ -372,6 +393,7 @@ def down(folder: Path | None, wait_s: float, force: bool) -> None:
         doubt = "The cache was not stopped in order, so it may have files that are not stored yet" * cache.is_up
         if "master" in running:
             doubt = _wait_until_stored(cache, wait_s if "worker" in running else 0.0, force=force)
+        cache.refresh_storages()
         cache.stop()
         cache.withdraw()
         cache.is_up = bool(doubt)

@@ -20,7 +20,7 @@ import secrets
 import subprocess
 import sys
 import time
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -28,7 +28,9 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from pyalluxio import conf
 from pyalluxio import path as paths
-from pyalluxio.cli.up.storage import Storage
+from pyalluxio.cli.fsadmin_path_conf import SERVICE
+from pyalluxio.cli.up.settings import Plan, mount_options
+from pyalluxio.cli.up.storage import AGES, Storage
 from pyalluxio.conf import up_cluster
 from pyalluxio.errors import (
     AlluxioError,
@@ -40,7 +42,9 @@ from pyalluxio.errors import (
     Unknown,
 )
 from pyalluxio.fuse.kernel import mount_table
+from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.master.state.mount_table import uri_is_below
+from pyalluxio.passwords import MASK
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import proc, starting
 from pyalluxio.processes.local.local_process import (
@@ -71,6 +75,7 @@ PROPERTIES = {
 }
 ANNOUNCED = (up_cluster.HOSTNAME, up_cluster.RPC_PORT, "alluxio.master.web.port", PROXY_HOST, PROXY_PORT)
 ANSWER_TIMEOUT_S = 20.0
+EARLIER_FOLDERS_MAX = 100
 LOCK_TIMEOUT_S, CALLS_TIMEOUT_S, MOUNT_TIMEOUT_S, POLL_S = 600.0, 120.0, 180.0, 0.1
 
 T = TypeVar("T")
@@ -103,7 +108,7 @@ class HostCache:
 
     storages     by their paths in the cluster
     folders      the local folders at which paths are mounted, with these paths
-    settings     of these folders
+    settings     of these folders, and of some that were mounted earlier
     credentials  `environment.digest` at the servers' start, with `salt`
     is_up        whether it was started and not stopped; also after a crash
     """
@@ -130,10 +135,14 @@ class HostCache:
             return cache
         try:
             saved = json.loads(file.read_text())
-            cache.storages = {each["path"]: Storage(**each) for each in saved["storages"]}
+            given = dict(saved.get("given", {}))
+            cache.storages = {
+                each["path"]: Storage(**each, given=given.get(each["path"])) for each in saved["storages"]
+            }
             cache.folders, cache.salt = dict(saved["folders"]), str(saved["salt"])
             settings = dict(saved.get("settings", {}))  # version 0.3 has none
-            cache.settings = {each: MountSettings(*settings.get(each, [cache.write_type])) for each in cache.folders}
+            settings |= {each: [cache.write_type] for each in cache.folders if each not in settings}
+            cache.settings = {each: MountSettings(*values) for each, values in settings.items()}
             cache.credentials, cache.is_up = str(saved["credentials"]), bool(saved["is_up"])
         except (ValueError, KeyError, TypeError) as error:
             raise ConfigurationError(f"{file} cannot be read ({error}): restore it, or use another --dir.") from error
@@ -156,8 +165,11 @@ class HostCache:
             os.close(descriptor)
 
     def save(self) -> None:
-        content = {"version": FORMAT_VERSION, "storages": [asdict(each) for each in self.storages.values()]}
-        content["settings"] = {each: self.settings[each] for each in self.folders}
+        storages = [asdict(each) for each in self.storages.values()]
+        given = {each["path"]: each.pop("given") for each in storages}  # version 0.4 would refuse the field there
+        content = {"version": FORMAT_VERSION, "storages": storages, "given": given}
+        earlier = [each for each in self.settings if each not in self.folders][-EARLIER_FOLDERS_MAX:]
+        content["settings"] = {each: self.settings[each] for each in (*earlier, *self.folders)}
         more = {"folders": self.folders, "salt": self.salt, "credentials": self.credentials, "is_up": self.is_up}
         local_cluster.write_private(self.folder / UP_FILE, json.dumps(content | more, indent=2) + "\n")
 
@@ -289,44 +301,69 @@ class HostCache:
 
     # --- storages
 
-    async def attach(self, fs: AsyncFileSystem, wanted: Storage | None) -> Storage | None:
-        """Mount a storage beside the others; return it with its path, which may be in one that is mounted already.
+    async def read_storages(self, fs: AsyncFileSystem) -> None:
+        """Adopt the mount table, which commands of `fs` or an interrupted `up` may have changed."""
+        table = await fs.mount_table(check_ufs=False)
+        added = {
+            path: Storage(table[path].ufs_uri, path) for path in table.keys() - {"/", f"/{BOOKKEEPING}", *self.storages}
+        }
+        self.storages = {path: each for path, each in (added | self.storages).items() if path in table}
+        for path, each in self.storages.items():
+            point = table[path]
+            if MASK not in point.ufs_uri and point.ufs_uri != each.uri:
+                each = Storage(point.ufs_uri, path)
+            options = {key: text for key, text in point.properties.items() if MASK not in text}
+            options |= {key: text for key, text in each.options.items() if MASK in point.properties.get(key, "")}
+            given = each.given if options == each.options else None
+            self.storages[path] = replace(each, options=options, is_read_only=point.is_read_only, given=given)
+
+    def refresh_storages(self) -> None:
+        """Call `read_storages` if the master runs and answers."""
+        if any(process.role == "master" for process in self.running()):
+            with contextlib.suppress(AlluxioError):
+                self.call(self.read_storages, ANSWER_TIMEOUT_S)
+
+    async def attach(self, fs: AsyncFileSystem, plan: Plan | None) -> None:
+        """Mount a storage beside the others, or change its settings.
 
         Raises:   FailedPrecondition: another storage has that name.
         """
-        table = await fs.mount_table(check_ufs=False)
-        if f"/{BOOKKEEPING}" not in table:
+        if f"/{BOOKKEEPING}" not in await fs.mount_table(check_ufs=False):
             make_folder(self.folder / "uploads")
             await fs.mount(f"/{BOOKKEEPING}", str(self.folder / "uploads"))
-        self.storages = {path: each for path, each in self.storages.items() if path in table}
-        if wanted is None:
-            return None
-        # One that an interrupted command has not saved, or that `fs mount` has added, has unknown options.
-        own = ("/", f"/{BOOKKEEPING}")
-        mounted = [self.storages.get(path) or Storage(table[path].ufs_uri, path) for path in table if path not in own]
-        related = [each for each in mounted if _overlap(each.uri, wanted.uri)]
-        for each in mounted:
-            if each not in related and _overlap(each.path, wanted.path):
+        if plan is None:
+            return
+        storage, before = plan.storage, self.storages.get(plan.storage.path)
+        if before is None or (before.uri, before.place) != (storage.uri, storage.place):
+            await self._mount(fs, storage)
+        elif not before.has_options_of(storage):
+            await fs.update_mount(storage.path, read_only=storage.is_read_only, properties=storage.options)
+        self.storages[storage.path] = storage
+        await _set_ages(fs, plan.ages)
+
+    async def _mount(self, fs: AsyncFileSystem, storage: Storage) -> None:
+        """Mount a storage in the place of those that it contains. Their folders' ages and mounted folders follow."""
+        parts = [each for each in self.storages.values() if uri_is_below(each.uri, storage.uri)]
+        for each in self.storages.values():
+            if each not in parts and _overlap(each.path, storage.path):
                 raise FailedPrecondition(f"{each.path} is {each} already: choose another name with --name.")
-        for each in related:
-            is_inside = uri_is_below(wanted.uri, each.uri)
-            path = f"{each.path}/{wanted.uri[len(each.uri) :].strip('/')}".rstrip("/")
-            if is_inside and each.has_options_of(wanted) and (path == wanted.path or each.uri != wanted.uri):
-                if path == each.path:
-                    self.storages[path] = wanted
-                return replace(wanted, path=path)
-            if (each.uri, each.path, each.place) == (wanted.uri, wanted.path, wanted.place):
-                await fs.update_mount(wanted.path, read_only=wanted.is_read_only, properties=wanted.options)
-                self.storages[wanted.path] = wanted
-                return wanted
-        for each in related:
+
+        def moved(path: str) -> str | None:
+            part = next((each for each in parts if paths.has_prefix(path, each.path)), None)
+            return None if part is None else storage.path_of(part.uri) + path.removeprefix(part.path)
+
+        of_paths = (await fs.context.master.advice(cluster=False, paths=True)).paths
+        # An unmounted storage of the same name may have left ages behind.
+        ages = {path: dict.fromkeys(AGES, "") for path in of_paths if paths.has_prefix(path, storage.path)}
+        ages |= {new: {key: own.get(key, "") for key in AGES} for path, own in of_paths.items() if (new := moved(path))}
+        for each in parts:
             await fs.unmount(each.path)
-            self.storages.pop(each.path, None)
-            self.report(f"{wanted} takes the place of {each} at {each.path}, whose cached data is dropped.")
-        await self._prepare_parents(fs, wanted.path)
-        await fs.mount(wanted.path, wanted.uri, read_only=wanted.is_read_only, properties=wanted.options)
-        self.storages[wanted.path] = wanted
-        return wanted
+            del self.storages[each.path]
+            self.report(f"{storage} takes the place of {each} at {each.path}, whose cached data is dropped.")
+        await _set_ages(fs, ages)
+        await self._prepare_parents(fs, storage.path)
+        await fs.mount(storage.path, storage.uri, read_only=storage.is_read_only, properties=storage.options)
+        self.folders = {folder: moved(path) or path for folder, path in self.folders.items()}
 
     async def _prepare_parents(self, fs: AsyncFileSystem, path: str) -> None:
         """Create the directories above a mount point, and free its name; in the root's storage, which is read-only."""
@@ -361,6 +398,13 @@ class HostCache:
 
     # --- mounted folders
 
+    def forget_unmounted_folders(self, *, was_running: bool) -> None:
+        """Forget those that the user has unmounted from the running cache, and those whose storage is gone."""
+        for folder, path in list(self.folders.items()):
+            has_storage = any(paths.has_prefix(path, top) for top in self.storages)
+            if mount_table.at(folder) is None and (was_running or not has_storage):
+                del self.folders[folder]
+
     def end_dead_mounts(self) -> None:
         """Free the locks and incomplete files of this cache's mounts that no longer run."""
         from pyalluxio.client.masters.session import client_name
@@ -373,18 +417,20 @@ class HostCache:
             if found is None or mount_table.state_of(found)[0] == mount_table.CRASHED:
                 self.call(partial(end, folder=folder))
 
-    def mount_folder(self, folder: str, path: str, options: str | None) -> None:
+    def mount_folder(self, folder: str, path: str, options: Sequence[str]) -> None:
         """Mount a path at a local folder, unless it is there with these options and the cache's write type.
 
-        options  None keeps those that the folder has had
+        options  are added to those that the folder has had
         """
         before = self.settings.get(folder, MountSettings(self.write_type))
-        wanted = MountSettings(self.write_type, before.options if options is None else options)
+        wanted = MountSettings(self.write_type, mount_options(before.options, options))
+        is_same = parse_mount_options([wanted.options]) == parse_mount_options([before.options])
         found = mount_table.at(folder)
         if found is None:
             Path(folder).mkdir(parents=True, exist_ok=True)
-        elif mount_table.state_of(found)[0] != mount_table.CRASHED:
-            if wanted == before:
+        elif (state := mount_table.state_of(found)[0]) != mount_table.CRASHED:
+            has_moved = state == mount_table.RUNNING and mount_table.path_of(found, state) != path
+            if is_same and wanted.write_type == before.write_type and not has_moved:
                 return
             self.report(f"Mounting {folder} again with the new settings ...")
             if self._fuse("unmount", folder) is not None and mount_table.at(folder):
@@ -397,6 +443,7 @@ class HostCache:
         own = f"uid={os.geteuid()},gid={os.getegid()},write_type={wanted.write_type}"
         if (failure := self._fuse("mount", "-o", f"{own},{wanted.options}", path, folder)) is not None:
             del self.folders[folder]
+            self.settings[folder] = before
             self.save()
             raise FailedPrecondition(failure or f"Mounting {folder} has failed.")
 
@@ -416,6 +463,23 @@ class HostCache:
         except subprocess.TimeoutExpired:
             raise DeadlineExceeded(f"{words[-1]} was not {verb}ed within {MOUNT_TIMEOUT_S:.0f} s.") from None
         return done.stderr.strip() if done.returncode else None
+
+
+async def _set_ages(fs: AsyncFileSystem, ages: Mapping[str, Mapping[str, str]]) -> None:
+    """Set the maximum ages of paths, and remove those with an empty value."""
+    from pyalluxio.wire.gen.meta_master_pb2 import RemovePathConfigurationPRequest, SetPathConfigurationPRequest
+    from pyalluxio.wire.methods import method
+
+    call = fs.context.master.call
+    for path, own in ages.items():
+        if filled := {key: age for key, age in own.items() if age}:
+            await call(
+                method(SERVICE, "SetPathConfiguration"), SetPathConfigurationPRequest(path=path, properties=filled)
+            )
+        if keys := sorted(own.keys() - filled):
+            await call(
+                method(SERVICE, "RemovePathConfiguration"), RemovePathConfigurationPRequest(path=path, keys=keys)
+            )
 
 
 async def _start_delayed_uploads(fs: AsyncFileSystem, count: int) -> None:

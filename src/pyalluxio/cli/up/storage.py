@@ -39,7 +39,9 @@ if TYPE_CHECKING:
 
 ANONYMOUS = "alluxio.underfs.object.store.anonymous.enabled"
 ENDPOINT, REGION = "alluxio.underfs.s3.endpoint", "alluxio.underfs.s3.region"
+ADDRESSES = (ENDPOINT, "fs.gs.storage.root.url", "fs.azure.abfs.endpoint")
 AGE = "alluxio.underfs.metadata.max.age"
+AGES = (AGE, "alluxio.underfs.listing.max.age")
 # Buckets have this age by default. Without it, changes in a folder or in HDFS would never appear.
 MAX_AGE = {AGE: "60s"}
 CHECK_TIMEOUT_S, SEARCH_TIMEOUT_S = 20.0, 5.0
@@ -56,6 +58,8 @@ class Storage:
     """A storage as the cluster mounts it.
 
     example  a file in it for the printed lines, relative to `path`; "" if none was found
+    given    the options that its user has set, as opposed to those from the shell and the installation; None if an
+             older version or `fs mount` has added the storage
     """
 
     uri: str
@@ -63,6 +67,7 @@ class Storage:
     options: dict[str, str] = field(default_factory=dict, repr=False)
     is_read_only: bool = False
     example: str = ""
+    given: dict[str, str] | None = field(default=None, repr=False)
 
     def __str__(self) -> str:
         return printable(without_passwords(self.uri.rstrip("/") or "/"))
@@ -70,7 +75,11 @@ class Storage:
     @property
     def place(self) -> list[str | None]:
         """The address of its service. A bucket of the same name in another one has other content."""
-        return [self.options.get(key) for key in (ENDPOINT, "fs.gs.storage.root.url", "fs.azure.abfs.endpoint")]
+        return [self.options.get(key) for key in ADDRESSES]
+
+    def path_of(self, uri: str) -> str:
+        """Return the path of a URI in it."""
+        return f"{self.path}/{uri[len(self.uri) :].strip('/')}".rstrip("/")
 
     def has_options_of(self, other: Storage) -> bool:
         return (self.options, self.is_read_only) == (other.options, other.is_read_only)
@@ -108,18 +117,19 @@ def path_of(uri: str, name: str | None) -> str:
     return f"/{name}{below}"
 
 
-def prepared(storage: Storage, conf: Configuration, own_port: int) -> Storage:
+def prepared(storage: Storage, conf: Configuration, own_port: int, address: Mapping[str, str] | None = None) -> Storage:
     """Return a storage with the options that its mount needs, and an example; it is read, and never written.
 
     own_port  that of the cache's own S3 endpoint
+    address   the options with its last address and region, for a shell that names none
 
     Raises:   AlluxioError: it cannot be used, in one sentence.
     """
     options = environment.options_for(storage.uri) | ({} if registry.is_bucket(storage.uri) else MAX_AGE)
     storage = replace(storage, options=options | storage.options)
     if registry.scheme_of(storage.uri) not in ("s3", "s3a"):
-        return checked(storage, conf)
-    storage, lack = _run(storage, _with_s3_options(storage, conf, own_port))
+        return checked(replace(storage, options={**(address or {}), **storage.options}), conf)
+    storage, lack = _run(storage, _with_s3_options(storage, conf, own_port, address or {}))
     try:
         return checked(storage, conf)
     except UfsAccessDenied:
@@ -147,7 +157,9 @@ def _run(storage: Storage, work: Coroutine[Any, Any, T]) -> T:
             ) from None
 
 
-async def _with_s3_options(storage: Storage, conf: Configuration, own_port: int) -> tuple[Storage, AlluxioError | None]:
+async def _with_s3_options(
+    storage: Storage, conf: Configuration, own_port: int, last: Mapping[str, str]
+) -> tuple[Storage, AlluxioError | None]:
     """Return a bucket with its address and region as options, so that a later start elsewhere finds the same bucket.
 
     Without any credentials it is taken to be public; the error is for the case that it is not.
@@ -167,6 +179,8 @@ async def _with_s3_options(storage: Storage, conf: Configuration, own_port: int)
             place = changed(settings.place, endpoint_key="AWS_ENDPOINT_URL or the profile's endpoint_url")
             settings = replace(settings, place=place, is_path_style=None)
         settings = await asyncio.to_thread(connection.located, settings)
+        if last and settings.endpoint is None and ".amazonaws.com" in settings.place.address:  # the library's default
+            return await _with_s3_options(replace(storage, options={**last, **storage.options}), conf, own_port, {})
         _refuse_own_endpoint(settings.place.address, own_port)
         if not settings.is_anonymous and not await asyncio.to_thread(connection.has_credentials, settings):
             settings, options[ANONYMOUS] = replace(settings, is_anonymous=True), "true"
