@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import contextlib
 import fnmatch
+import io
 import os
 import re
 from collections.abc import (
@@ -25,9 +26,10 @@ from collections.abc import (
     Mapping,
 )
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import IO, TYPE_CHECKING, Any, TypeVar, Unpack
 
 from pyalluxio import path as paths
+from pyalluxio.client.arguments import AppendArguments, Buffer, WriteArguments
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.masters.connection import channel_options
@@ -175,13 +177,13 @@ class AsyncFileSystem(PathCalls):
     async def append(
         self,
         path: StrPath,
-        data: Any,
+        data: Buffer | IO[bytes] | io.IOBase,
         *,
         create: bool = True,
         if_file_id: int | None = None,
         if_origin_id: int | None = None,
         mark: tuple[int, int] | None = None,
-        **wanted: Any,
+        **wanted: Unpack[AppendArguments],
     ) -> Appended:
         """Add bytes to the end of a file, in one piece and once; return the `file_id`, `origin_id` and `length` then.
 
@@ -199,7 +201,7 @@ class AsyncFileSystem(PathCalls):
         from pyalluxio.client.append.appender import Target
 
         target = Target(self._new_path(path), if_file_id, if_origin_id, create)
-        return await self._appender.append(target, data, mark, wanted)
+        return await self._appender.append(target, data, mark, dict(wanted))
 
     # --- many files ---------------------------------------------------------------------------------------------------
 
@@ -250,7 +252,11 @@ class AsyncFileSystem(PathCalls):
         return PrefetchingSampler(sampler, path_of, ahead, partial(move_window, self.prefetcher, self._path_to_read))
 
     async def write_many(
-        self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 64, **wanted: Any
+        self,
+        files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]],
+        *,
+        parallel: int = 64,
+        **wanted: Unpack[WriteArguments],
     ) -> None:
         """Create files from pairs of path and content, `parallel` at a time; the options are those of `create_file`.
 

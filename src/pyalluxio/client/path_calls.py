@@ -13,11 +13,12 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Unpack
 
 from pyalluxio import path as paths
 from pyalluxio.client import acl as acl_text
 from pyalluxio.client import options
+from pyalluxio.client.arguments import Buffer, InternalArguments, WriteArguments
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import AclEntry, FileInfo, MountPoint, WorkerInfo
@@ -740,7 +741,7 @@ class PathCalls:
         length_bytes: int | None = None,
         if_file_id: int | None = None,
         expected_bytes: int | None = None,
-        **internal: Any,
+        **internal: Unpack[InternalArguments],
     ) -> AsyncFileWriter:
         """Create a file and return its writer; the file is complete when the writer is closed.
 
@@ -827,13 +828,13 @@ class PathCalls:
         async with opened as file:
             return await file.read()
 
-    async def write_bytes(self, path: StrPath, data: Any, **wanted: Any) -> None:
+    async def write_bytes(self, path: StrPath, data: Buffer, **wanted: Unpack[WriteArguments]) -> None:
         """Create a file with this content, retrying if a worker fails; the options are those of `create_file`."""
         from pyalluxio.client.write.whole_file import write_whole
 
         async def fill(writer: AsyncFileWriter) -> None:
             await writer.write(view)
 
-        view = memoryview(data).cast("B")
+        view = memoryview(data).cast("B")  # type: ignore[arg-type]  # see `Buffer`
         wanted |= {"length_bytes": len(view), "deferred": True}
         await write_whole(self, await self.create_file(path, **wanted), fill, **wanted)

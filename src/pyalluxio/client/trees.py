@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
+from pyalluxio.client.arguments import WriteArguments
 from pyalluxio.client.copy.copy_items import Items
 from pyalluxio.client.copy.copy_plan import Plan
 from pyalluxio.client.copy.copying import Copier
@@ -221,7 +222,7 @@ def _has_succeeded(task: asyncio.Task[bytes]) -> bool:
 
 
 async def write_many(
-    fs: PathCalls, files: Iterable[tuple[StrPath, Any]], parallel: int, wanted: dict[str, Any]
+    fs: PathCalls, files: Iterable[tuple[StrPath, Any]], parallel: int, wanted: WriteArguments
 ) -> None:
     """Create files; see `AsyncFileSystem.write_many`."""
     if parallel < 1:

@@ -18,12 +18,19 @@ import io
 import os
 import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSpec, Protocol, TypeVar, Unpack, overload
 
 from pyalluxio.client.admin.auth import Auth
 from pyalluxio.client.admin.jobs import Jobs
 from pyalluxio.client.admin.quotas import Quotas
 from pyalluxio.client.append.files import AppendedText, AppendingFile, flush_unclosed
+from pyalluxio.client.arguments import (
+    OpenAppendArguments,
+    OpenArguments,
+    OpenWriteArguments,
+    ReadArguments,
+    WriteArguments,
+)
 from pyalluxio.client.blocking.blocking_files import (
     BufferedFile,
     FileReader,
@@ -279,8 +286,8 @@ class FileSystem:
     update_mount = _blocking(AsyncFileSystem.update_mount)
     mount_table = _blocking(AsyncFileSystem.mount_table)
     reverse_resolve = _blocking(AsyncFileSystem.reverse_resolve)
-    append = _blocking(AsyncFileSystem.append)  # type: ignore[arg-type]
-    write_bytes = _blocking(AsyncFileSystem.write_bytes)  # type: ignore[arg-type]
+    append = _blocking(AsyncFileSystem.append)
+    write_bytes = _blocking(AsyncFileSystem.write_bytes)
 
     glob = _blocking(AsyncFileSystem.glob)
     copy = _blocking(AsyncFileSystem.copy)
@@ -329,7 +336,11 @@ class FileSystem:
         move_window(core.prefetcher, core._path_to_read, entered, left)
 
     def write_many(
-        self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 64, **wanted: Any
+        self,
+        files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]],
+        *,
+        parallel: int = 64,
+        **wanted: Unpack[WriteArguments],
     ) -> None:
         """Create files from pairs of path and content, `parallel` at a time; the options are those of `create_file`.
 
@@ -342,16 +353,18 @@ class FileSystem:
             self._run(self._core.write_many(portion, parallel=parallel, **wanted))
 
     @overload
-    def open(self, path: StrPath, mode: Literal["rb"] = "rb", **wanted: Any) -> BufferedFile: ...
+    def open(self, path: StrPath, mode: Literal["rb"] = "rb", **wanted: Unpack[ReadArguments]) -> BufferedFile: ...
     @overload
-    def open(self, path: StrPath, mode: Literal["wb", "xb"], **wanted: Any) -> WritableFile: ...
+    def open(self, path: StrPath, mode: Literal["wb", "xb"], **wanted: Unpack[OpenWriteArguments]) -> WritableFile: ...
     @overload
-    def open(self, path: StrPath, mode: Literal["rt", "wt", "xt", "at", "a"], **wanted: Any) -> io.TextIOWrapper: ...
+    def open(
+        self, path: StrPath, mode: Literal["rt", "wt", "xt", "at", "a"], **wanted: Unpack[OpenArguments]
+    ) -> io.TextIOWrapper: ...
 
     @overload
-    def open(self, path: StrPath, mode: Literal["ab"], **wanted: Any) -> AppendingFile: ...
+    def open(self, path: StrPath, mode: Literal["ab"], **wanted: Unpack[OpenAppendArguments]) -> AppendingFile: ...
     @overload
-    def open(self, path: StrPath, mode: str, **wanted: Any) -> Any: ...
+    def open(self, path: StrPath, mode: str, **wanted: Unpack[OpenArguments]) -> Any: ...
     def open(
         self,
         path: StrPath,
@@ -398,12 +411,12 @@ class FileSystem:
 
         return AppendingFile(os.fspath(path), append, run, loop, owner=self)
 
-    def open_file(self, path: StrPath, **wanted: Any) -> FileReader:
+    def open_file(self, path: StrPath, **wanted: Unpack[ReadArguments]) -> FileReader:
         """Open a file for reading without a buffer; it has `pread` for positioned reads by many threads."""
         session, core = self._connected()
         return FileReader(session, session.begin_here(core.open_file(path, **wanted)))
 
-    def create_file(self, path: StrPath, **wanted: Any) -> FileWriter:
+    def create_file(self, path: StrPath, **wanted: Unpack[WriteArguments]) -> FileWriter:
         """Create a file and return its writer; the client combines small writes."""
         created: list[AsyncFileWriter] = []
 
