@@ -123,6 +123,22 @@ async def test_a_whole_frame_is_verified_however_it_arrives(size):
             await whole(bytes([*start, last ^ 1]))
 
 
+async def test_a_sender_without_room_sleeps_although_a_response_has_arrived():
+    """It kept a processor busy, and had no deadline, for as long as its worker took no bytes."""
+    ours, theirs = socket.socketpair(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    with ours, theirs:
+        link = read_link.ReadLink("worker:1", ours, [])
+        theirs.send(read_frames.head(0))
+        link.timeout_s = 0.05
+        with pytest.raises(DeadlineExceeded):
+            await asyncio.wait_for(link.send(memoryview(CONTENT)), 10)
+        link.timeout_s = 30
+        asyncio.get_running_loop().call_later(0.01, link.interrupt)
+        with pytest.raises(LinkFailed):
+            await link.send(memoryview(CONTENT))
+        link.close()
+
+
 async def test_a_link_outlasts_errors_and_misses():
     async with worker() as (links, replies):
         for reply in (read_frames.refusal(Status.NOT_FOUND, "No block."), read_frames.refusal(MISS), frame(0, 10)):

@@ -284,7 +284,7 @@ class ReadLink:
 
     async def _wait_on_loop(self, *, writes: bool = False) -> None:
         is_ready = await (self._on_loop.writable if writes else self._on_loop.readable)(self.timeout_s)
-        if not (is_ready or self._poll.poll(0)):  # this process may have been paused
+        if not (is_ready or (not writes and self.has_input)):  # this process may have been paused
             raise DeadlineExceeded(f"No data came from the worker at {self._address} for {self.timeout_s:g} s.")
 
     def _failed_by(self, error: OSError) -> Exception:

@@ -46,23 +46,27 @@ class SocketWaits:
         self._process_id = os.getpid()
 
     def readable(self, timeout_s: float) -> asyncio.Future[bool]:
-        loop = self._loop
         if not self.is_watching:
             self.is_watching = True
-            loop.add_reader(self._descriptor, self._wake)
-        ready = self._ready = loop.create_future()
-        self._deadline_s = loop.time() + timeout_s
+            self._loop.add_reader(self._descriptor, self._wake)
+        return self._until_woken(timeout_s)
+
+    async def writable(self, timeout_s: float) -> bool:
+        """A broken connection ends this wait, too. Unread bytes do not, or the sender would spin until it has room."""
+        self._stop_unless_awaited()
+        self._loop.add_writer(self._descriptor, self._wake)
+        try:
+            return await self._until_woken(timeout_s)
+        finally:
+            self._loop.remove_writer(self._descriptor)
+            self._set_timer(math.inf)
+
+    def _until_woken(self, timeout_s: float) -> asyncio.Future[bool]:
+        ready = self._ready = self._loop.create_future()
+        self._deadline_s = self._loop.time() + timeout_s
         if self._deadline_s < self._timer_at_s:
             self._set_timer(self._deadline_s)
         return ready
-
-    async def writable(self, timeout_s: float) -> bool:
-        """Bytes to read end this wait, too: the other side may have closed the connection."""
-        self._loop.add_writer(self._descriptor, self._wake)
-        try:
-            return await self.readable(timeout_s)
-        finally:
-            self._loop.remove_writer(self._descriptor)
 
     def leave_to_thread(self) -> None:
         """Keep the replies that another thread waits for from waking the loop."""
