@@ -21,7 +21,7 @@ from pyalluxio.ufs import Condition
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Ufs, UfsReader, UfsWriter
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored, is_unchanged
+from pyalluxio.ufs.objects.objects import Fetched, Objects, Page, Permissions, Stored, is_unchanged
 from tests.sim.cluster.process import Process, current
 from tests.sim.cluster.system import EPOCH_S, UPTIME_S
 
@@ -162,6 +162,10 @@ class SimObjects(Objects):
 
     async def head(self, key: str) -> Stored | None:
         return await self._bucket.request(lambda: self._stored(key))
+
+    async def fetch(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
+        found = await self._bucket.request(lambda: self._bucket.objects.get(key))
+        return found and Fetched(found.stored, found.data if len(found.data) <= length_max else None, Attributes())
 
     def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
         return self._pages(prefix, delimited, page_max, "")

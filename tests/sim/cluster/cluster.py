@@ -28,7 +28,7 @@ from pyalluxio.master.state.validate import validate
 from pyalluxio.raft.messages import Configuration, Message, PeerId
 from pyalluxio.retry import JITTER
 from tests.sim.checker import Violation, check
-from tests.sim.cluster import leaks, servers, system
+from tests.sim.cluster import leaks, servers, system, transport
 from tests.sim.cluster.bucket import SCHEME, Bucket
 from tests.sim.cluster.checker import DataChecker, QuorumChecker, is_only_cached
 from tests.sim.cluster.damage import Damage
@@ -36,8 +36,8 @@ from tests.sim.cluster.disks import Disks
 from tests.sim.cluster.faults import Faults, choose_kinds
 from tests.sim.cluster.history import History
 from tests.sim.cluster.process import CURRENT, ClusterLoop, Process
-from tests.sim.cluster.rpc import Rpc
 from tests.sim.cluster.servers import MasterHost, ServingMaster, Worker
+from tests.sim.cluster.sockets import Sockets
 from tests.sim.cluster.workload import OPERATIONS, PATHS, Client, key_of
 from tests.sim.member import Member
 from tests.sim.node import SimNode
@@ -62,16 +62,14 @@ PROPERTIES = {
     "alluxio.master.lost.worker.file.detection.interval": "2s",
     "alluxio.master.periodic.block.integrity.check.interval": "20s",
     "alluxio.master.ufs.outage.wait": "1500ms",
-    "alluxio.worker.rpc.engine": "GRPCIO",
     "alluxio.worker.serving.processes": "1",
-    "alluxio.worker.lease.table.size": "0",  # only read links use it; tests/sim/leases.py simulates leases
-    "alluxio.network.direct.calls.enabled": "false",
     "alluxio.user.rpc.retry.max.duration": "15s",
     "alluxio.user.block.read.retry.max.duration": "5s",
 }
 # By module. Each keeps its relation to the others, such as a renewal to the deadline that it extends.
 TIMERS: dict[str, dict[str, object]] = {
     "journal.options": {"TICK_MS": 100},
+    "wire.links.direct_link": {"CALLS_BEFORE_LINK": 2, "OPEN_AGAIN_AFTER_S": 2.0},
     "journal.driver": {"TICK_S": 0.1},
     "client.masters.renewals": {"INTERVAL_S": 3.0, "AGAIN_S": 1.0, "SILENT_MS": 20_000},
     "master.ops.live_writers": {"SILENT_MS": 20_000, "TAKEOVER_MS": 10_000},
@@ -89,7 +87,7 @@ class Cluster(World):
     module = "tests.sim.cluster.cluster"
     client_type = Client
     operations = OPERATIONS
-    worker_counts: tuple[int, ...] = (1, 2, 2, 3)
+    worker_counts: tuple[int, ...] = (1, 2, 2, 2, 3, 3)
     quotas: tuple[int, ...] = (1_200_000, 2_500_000, 8_000_000)
     loop: ClusterLoop
     members: dict[PeerId, MasterHost]  # type: ignore[assignment]
@@ -118,7 +116,7 @@ class Cluster(World):
         self.history = History(PATHS, self.loop.time, self.data_changed)
         self.data_checker = DataChecker(self)
         self.damage = Damage(self, self.chance("damage"))
-        self.rpc = Rpc(self, self.chance("rpc"))
+        self.sockets = Sockets(self, self.chance("sockets"))
         self.bucket = Bucket(self, self.chance("bucket"))
         self.faults = Faults(self, self.chance("faults"))
         self.disks: Disks
@@ -150,10 +148,11 @@ class Cluster(World):
         return next((master for master in masters if master.is_serving), None)
 
     def add_client(self) -> None:
-        """Start a client, on a host of its own or on that of a worker."""
+        """Start a client, on a host of its own or on that of a worker. Some have only gRPC, as behind a firewall."""
         name = f"c{len(self.clients) + 1}"
-        host = self.rng.choice([name, self.rng.choice(list(self.workers))])
+        host = name if not self.clients else self.rng.choice([name, self.rng.choice(list(self.workers))])
         client = self.client_type(self, name, host, self.chance(name))
+        client.uses_links = self.rng.random() < 0.85
         self.clients.append(client)
         self._working[client] = client.process.spawn(self._guard(client.run(), name))
 
@@ -219,7 +218,8 @@ class Cluster(World):
                 for module, values in TIMERS.items()
                 for name, value in values.items()
             ]
-            stack.enter_context(system.changed(*system.replacements(self), *servers.replacements(self), *timers))
+            changes = [*system.replacements(self), *transport.replacements(self), *servers.replacements(self, stack)]
+            stack.enter_context(system.changed(*changes, *timers))
             JITTER.seed(self.seed)
             stack.callback(JITTER.seed)
             # When the collector runs depends on what the process did before, and finalizers have effects.

@@ -19,8 +19,8 @@ from tests.sim.cluster.workload import PATHS, SHARED, key_of
 
 if TYPE_CHECKING:
     from tests.sim.cluster.cluster import Cluster
-    from tests.sim.cluster.rpc import SimCall
     from tests.sim.cluster.servers import Worker
+    from tests.sim.cluster.traffic import Call
 
 KINDS = (
     "lose_messages",
@@ -44,7 +44,7 @@ KINDS = (
 OUTAGES = ("remove_bucket", "silence_bucket")
 DESTRUCTIVE = ("replace_disk", "flip_bit", "change_bucket")
 # Calls that servers make all the time; an ambush would catch nothing else.
-PERIODIC = ("BlockHeartbeat", "GetPinnedFileIds", "FileSystemHeartbeat", "getServiceVersion")
+PERIODIC = ("BlockHeartbeat", "GetPinnedFileIds", "FileSystemHeartbeat", "getServiceVersion", "RenewLease")
 
 
 def choose_kinds(rng: random.Random) -> list[str]:
@@ -59,11 +59,11 @@ class Faults:
         self._rng = rng
         self.kinds = cluster.fault_kinds(rng)
         self.may_have_lost_a_worker = False  # one was silent for so long that masters may give it up
-        self._ambushes: list[tuple[int, Callable[[str, SimCall], None]]] = []  # with the messages that may pass first
+        self._ambushes: list[tuple[int, Callable[[str, Call], None]]] = []  # with the messages that may pass first
         self._foreign: dict[str, Change] = {}  # by key: objects of the other program that are in the bucket
         self._over_s = 0.0
         self.master_is_full_until_s = float("-inf")
-        cluster.rpc.on_send = self._on_send
+        cluster.sockets.on_send = self._on_send
 
     async def run(self) -> None:
         cluster, rng = self._cluster, self._rng
@@ -127,20 +127,19 @@ class Faults:
             cluster.after(seconds, cluster.network.weather.blocked.pop, way, None)
 
     def ambush_message(self) -> None:
-        def lose(kind: str, call: SimCall) -> None:
+        def lose(kind: str, call: Call) -> None:
             call.loses_next = True
 
         self._ambushes += [(self._rng.randrange(60), lose) for _ in range(3)]
 
     def ambush_process(self) -> None:
-        def kill(kind: str, call: SimCall) -> None:
-            assert call.connection is not None
-            victim = self._rng.choice([call.connection.client, call.connection.server.process])
+        def kill(kind: str, call: Call) -> None:
+            victim = self._rng.choice([call.client, call.server])
             self._cluster.after(self._rng.choice([0.0, 0.004]) * self._rng.random(), self.kill, victim)
 
         self._ambushes.append((self._rng.randrange(30), kill))
 
-    def _on_send(self, kind: str, call: SimCall) -> None:
+    def _on_send(self, kind: str, call: Call) -> None:
         if self._ambushes and call.name not in PERIODIC:
             passing, strike = self._ambushes.pop()
             if passing:

@@ -67,7 +67,7 @@ def device(cluster: Cluster, mounts: Callable[[], list[Mount]]) -> list[system.C
     return [
         (connection, "os", calls),
         (connection, "select", system.StandIn(select, poll=lambda: poll)),
-        (cluster.loop, "add_reader", lambda _, reader: own().watch(reader)),
+        (cluster.sockets, "watch_other", lambda reader: own().watch(reader)),
     ]
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
 from pyalluxio.ids import file_id_of_block
@@ -13,6 +13,7 @@ from pyalluxio.master.ops.publication_state import Kind
 from pyalluxio.master.state import features
 from pyalluxio.master.state.tx import BLOCKS, INTENTS, LOCKS, PATH_LOCKS, PUBLICATIONS, PUBLISHING, SESSIONS, WRITERS
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, overflowed_block_of
+from pyalluxio.wire.server.handlers import Handler
 from pyalluxio.worker.store import PartialBlock
 from tests.sim.cluster.process import Process
 from tests.sim.cluster.workload import key_of
@@ -164,18 +165,27 @@ def _of_process(cluster: Cluster, process: Process) -> Iterator[str]:
     # A worker keeps its directory open, to lock it.
     files = [path.rpartition("/")[2] for _, path in process.files.values() if not path.endswith("/alluxioworker")]
     yield from (f"{process.name} keeps a descriptor of {file}" for file in files)
-    peers = Counter(each.server.process.name for each in process.connections if each.client is process)
-    for peer, count in peers.items():
+    ends = [socket.end for socket in cluster.sockets.of(process)]
+    peers = Counter((end.peer.process.name, end.traffic.carrier) for end in ends if end.is_client)
+    for (peer, carrier), count in peers.items():
         if count > (CONNECTIONS_MAX if is_server else 0):
-            yield f"{process.name} keeps {count} connections to {peer}"
+            yield f"{process.name} keeps {count} connections to {peer}, for {carrier}"
+    for end in ends:
+        if end.error or (end.peer is not None and not end.peer.descriptors):
+            yield f"{process.name} keeps a socket whose connection has ended"
     for name, count in (tasks_of(process) - (cluster.idle_tasks if is_server else Counter())).items():
         yield f"{process.name} has {count} more tasks than when it was idle: {name}"
 
 
 def tasks_of(process: Process) -> Counter[str]:
-    """Return the tasks of a process by their coroutines, apart from logins, which last as long as their connections."""
-    names = (
-        task.get_name() if task.get_name().startswith("call ") else getattr(task.get_coro(), "__qualname__", "")
-        for task in process.tasks
-    )
-    return Counter(name for name in names if name not in ("call authenticate", "Event.wait", ""))
+    """Return the tasks of a process by their names, apart from the calls that last as long as their clients."""
+    names = map(_name_of, process.tasks)
+    return Counter(name for name in names if name not in ("call authenticate", "call RenewLease", "Event.wait", ""))
+
+
+def _name_of(task: Any) -> str:
+    """Return the call that a task serves, or else its coroutine."""
+    work = task.get_coro()
+    frame = getattr(work, "cr_frame", None)
+    handler = frame and frame.f_locals.get("handler")
+    return f"call {handler.method.name}" if isinstance(handler, Handler) else getattr(work, "__qualname__", "")

@@ -27,7 +27,7 @@ from tests.sim.cluster import system
 from tests.sim.cluster.kernel import FOLDER, WHOLE, Descriptor, Mount
 from tests.sim.cluster.lock_owners import BYTES, KINDS, Owner, Owners, rights
 from tests.sim.cluster.mounts import OF_CLUSTER, MountedCluster, MountFaults
-from tests.sim.cluster.rpc import SimCall
+from tests.sim.cluster.traffic import Call
 from tests.sim.cluster.workload import Client
 
 TIMEOUT_S, FILE_S = 2.0, 1.5
@@ -43,10 +43,9 @@ class LockFaults(MountFaults):
     def ambush_lock(self) -> None:
         """Kill a mount's process around one of its next changes of a lock."""
 
-        def kill(kind: str, call: SimCall) -> None:
-            assert call.connection is not None
+        def kill(kind: str, call: Call) -> None:
             if call.name == "SetLock":
-                self._cluster.after(0.005 * self._rng.random(), self.kill, call.connection.client)
+                self._cluster.after(0.005 * self._rng.random(), self.kill, call.client)
             else:
                 self._ambushes.append((0, kill))
 

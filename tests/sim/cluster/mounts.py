@@ -30,7 +30,7 @@ from tests.sim.cluster import cluster as plain
 from tests.sim.cluster import faults, system
 from tests.sim.cluster.kernel import FOLDER, Descriptor, Mount, device
 from tests.sim.cluster.process import Process
-from tests.sim.cluster.rpc import SimCall
+from tests.sim.cluster.traffic import Call
 from tests.sim.cluster.workload import Client
 
 TROUBLE_S, DELAY_S = 5.0, 0.6
@@ -60,10 +60,9 @@ class MountFaults(faults.Faults):
     def ambush_mount(self) -> None:
         """Kill the process that waits for one of the next commits, so that its reply is lost."""
 
-        def kill(kind: str, call: SimCall) -> None:
-            assert call.connection is not None
+        def kill(kind: str, call: Call) -> None:
             if call.name == "CompleteFile":
-                self._cluster.after(0.002 * self._rng.random(), self.kill, call.connection.client)
+                self._cluster.after(0.002 * self._rng.random(), self.kill, call.client)
             else:
                 self._ambushes.append((0, kill))
 

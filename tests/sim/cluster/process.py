@@ -18,7 +18,6 @@ from tests.sim.loop import VirtualLoop
 
 if TYPE_CHECKING:
     from tests.sim.cluster.cluster import Cluster
-    from tests.sim.cluster.rpc import Connection
 
 CURRENT: contextvars.ContextVar[Process | None] = contextvars.ContextVar("process", default=None)
 CANCELLATIONS_MAX = 50
@@ -34,7 +33,6 @@ class Process:
         self.is_alive = True
         self.rng = random.Random(cluster.rng.getrandbits(64))
         self.tasks: dict[asyncio.Future[Any], None] = {}
-        self.connections: dict[Connection, None] = {}
         self.files: dict[int, tuple[int, str]] = {}  # by simulated descriptor: the real one, and the path
         self.postponed: list[asyncio.Handle] | None = None  # while it is paused
         self.has_free_descriptors = True
@@ -72,7 +70,8 @@ class Process:
         """End the process; the kernel closes its files and connections."""
         self.is_alive = False
         self.cluster.disks.close_files(self)
-        self.cluster.rpc.process_ended(self)
+        for socket in self.cluster.sockets.of(self):
+            socket.close()
 
 
 def current() -> Process:
@@ -119,6 +118,8 @@ class ClusterLoop(VirtualLoop):
         return _Future(self)
 
     def _new_task(self, loop: Any, work: Any, **options: Any) -> asyncio.Task[Any]:
+        if (context := options.get("context")) is not None and CURRENT not in context:
+            context.run(CURRENT.set, CURRENT.get())  # a task with an empty context still belongs to its process
         task = _Task(self, work, **options)
         if (process := CURRENT.get()) is not None:
             # This reference also keeps the garbage collector from running the `finally` blocks of a killed process.

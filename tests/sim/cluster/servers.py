@@ -9,12 +9,10 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
-from collections.abc import Callable
-from functools import partial
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 from unittest.mock import NonCallableMock
-
-from grpc import aio
 
 from pyalluxio import system_calls
 from pyalluxio.conf import Configuration
@@ -31,16 +29,21 @@ from pyalluxio.processes.worker import worker_port
 from pyalluxio.ufs import registry
 from pyalluxio.wire.auth import groups
 from pyalluxio.wire.client import channel, grpc_after_fork, tls_trouble
-from pyalluxio.wire.server.options import authenticator
-from pyalluxio.wire.server.server import GRPCIO, Server
+from pyalluxio.wire.links import read_link, read_links
+from pyalluxio.wire.server import listener, open_files, read_port
+from pyalluxio.wire.server.options import authenticator, direct_port, server_options
+from pyalluxio.wire.server.server import Server
 from pyalluxio.worker.disk import block_index
 from pyalluxio.worker.disk import blocks as block_files
 from pyalluxio.worker.disk import disk as disk_threads
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.hits import hit_log
+from pyalluxio.worker.leases import renewals
+from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
 from tests.sim.cluster.bucket import SCHEME
 from tests.sim.cluster.disks import SimThreads, WorkerDisk
 from tests.sim.cluster.process import CURRENT, Process, current
+from tests.sim.cluster.rpc import SimChannel
 from tests.sim.cluster.system import Change, StandIn
 from tests.sim.disk import Crash
 from tests.sim.member import Member
@@ -72,7 +75,7 @@ def rpc_address(peer_id: str) -> str:
     return f"{peer_id.rpartition('_')[0]}:{MASTER_PORT}"
 
 
-def replacements(cluster: Cluster) -> list[Change]:
+def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
     """Return the changes that connect the product to the simulated network, disks and bucket."""
     open_blocks = worker_process._open_blocks
 
@@ -83,9 +86,24 @@ def replacements(cluster: Cluster) -> list[Change]:
     def announce(**addresses: str) -> None:
         cluster.workers[current().host].is_ready = True
 
+    def memory_for_leases(name: str) -> int:
+        after_run.callback(os.close, descriptor := system_calls.memfd_create(name))
+        return descriptor
+
+    def serial(link: object) -> int:
+        """In the place of its address, so that a set of links has the same order in every run."""
+        return vars(link).get("serial") or vars(link).setdefault("serial", next(cluster.loop.serials))
+
     return [
-        (channel, "connect_async", cluster.rpc.channel),
-        (aio, "server", cluster.rpc.server),
+        (channel, "connect_async", SimChannel),
+        (listener, "_listeners", _SetOfProcess()),
+        (read_links, "_ALL", set()),
+        (read_links, "_links_max", lambda: read_links.LINKS_MAX),
+        (open_files, "limit", lambda: 1 << 30),  # above all simulated descriptors
+        (read_link.ReadLink, "__hash__", serial),
+        (read_port.ReadLink, "__hash__", serial),
+        (renewals, "memfd_create", memory_for_leases),
+        (renewals, "os", StandIn(os, close=_nothing)),
         (grpc_after_fork, "keep_in_children", _nothing),
         (tls_trouble, "may_be_tls", lambda text: False),
         (groups, "system_groups", lambda user: (user,)),
@@ -114,6 +132,22 @@ def replacements(cluster: Cluster) -> list[Change]:
 
 def _nothing(*_: object) -> None:
     pass
+
+
+class _SetOfProcess:
+    """In the place of a global set: each process sees its own members."""
+
+    def __init__(self) -> None:
+        self._owners: dict[object, Process] = {}
+
+    def add(self, member: object) -> None:
+        self._owners[member] = current()
+
+    def discard(self, member: object) -> None:
+        self._owners.pop(member, None)
+
+    def __iter__(self) -> Iterator[object]:
+        return (member for member, owner in self._owners.items() if owner is current())
 
 
 class _NoPages:
@@ -171,6 +205,7 @@ class MasterHost(Member):
     process: Process
 
     def start(self) -> None:
+        self.rate = min(self.rate, 1 / CLOCK_RATE_MIN)  # leases allow for no more
         self.process = Process(self.sim, self.id, self.id.rpartition("_")[0])
         self.process.call(super().start)
 
@@ -231,8 +266,16 @@ class ServingMaster:
             credentials=Credentials(self.real.file_system, self.real.committed_state, conf),
             workers_allowed=WorkerAdmission([], has_certificates=False),
         )
-        server = partial(Server, authenticator=authenticator(conf, user_groups), engine=GRPCIO, on_fatal=self._failed)
-        member.spawn(self._start(server("", MASTER_PORT, handlers(parts))))
+        server = Server(
+            "0.0.0.0",
+            MASTER_PORT,
+            handlers(parts),
+            authenticator=authenticator(conf, user_groups),
+            options=server_options(conf, "master"),
+            on_fatal=self._failed,
+            direct_port=direct_port(conf, "master"),
+        )
+        member.spawn(self._start(server))
 
     async def _start(self, server: Server) -> None:
         await server.start()

@@ -1,4 +1,4 @@
-"""Gives the product a simulated operating system: clocks, random numbers, threads, files, and no sockets.
+"""Gives the product a simulated operating system: clocks, random numbers, threads, files, and sockets.
 
 For the length of a run, every module of the product sees a stand-in where it imported `time`, `os` and the like, and
 where it took a clock as a default argument. So the product needs no seams for this, new code is covered as it is
@@ -12,6 +12,7 @@ import os
 import pkgutil
 import random
 import secrets
+import select
 import shutil
 import socket
 import sys
@@ -26,7 +27,9 @@ from inspect import getattr_static
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
+from pyalluxio.worker.leases.table import boot_time_s
 from tests.sim.cluster.process import current
+from tests.sim.cluster.sockets import SimPoll
 
 if TYPE_CHECKING:
     from tests.sim.cluster.cluster import Cluster
@@ -34,8 +37,9 @@ if TYPE_CHECKING:
 EPOCH_S = 1_700_000_000.0
 UPTIME_S = 1000.0
 # The product imports some modules at their first use. They must be there before a run, to get the stand-ins.
-_PACKAGES = ("client", "master", "worker", "ufs.objects")
-_CLOCKS = ("monotonic", "perf_counter", "time")
+_PACKAGES = ("client", "master", "worker", "ufs.objects", "wire.links", "wire.server")
+_CLOCKS = ("monotonic", "perf_counter", "thread_time", "time")
+_CLOCK_IDS = {id(boot_time_s), *(id(getattr(time, name)) for name in _CLOCKS)}
 
 Change = tuple[Any, str, Any]  # an object, the name of an attribute, and its value during a run
 
@@ -106,6 +110,7 @@ def _stand_ins(cluster: Cluster) -> dict[ModuleType, StandIn]:
             time,
             monotonic=monotonic,
             perf_counter=monotonic,
+            thread_time=monotonic,
             clock_gettime=lambda clock: monotonic(),
             time=lambda: EPOCH_S + monotonic(),
             time_ns=lambda: int((EPOCH_S + monotonic()) * 1e9),
@@ -118,10 +123,16 @@ def _stand_ins(cluster: Cluster) -> dict[ModuleType, StandIn]:
             socket,
             gethostname=lambda: current().host,
             getfqdn=lambda: current().host,
-            **dict.fromkeys(("socket", "getaddrinfo", "create_connection"), _no_sockets),
+            create_connection=_no_sockets,
+            **cluster.sockets.module(),
         ),
+        select: StandIn(select, poll=SimPoll),
         os: StandIn(
-            os, urandom=random_bytes, cpu_count=lambda: 2, sched_getaffinity=lambda pid: {0, 1}, **disks.system_calls()
+            os,
+            urandom=random_bytes,
+            cpu_count=lambda: 2,
+            sched_getaffinity=lambda pid: {0, 1},
+            **cluster.sockets.system_calls(disks.system_calls()),
         ),
         fcntl: StandIn(fcntl, flock=disks.flock),
         shutil: StandIn(shutil, disk_usage=disks.disk_usage),
@@ -132,6 +143,7 @@ def replacements(cluster: Cluster) -> list[Change]:
     """Return the changes that give the product the operating system of a cluster."""
     stand_ins = _stand_ins(cluster)
     clocks = {getattr(time, name): getattr(stand_ins[time], name) for name in _CLOCKS}
+    clocks[boot_time_s] = clocks[time.monotonic]
 
     def simulated(value: Any) -> Any:
         return clocks[value] if _is_clock(value) else value
@@ -152,7 +164,7 @@ def replacements(cluster: Cluster) -> list[Change]:
 
 
 def _is_clock(value: Any) -> bool:
-    return value is time.monotonic or value is time.perf_counter or value is time.time
+    return id(value) in _CLOCK_IDS
 
 
 @cache

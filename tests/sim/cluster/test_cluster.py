@@ -21,7 +21,7 @@ import pytest
 
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.checker import Violation
-from tests.sim.cluster import damage, disks, logs, shared, truth
+from tests.sim.cluster import damage, disks, logs, shared, sockets, traffic, truth
 from tests.sim.cluster.checker import CHECKS
 from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.forgetful import CONTINUED, FORGOTTEN, ForgetfulCluster
@@ -69,6 +69,14 @@ EXPECTED = {
         *damage.CHECKS,
         disks.PAGES_OPENED,
         disks.PAGES_DELETED,
+        sockets.WINDOW_FULL,
+        traffic.LEASED,
+        *(
+            traffic.carried(name, way)
+            for name in ("ReadBlock", "WriteBlock")
+            for way in (traffic.GRPC, traffic.READ_LINK)
+        ),
+        traffic.carried("CompleteFile", traffic.DIRECT_LINK),
         *(f"fault: {each}" for each in FAULTS),
         *(f"done: {each}" for each in OPERATIONS),
     ),

@@ -360,7 +360,7 @@ def test_a_silent_worker_that_may_be_storing_a_file_is_waited_for() -> None:
             await asyncio.sleep(20)
             return await close(upload, **options)
 
-        cluster.rpc.on_send = lambda kind, call: calls.add(call)
+        cluster.sockets.on_send = lambda kind, call: calls.add(call)
         with changed((bucket._Upload, "close", close_after_a_pause)):
             data = await cluster.write(admin, "CACHE_THROUGH", overwrite=False)
         assert (sum(call.name == "PutFile" for call in calls), len(uploads)) == (2, 1)
@@ -573,7 +573,7 @@ def test_a_small_file_is_written_through_with_five_calls() -> None:
     async def script(cluster: Scripted, admin: Client) -> None:
         await cluster.write(admin, "CACHE_THROUGH", "/b/0")  # connects
         calls: set[Any] = set()
-        cluster.rpc.on_send = lambda kind, call: calls.add(call)
+        cluster.sockets.on_send = lambda kind, call: calls.add(call)
         for overwrite in (False, True):
             calls.clear()
             await cluster.write(admin, "CACHE_THROUGH", overwrite=overwrite)

@@ -34,7 +34,8 @@ OPERATIONS = {
     "write_stream": 12,
     "abandon": 2,
     "append": 10,
-    "read_whole": 16,
+    "read_whole": 10,
+    "read_bytes": 10,
     "read_stream": 8,
     "read_ranges": 8,
     "delete": 6,
@@ -69,9 +70,13 @@ class Client:
         self._history = cluster.history
         self._checker = cluster.data_checker
         self._write_type = rng.choice(WRITE_TYPES[:4])  # of copies
+        self.uses_links = True
 
     async def connect(self) -> None:
-        properties = {"alluxio.user.file.writetype.default": self._write_type}
+        properties = {
+            "alluxio.user.file.writetype.default": self._write_type,
+            "alluxio.network.direct.calls.enabled": str(self.uses_links).lower(),
+        }
         self.fs = await AsyncFileSystem.connect(
             configuration=configuration(self._cluster, "client", self.host, properties), cluster_defaults=False
         )
@@ -283,6 +288,17 @@ class Client:
             data: bytes = await file.read()
         self._checker.read(self.name, path, began_s, [(0, None, data)])
         return data
+
+    async def read_bytes(self, path: str = "") -> None:
+        """Read a file without opening it, which takes a single request if it is small."""
+        path, began_s = path or self._path(exists=True), self._cluster.now_s
+        self._cluster.trace(self.name, f"reads {path}")
+        try:
+            data = await self.fs.read_bytes(path)
+        except NotFound:
+            self._checker.missed(self.name, path, began_s)
+            raise
+        self._checker.read(self.name, path, began_s, [(0, None, data)])
 
     async def read_stream(self) -> None:
         path, began_s = self._path(exists=True), self._cluster.now_s

@@ -131,7 +131,7 @@ class ChannelRegistry:
         self._identities: dict[str, Identity] = {}
         self._last_used_s: dict[str, float] = {}
         self._channels_max = channels_max
-        self._on_end: dict[str, set[Callable[[AlluxioError], object]]] = {}
+        self._on_end: dict[str, dict[Callable[[AlluxioError], object], None]] = {}  # in the order of calling
 
     def __len__(self) -> int:
         return len(self._identities)
@@ -164,9 +164,9 @@ class ChannelRegistry:
         Raises:   Unauthenticated: there is no such login.
         """
         self.identify(channel_id)
-        callbacks = self._on_end.setdefault(channel_id, set())
-        callbacks.add(callback)
-        return lambda: callbacks.discard(callback)
+        callbacks = self._on_end.setdefault(channel_id, {})
+        callbacks[callback] = None
+        return lambda: callbacks.pop(callback, None)
 
     def renew(self, channel_id: str, identity: Identity) -> None:
         """Replace the identity of a channel that has shown a new credential, unless it is forgotten."""
