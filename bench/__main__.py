@@ -3,6 +3,7 @@
 Examples:
   python -m bench jobs
   python -m bench caches --load epochs --way mount --way rclone
+  python -m bench pass-costs --load writes --set workers=3
   python -m bench all --scale 0.01 --rounds 1
 """
 
@@ -30,7 +31,8 @@ def benchmarks() -> dict[str, Benchmark]:
 
 def describe(benchmark: Benchmark) -> None:
     print(f"{benchmark.name:20}{benchmark.title}")
-    for kind, names in (("loads", benchmark.loads), ("ways", benchmark.ways)):
+    settings = getattr(benchmark.settings, "_fields", ())
+    for kind, names in (("loads", benchmark.loads), ("ways", benchmark.ways), ("settings", settings)):
         if names:
             print(" " * 21, textwrap.shorten(f"{kind}: {'; '.join(names)}", 98))
 
@@ -40,6 +42,7 @@ def main(words: list[str]) -> int:
     parser.add_argument("name", nargs="?", help="of a benchmark, or `all`")
     parser.add_argument("--load", action="append", default=[], help="only this load; may be repeated")
     parser.add_argument("--way", action="append", default=[], help="only this interface or peer; may be repeated")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=NUMBER", help="a setting; may be repeated")
     parser.add_argument("--scale", type=float, default=1, help="of data and durations; the manual's figures have 1")
     parser.add_argument("--rounds", type=int, help="instead of the benchmark's own number")
     options, known = parser.parse_args(words), benchmarks()
@@ -47,8 +50,8 @@ def main(words: list[str]) -> int:
     for flag, value in (("--scale", options.scale), ("--rounds", options.rounds)):
         if value is not None and not 0 < value < math.inf:
             parser.error(f"{flag} must be a number above 0, not {value}.")
-    if options.name in (None, "all") and (options.load or options.way):
-        parser.error("--load and --way need the name of one benchmark.")
+    if options.name in (None, "all") and (options.load or options.way or options.set):
+        parser.error("--load, --way and --set need the name of one benchmark.")
     if options.name is None:
         for benchmark in known.values():
             describe(benchmark)
@@ -68,6 +71,11 @@ def main(words: list[str]) -> int:
     benchmark = known[select("benchmark", [options.name], list(known))[0]]
     ways = {name: benchmark.ways[name] for name in select("way", options.way, list(benchmark.ways))}
     chosen = select("load", options.load, list(benchmark.loads))
+    for name, _, value in (each.partition("=") for each in options.set):
+        select("setting", [name], list(getattr(benchmark.settings, "_fields", ())))
+        if not value.isdecimal():
+            parser.error(f"--set {name} needs a whole number, not {value!r}.")
+        benchmark = replace(benchmark, settings=benchmark.settings._replace(**{name: int(value)}))
     run(replace(benchmark, ways=ways, loads=chosen, rounds=options.rounds or benchmark.rounds), options.scale)
     return 0
 

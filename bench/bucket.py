@@ -3,11 +3,15 @@
 It answers after 30 ms, and a connection carries 50 MB/s in each direction; a copy takes as long as a download. It takes
 any bucket name and any credentials. A full emulator needs more CPU time for a request than a cache does, and so would
 hide the differences between caches.
+
+Hashing and keeping a large upload still takes as much CPU time as sending it. For loads that need the cores themselves,
+the bucket can keep only the lengths and CRC32Cs of large parts; such objects cannot be read or copied.
 """
 
 from __future__ import annotations
 
 import asyncio
+import base64
 import bisect
 import contextlib
 import hashlib
@@ -15,7 +19,8 @@ import itertools
 import re
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from multiprocessing.connection import Connection
 from pathlib import Path
 from random import Random
@@ -23,16 +28,20 @@ from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 from xml.sax.saxutils import escape, unescape
 
+from pyalluxio.processes.freed_memory import keep_freed_memory
+from pyalluxio.wire.blocks.checksums import crc32c
+
 BUCKET, REGION, KEY_ID, SECRET = "data", "us-east-1", "root", "secret-of-the-bench"
 DELAY_S, CONNECTION_BYTES_PER_S, STEP_BYTES, PAGE_KEYS = 0.03, 50e6, 256 << 10, 1000
 QUIET_S, SETTLING_STEPS_MAX = 0.5, 600
 PATTERN_BYTES = 4 << 20
 CHANGED_IN_LISTINGS, CHANGED_IN_HEADERS = "2026-01-01T00:00:00.000Z", "Thu, 01 Jan 2026 00:00:00 GMT"
 COMPUTED_TOP, FOLDER_KEYS = "imagenet/train", 1000
+# Amazon repeats these when an upload begins. Without them, writers fall back to MD5, which is much slower.
+CHECKSUM_HEADERS = ("x-amz-checksum-algorithm", "x-amz-checksum-type")
 AFTER_ALL = "\U0010ffff"
 
 Fields = dict[str, str]
-Reply = tuple[int, Fields, bytes | memoryview]
 
 
 def computed_key(number: int) -> str:
@@ -45,16 +54,31 @@ def computed_tag(key: str) -> str:
     return hashlib.md5(key.encode()).hexdigest()
 
 
+def seeded_content(seed: int, size_bytes: int) -> bytes:
+    """Return random bytes. They repeat after an odd length, so that no two parts or blocks are equal."""
+    pattern = Random(seed).randbytes(min(size_bytes, PATTERN_BYTES - 1))
+    count, rest_bytes = divmod(size_bytes, len(pattern))
+    return b"".join([*[pattern] * count, pattern[:rest_bytes]])
+
+
 class Bucket:
     """The running service. These methods reach it without delay, and are not counted."""
 
-    def __init__(self, endpoint: str, ask: Callable[[object], Any]) -> None:
-        self.endpoint, self._ask = endpoint, ask
+    def __init__(self, endpoint: str, ask: Callable[[object], Any], pid: int) -> None:
+        self.endpoint, self._ask, self.pid = endpoint, ask, pid
         self.options = {"alluxio.underfs.s3.endpoint": endpoint, "s3a.accessKeyId": KEY_ID, "s3a.secretKey": SECRET}
 
     def generate(self, keys: Sequence[str], size_bytes: int) -> None:
         """Create or replace objects. They are views of one random pattern, so they may exceed the memory."""
         self._ask(("generate", keys, size_bytes))
+
+    def fill(self, seeds: Mapping[str, int], size_bytes: int) -> None:
+        """Create objects with the `seeded_content` of their keys' seeds, and with its MD5, which readers check."""
+        self._ask(("fill", seeds, size_bytes))
+
+    def checksums(self, keys: Sequence[str]) -> dict[str, list[tuple[int, int]]]:
+        """Return the lengths and CRC32Cs of consecutive pieces of each object."""
+        return self._ask(("checksums", keys))
 
     def compute(self, count: int, size_bytes: int) -> None:
         """Replace all objects by read-only ones of zeros with a `computed_key`, which take no memory."""
@@ -87,23 +111,38 @@ class Bucket:
         raise TimeoutError(f"The bucket still gets requests {QUIET_S * SETTLING_STEPS_MAX:.0f} s after the load.")
 
 
-def serve(parent: Connection, folder: Path) -> None:
+def serve(parent: Connection, folder: Path, keeps_uploads: bool) -> None:
     """Serve a copy of a folder's files, until the parent ends."""
 
     async def run() -> None:
-        service = _Service(folder)
-        server = await asyncio.start_server(service.converse, "127.0.0.1", 0, backlog=1024)
+        service = _Service(folder, keeps_uploads)
+        server = await asyncio.start_server(service.converse, "127.0.0.1", 0, backlog=1024, limit=STEP_BYTES)
         parent.send(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")
         while True:
             name, *arguments = await asyncio.to_thread(parent.recv)
             parent.send(getattr(service, name)(*arguments))
 
+    keep_freed_memory()
     with contextlib.suppress(EOFError, KeyboardInterrupt):
         asyncio.run(run())
 
 
+@dataclass
+class _Dropped:
+    """What is left of content that was not kept: the length and the CRC32C of each part."""
+
+    parts: list[tuple[int, int]]
+
+    def __len__(self) -> int:
+        return sum(length for length, _ in self.parts)
+
+
+Content = bytes | memoryview | _Dropped
+Reply = tuple[int, Fields, Content]
+
+
 class _Object(NamedTuple):
-    content: bytes | memoryview
+    content: Content
     tag: str
     metadata: Fields
 
@@ -139,7 +178,8 @@ class _Refusal(Exception):
 
 
 class _Service:
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, keeps_uploads: bool) -> None:
+        self._keeps_uploads = keeps_uploads
         files = {str(file.relative_to(folder)): file.read_bytes() for file in folder.rglob("*") if file.is_file()}
         self._objects = {key: _Object(content, _tag(content), {}) for key, content in files.items()}
         self._keys = sorted(files)
@@ -154,6 +194,14 @@ class _Service:
         for key, number in zip(keys, self._numbers, strict=False):
             self._objects[key] = _Object(pattern[number % PATTERN_BYTES :][:size_bytes], f'"{number:032x}"', {})
         self._keys = sorted(self._objects)
+
+    def fill(self, seeds: Mapping[str, int], size_bytes: int) -> None:
+        for key, seed in seeds.items():
+            content = seeded_content(seed, size_bytes)
+            self._store(key, _Object(content, _tag(content), {}), {})
+
+    def checksums(self, keys: Sequence[str]) -> dict[str, list[tuple[int, int]]]:
+        return {key: _checksums(self._objects[key].content) for key in keys}
 
     def compute(self, count: int, size_bytes: int) -> None:
         self._keys, self._objects = _ComputedKeys(count), _ComputedObjects(count, size_bytes)
@@ -178,14 +226,16 @@ class _Service:
             while head := (await reader.readuntil(b"\r\n\r\n")).decode():
                 method, target, _ = head.split(" ", 2)
                 headers = {name.lower(): value for name, value in re.findall(r"\n([^:\r]+): *([^\r]*)", head)}
-                url, sent = urlsplit(target), b""
+                url, sent, began_s = urlsplit(target), b"", time.monotonic()
                 key, query = _key_in(url.path), dict(parse_qsl(url.query, keep_blank_values=True))
                 self._counts["requests"] += 1
                 if "expect" in headers:
                     writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
                 if length_bytes := int(headers.get("content-length", 0)):
-                    _, sent = await asyncio.gather(_transfer(length_bytes), reader.readexactly(length_bytes))
-                await asyncio.sleep(self._object_s if key else self._listing_s)
+                    is_kept = self._keeps_uploads or method != "PUT" or length_bytes <= STEP_BYTES
+                    sent = await (reader.readexactly(length_bytes) if is_kept else _drop(reader, length_bytes))
+                early_s = max(0, began_s + length_bytes / CONNECTION_BYTES_PER_S - time.monotonic())
+                await asyncio.sleep(early_s + (self._object_s if key else self._listing_s))
                 try:
                     status, fields, body = await self._answer(method, key, query, headers, sent)
                 except _Refusal as refusal:
@@ -215,7 +265,7 @@ class _Service:
             self._sending -= 1
             self._counts["span_s"] = time.monotonic() - self._first_read_s
 
-    async def _answer(self, method: str, key: str, query: Fields, headers: Fields, sent: bytes) -> Reply:
+    async def _answer(self, method: str, key: str, query: Fields, headers: Fields, sent: Content) -> Reply:
         upload = query.get("uploadId")
         if upload is not None and upload not in self._uploads:
             raise _Refusal(404, "NoSuchUpload")
@@ -224,6 +274,8 @@ class _Service:
                 raise _Refusal(403, "AccessDenied")
             case "GET" if "tagging" in query:
                 return _document("Tagging", "<TagSet/>")
+            case "GET" if key and isinstance(self._object(key).content, _Dropped):
+                raise _Refusal(403, "InvalidObjectState")
             case "GET" | "HEAD":
                 return self._get(key, headers) if key else self._list(query)
             case "PUT" if key:
@@ -233,7 +285,8 @@ class _Service:
                 return _document("DeleteResult")
             case "POST" if "uploads" in query:
                 self._uploads[upload := str(next(self._numbers))] = _metadata_in(headers), {}
-                return _document("InitiateMultipartUploadResult", UploadId=upload)
+                status, fields, body = _document("InitiateMultipartUploadResult", UploadId=upload)
+                return status, fields | {name: headers[name] for name in CHECKSUM_HEADERS if name in headers}, body
             case "POST" if upload:
                 return self._complete(key, upload, headers)
             case "DELETE" if upload:
@@ -249,20 +302,30 @@ class _Service:
         content, tag, metadata = self._object(key)
         self._check_conditions(key, headers)
         fields = {"ETag": tag, "Last-Modified": CHANGED_IN_HEADERS, **metadata}
+        if isinstance(content, _Dropped):
+            return 200, fields, content
         if "range" not in headers:
             return 200, fields, memoryview(content)
         start, stop = _span(headers["range"], len(content))
         fields["Content-Range"] = f"bytes {start}-{stop - 1}/{len(content)}"
         return 206, fields, memoryview(content)[start:stop]
 
-    async def _put(self, key: str, query: Fields, headers: Fields, content: bytes | memoryview) -> Reply:
+    async def _put(self, key: str, query: Fields, headers: Fields, content: Content) -> Reply:
         metadata, upload = _metadata_in(headers), self._uploads.get(query.get("uploadId", ""))
         if source := _key_in(headers.get("x-amz-copy-source", "")):
             content, _, inherited = self._object(source)
+            if isinstance(content, _Dropped):
+                raise _Refusal(403, "InvalidObjectState")
             metadata = metadata if headers.get("x-amz-metadata-directive") == "REPLACE" else inherited
             if part := headers.get("x-amz-copy-source-range"):
                 content = content[slice(*_span(part, len(content)))]
-        tag, _ = await asyncio.gather(asyncio.to_thread(_tag, content), _transfer(len(content) if source else 0))
+        if isinstance(content, _Dropped):
+            named = base64.b64decode(headers.get("content-md5", "")).hex()
+            tag = f'"{named}"' if named else _tag(repr(content).encode())
+        elif len(content) <= STEP_BYTES and not source:
+            tag = _tag(content)
+        else:
+            tag, _ = await asyncio.gather(asyncio.to_thread(_tag, content), _transfer(len(content) if source else 0))
         if upload:
             upload[1][int(query["partNumber"])] = _Object(content, tag, {})
         else:
@@ -276,7 +339,11 @@ class _Service:
         metadata, by_number = self._uploads[upload]
         parts = [by_number[number] for number in sorted(by_number)]
         tag = _tag(b"".join(bytes.fromhex(part.tag.strip('"')) for part in parts), f"-{len(parts)}")
-        self._store(key, _Object(b"".join(part.content for part in parts), tag, metadata), headers)
+        if self._keeps_uploads:
+            content: Content = b"".join(part.content for part in parts)
+        else:
+            content = _Dropped([each for part in parts for each in _checksums(part.content)])
+        self._store(key, _Object(content, tag, metadata), headers)
         del self._uploads[upload]
         return _document("CompleteMultipartUploadResult", ETag=tag)
 
@@ -320,6 +387,19 @@ class _Service:
             more["NextContinuationToken"] = keys[index - 1].encode().hex()
         rows = [*objects, *folders]
         return _document("ListBucketResult", *rows, KeyCount=len(rows), IsTruncated=str(index < end).lower(), **more)
+
+
+async def _drop(reader: asyncio.StreamReader, length_bytes: int) -> _Dropped:
+    crc, left_bytes = 0, length_bytes
+    while left_bytes:
+        if not (data := await reader.read(left_bytes)):
+            raise ConnectionResetError
+        crc, left_bytes = crc32c(data, crc), left_bytes - len(data)
+    return _Dropped([(length_bytes, crc)])
+
+
+def _checksums(content: Content) -> list[tuple[int, int]]:
+    return content.parts if isinstance(content, _Dropped) else [(len(content), crc32c(content))]
 
 
 def _key_in(path: str) -> str:

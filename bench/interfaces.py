@@ -16,18 +16,20 @@ import pyarrow
 from botocore.config import Config
 from fsspec.implementations.local import LocalFileSystem
 from pyarrow.fs import S3FileSystem
-from tests.support.e2e import mounted, proxy
-from tests.support.e2e.cluster import Cluster
+from tests.support.e2e import mounted, proxy, worker_processes
+from tests.support.e2e.cluster import PROCESSES, Cluster
+from tests.support.waiting import wait_until
 
 from pyalluxio import FileSystem
 from pyalluxio.cli.bench.trial import REMOTE_CLIENT
 from pyalluxio.conf import Configuration
 from pyalluxio.fsspec import AlluxioFileSystem
+from pyalluxio.master.state import features
 
 from bench.bucket import BUCKET, KEY_ID, REGION, SECRET
 from bench.meters import Pids
 from bench.runner import Way
-from bench.site import Site
+from bench.site import START_TIMEOUT_S, Site
 
 Properties = Mapping[str, str]
 
@@ -100,6 +102,15 @@ def connect(site: Site, properties: Properties) -> FileSystem:
 def default_of(key: str) -> str:
     """Return the default of a number on this machine, where the tests' harness would set another one."""
     return str(Configuration().integer(key))
+
+
+def start_as_shipped(site: Site) -> None:
+    """Give workers their default number of processes, and wait until the cluster runs with all of its features."""
+    count = int(site.worker.setdefault(PROCESSES, default_of(PROCESSES)))
+    servers, raised = site.cluster, f"The feature level is now {features.HIGHEST}"
+    wait_until(lambda: raised in servers.master.log_text(), START_TIMEOUT_S, "the highest feature level")
+    for worker in servers.workers:
+        worker_processes.until_serving(worker, count - 1)
 
 
 def pids_of(servers: Cluster) -> Pids:

@@ -26,6 +26,7 @@ class Cost(NamedTuple):
 
 
 def cost_of(work: Callable[[], object], pids: Pids | None = None) -> Cost:
+    """Measure some work. Serving processes count for the role of their main process, unless a later role names them."""
     roles = {each: role for role, mains in (pids or {}).items() for pid in mains for each in (pid, *serving_for(pid))}
     before_s = {pid: cpu_s_of(pid) for pid in roles}
     own_s, began_s = time.process_time(), time.perf_counter()

@@ -31,6 +31,8 @@ from bench.site import ROOT, START_TIMEOUT_S, Missing, Site, output_of, program
 
 S3_PEERS = Path(os.environ.get("PYALLUXIO_S3_PEERS") or ROOT / ".peer/s3")
 FETCH_SEAWEEDFS = "sh tests/peer/fetch_seaweedfs.sh .peer/seaweedfs"
+RCLONE = Path(os.environ.get("PYALLUXIO_RCLONE") or ROOT / ".peer/rclone")
+FETCH_RCLONE = "sh tests/peer/fetch_rclone.sh .peer/rclone"
 FETCH_S3 = "sh tests/peer/fetch_s3.sh .peer/s3"
 BLOCKCACHES = 128  # one fails under several threads, so each name has one of these, with a lock
 OFFICIAL_MASTERS, OFFICIAL_WORKER = (19991, 19992, 19993), (29999, 30000)  # the ports in tests/peer/cluster.sh
@@ -47,7 +49,7 @@ def rclone(site: Site, flags: str = "") -> Client:
 def _start_rclone(site: Site, flags: str) -> Client:
     cache = site.new_folder()
     words = ["env", "-i", f"PATH={os.environ['PATH']}"]  # rclone 1.60 fails with some of the variables of AWS
-    words += [program("rclone", "apt-get install rclone"), "mount", "--config=/dev/null", "--s3-no-check-bucket"]
+    words += [program("rclone", FETCH_RCLONE, RCLONE / "bin"), "mount", "--config=/dev/null", "--s3-no-check-bucket"]
     words += ["--s3-provider=Other", f"--s3-endpoint={site.bucket.endpoint}", f"--s3-region={REGION}"]
     words += [f"--s3-access-key-id={KEY_ID}", f"--s3-secret-access-key={SECRET}", f"--cache-dir={cache}"]
     words += ["--vfs-cache-mode=full", "--use-server-modtime"]  # otherwise each file takes a HEAD

@@ -72,6 +72,7 @@ class Benchmark:
     """A function that measures one load through one way, and how to repeat it.
 
     measure   takes a site, a way, and the name of a load if there are `loads`; its docstring states the method
+    settings  a named tuple of numbers, which `--set` changes; `measure` takes it last
     warms_up  a round with the number 0 comes first, and does not count
     is_fresh  each call gets a new site, with empty caches; otherwise all calls share one
     is_long   it takes an hour or more, so `all` runs it only at a smaller scale
@@ -81,6 +82,7 @@ class Benchmark:
     measure: Callable[..., Iterable[Cell]]
     ways: Mapping[str, Way]
     loads: Collection[str] = ()
+    settings: Any = None
     rounds: int = 1
     warms_up: bool = False
     is_fresh: bool = False
@@ -96,14 +98,16 @@ class Benchmark:
         return (self.measure.__doc__ or "").partition("\n")[0]
 
 
-def benchmark(ways: Mapping[str, Way], **settings: Any) -> Callable[[Callable[..., Iterable[Cell]]], Benchmark]:
-    """Make a function a benchmark; `settings` are further fields of `Benchmark`."""
-    return lambda measure: Benchmark(measure, ways, **settings)
+def benchmark(ways: Mapping[str, Way], **fields: Any) -> Callable[[Callable[..., Iterable[Cell]]], Benchmark]:
+    """Make a function a benchmark; `fields` are further ones of `Benchmark`."""
+    return lambda measure: Benchmark(measure, ways, **fields)
 
 
 def run(benchmark: Benchmark, scale: float) -> None:
     """Print a benchmark's tables. After a failure, print what was measured until then, and the servers' logs."""
     machine = f"{platform.machine()}, {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}"
+    if benchmark.settings:
+        machine += "".join(f", {name}={value}" for name, value in benchmark.settings._asdict().items())
     print(f"## {benchmark.name}\n\n{benchmark.title} ({machine}, scale {scale:g})\n", flush=True)
     tables, logs = Tables(), io.StringIO()
     missing: dict[str, str] = {}
@@ -122,6 +126,7 @@ def run(benchmark: Benchmark, scale: float) -> None:
 
 def _measure(benchmark: Benchmark, scale: float, tables: Tables, missing: dict[str, str]) -> None:
     names, loads = list(benchmark.ways), [(load,) for load in benchmark.loads] or [()]
+    settings = [benchmark.settings] if benchmark.settings else []
     results: dict[str, object] = {}
     with Site(scale, results) as shared:
         for number in range(0 if benchmark.warms_up else 1, benchmark.rounds + 1):
@@ -133,7 +138,7 @@ def _measure(benchmark: Benchmark, scale: float, tables: Tables, missing: dict[s
                 with Site(scale, results) if benchmark.is_fresh else nullcontext(shared) as site:
                     site.round = number
                     try:
-                        for cell in benchmark.measure(site, benchmark.ways[name], *load):
+                        for cell in benchmark.measure(site, benchmark.ways[name], *load, *settings):
                             if number:
                                 tables.add(cell)
                     except Missing as reason:

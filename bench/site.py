@@ -14,10 +14,12 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, NamedTuple, Self, TypeVar
 
-from tests.support.e2e import cluster, mounted
+from tests.support.certificates import Authority
+from tests.support.e2e import cluster, mounted, quorum, secure
 from tests.support.waiting import wait_until
 
 from pyalluxio.cli.bench.trial import QUOTA
+from pyalluxio.wire.auth.tls import SECURE
 
 from bench import bucket
 from bench.bucket import BUCKET, Bucket
@@ -65,6 +67,7 @@ class Child(NamedTuple):
 class Site:
     """Starts each part at its first use. Until then, a load may change these attributes.
 
+    masters          their number; `cluster.master` is the leader, and the others are `standbys`
     workers, worker  the number of the cluster's workers, and their further properties
     node, client     further properties of the master and the workers, and of all clients
     source           the packages of another version, which the master and the workers run
@@ -72,6 +75,7 @@ class Site:
     in_memory        the cluster has its journal and caches in /dev/shm
     has_bucket       the cluster's /data is the bucket; otherwise it is the local folder `data`
     is_read_only     how the cluster mounts the bucket
+    keeps_uploads    otherwise the bucket saves its CPU time, and large written objects cannot be read from it
     """
 
     def __init__(self, scale: float, results: dict[str, object]) -> None:
@@ -82,7 +86,10 @@ class Site:
         self.node: dict[str, str] = {}
         self.client: dict[str, str] = {}
         self.source: Path | None = None
-        self.has_bucket = self.is_read_only = True
+        self.has_bucket = self.is_read_only = self.keeps_uploads = True
+        self.masters = 1
+        self.standbys: list[cluster.ServerProcess] = []
+        self.authority: Authority | None = None
         self._results = results
         self._started: dict[object, Any] = {}
 
@@ -142,8 +149,15 @@ class Site:
 
     @cached_property
     def bucket(self) -> Bucket:
-        process = self.child(bucket.serve, self.data)
-        return Bucket(process.receive(), process.ask)
+        process = self.child(bucket.serve, self.data, self.keeps_uploads)
+        return Bucket(process.receive(), process.ask, process.pid)
+
+    def use_tls(self, *, is_secure: bool) -> None:
+        """Give the cluster and its clients certificates of a new `authority`, before they start."""
+        self.authority = Authority(self.new_folder())
+        self.node = {**secure.node_properties(self.authority), SECURE: str(is_secure).lower()}
+        self.node["alluxio.master.security.impersonation.root.users"] = "*"
+        self.client = self.authority.issued("root").properties()
 
     @cached_property
     def cluster(self) -> cluster.Cluster:
@@ -152,12 +166,28 @@ class Site:
         worker = {QUOTA: str(self.cache_bytes // self.workers), **self.worker}
         folder = self.new_folder(in_memory=self.in_memory)
         master, worker = self.node | master, self.node | worker
-        running = cluster.running(folder, workers=self.workers, master=master, worker=worker, source=self.source)
-        servers = self.enter_context(running)
-        servers.client |= self.client
+        if self.masters == 1:
+            running = cluster.running(folder, workers=self.workers, master=master, worker=worker, source=self.source)
+            servers = self.enter_context(running)
+            servers.client |= self.client
+        else:
+            servers = self._start_quorum(folder, master, worker)
         if options:
             with servers.file_system() as fs:
                 fs.mount(f"/{BUCKET}", f"s3://{BUCKET}/", read_only=self.is_read_only, properties=options)
+        return servers
+
+    def _start_quorum(self, folder: Path, master: Mapping[str, str], worker: Mapping[str, str]) -> cluster.Cluster:
+        members = self.enter_context(quorum.running(folder, count=self.masters, properties=master, source=self.source))
+        servers = cluster.Cluster(folder, dict(members.client), members.masters[0])
+        self.callback(lambda: [each.kill() for each in servers.workers])
+        self.callback(servers.tell)
+        for _ in range(self.workers):
+            servers.add_worker(worker, self.source)
+        servers.client |= self.client
+        with servers.file_system() as fs:
+            servers.master = members.masters[members.addresses.index(fs.leader())]
+        self.standbys = [each for each in members.masters if each is not servers.master]
         return servers
 
     def host(self, client: Mapping[str, str]) -> mounted.Host:

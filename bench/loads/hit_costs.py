@@ -17,16 +17,13 @@ from statistics import fmean, median
 from typing import Any, NamedTuple
 
 import pytest
-from tests.support.certificates import Authority
-from tests.support.e2e import older_program, proxy, secure, worker_processes
+from tests.support.e2e import older_program, proxy, worker_processes
 from tests.support.e2e.cluster import HOST, PROCESSES
 from tests.support.waiting import wait_until
 
 from pyalluxio import FileSystem
 from pyalluxio.cli.bench.loads import MB
 from pyalluxio.cli.bench.trial import REMOTE_CLIENT
-from pyalluxio.master.state import features
-from pyalluxio.wire.auth.tls import SECURE
 
 from bench import interfaces, peers
 from bench.bucket import BUCKET
@@ -89,23 +86,17 @@ class Stage(Site):
         assert loaded.returncode == 0, loaded.stderr
         if variant.is_upgraded:
             self._upgrade()
-        raised = f"The feature level is now {features.HIGHEST}"
-        wait_until(lambda: raised in self.cluster.master.log_text(), START_TIMEOUT_S, "the feature level of leases")
+        interfaces.start_as_shipped(self)
         with self.cluster.file_system() as fs:
             if variant.is_renamed:
                 fs.rename(f"/{BUCKET}/old", f"/{BUCKET}/set")
                 top.rename(self.data / "set")
             wait_until(partial(self._is_cached, fs), START_TIMEOUT_S, "the data in the cache")
-        for worker in self.cluster.workers:
-            worker_processes.until_serving(worker, int(self.worker[PROCESSES]) - 1)
 
     def _configure(self) -> None:
         self.worker = {PROCESSES: interfaces.default_of(PROCESSES)}
-        self.authority = Authority(self.new_folder()) if self.variant.has_tls else None
-        if self.authority:
-            self.node = {**secure.node_properties(self.authority), SECURE: str(self.variant.is_secure).lower()}
-            self.node["alluxio.master.security.impersonation.root.users"] = "*"
-            self.client = self.authority.issued("root").properties()
+        if self.variant.has_tls:
+            self.use_tls(is_secure=self.variant.is_secure)
         if self.variant.is_upgraded:
             try:
                 self.source = older_program.source_of(older_program.LAST, self.new_folder())

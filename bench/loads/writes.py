@@ -13,17 +13,28 @@ import uuid
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
-from statistics import fmean
+from statistics import fmean, median
 
 from tests.support.waiting import wait_until
 
 from pyalluxio.cli.bench.loads import MB
+from pyalluxio.cli.bench.trial import REMOTE_CLIENT
 
 from bench import peers
 from bench.bucket import BUCKET
-from bench.interfaces import INTERFACES, LOCAL_CLIENT, NO_SHORT_CIRCUIT, WRITE_TYPE, Client, boto, drop_pages, mount
+from bench.interfaces import (
+    INTERFACES,
+    LOCAL_CLIENT,
+    WRITE_TYPE,
+    Client,
+    Properties,
+    boto,
+    drop_pages,
+    mount,
+    start_as_shipped,
+)
 from bench.meters import cost_of, in_threads, seconds
-from bench.runner import Cell, Way, benchmark
+from bench.runner import Cell, Tables, Way, benchmark
 from bench.site import TIMEOUT_S, Site, output_of
 
 SMALL_BYTES, SHARDS = 4096, 8
@@ -73,47 +84,66 @@ def touch_memory(site: Site, size_bytes: int) -> None:
             pass
 
 
+def shipped_mount(site: Site, properties: Properties = REMOTE_CLIENT, options: str = "rw") -> Client:
+    start_as_shipped(site)
+    return mount(site, properties, options)
+
+
 CHECKPOINT_WAYS = {
     "disk": peers.DISK,
-    "local": Way("mount on a worker's host", partial(mount, properties=LOCAL_CLIENT)),
-    "mount": Way("mount on another host", partial(mount, properties=NO_SHORT_CIRCUIT)),
+    "local": Way("mount on a worker's host", partial(shipped_mount, properties=LOCAL_CLIENT)),
+    "mount": Way("mount on another host", shipped_mount),
     "unstaged": Way(
         "mount on another host, with `staging_size=0,direct_io`",
-        partial(mount, properties=NO_SHORT_CIRCUIT, options="staging_size=0,direct_io"),
+        partial(shipped_mount, options="staging_size=0,direct_io"),
     ),
     "rclone": Way("rclone", peers.rclone),
     "direct": Way("boto3, straight to the final keys", uploader),
 }
+CONTINUES, STORED, FINAL = "the job continues after", "the bucket has it after", "written to its final name"
 
 
-@benchmark(CHECKPOINT_WAYS, loads=("written", "stored"), is_fresh=True)
+def against_peers(tables: Tables) -> Iterator[Cell]:
+    for table in ("", FINAL):
+        rows = tables.values(table)
+        for column, peer, heading in ((CONTINUES, "rclone", "job / rclone"), (STORED, "direct", "bucket / boto3")):
+            base = rows.get(CHECKPOINT_WAYS[peer].title, {}).get(column)
+            for title, cells in rows.items():
+                if base and column in cells:
+                    yield Cell(title, heading, median(cells[column]) / median(base), "{:.2f}", table)
+
+
+@benchmark(CHECKPOINT_WAYS, loads=("written", "stored", "final"), is_fresh=True, derive=against_peers)
 def checkpoint(site: Site, way: Way, load: str) -> Iterator[Cell]:
     """A checkpoint of 1 GB, written as 8 shards at once and an index, and the rename of its folder.
 
-    Mounts have the write type ASYNC_THROUGH. The load `stored` also waits for the bucket.
+    Mounts have the write type ASYNC_THROUGH. The load `stored` also waits for the bucket. So does `final`, which
+    writes to the final folder, without a rename.
     """
     shards = {f"shard-{number}": random.randbytes(site.scaled(MB)) * (1024 // SHARDS) for number in range(SHARDS)}
     index = json.dumps(list(shards)).encode()
     site.is_read_only, site.cache_bytes = False, site.scaled(8192, 1024) * MB
     client = way.start(site)
-    folder, write = ("step.tmp", partial(write_synced, client.folder)) if client.folder else ("step", client.write)
+    write = partial(write_synced, client.folder) if client.folder else client.write
+    folder = "step.tmp" if client.folder and load != "final" else "step"
+    cell = partial(Cell, way.title, table=FINAL if load == "final" else "")
 
     def save() -> None:
         if client.folder:
             (client.folder / folder).mkdir()
         in_threads(SHARDS, lambda name: write(f"{folder}/{name}", shards[name]), shards)
         write(f"{folder}/index.json", index)
-        if client.folder:
+        if folder != "step":
             (client.folder / folder).rename(client.folder / "step")
 
     touch_memory(site, site.scaled(4096) * MB)
     began_s, cost = time.perf_counter(), cost_of(save, client.pids)
-    yield Cell(way.title, "the job continues after", cost.wall_s)
+    yield cell(CONTINUES, cost.wall_s)
     for role, cpu_s in cost.cpu_s.items():
-        yield Cell(way.title, role, cpu_s, table="CPU time until then")
-    if load == "stored" and way is not peers.DISK:
+        yield Cell(way.title, role, cpu_s, table="CPU time until then" + (f", {FINAL}" if load == "final" else ""))
+    if load != "written" and way is not peers.DISK:
         until_stored(site, {f"step/{name}": len(content) for name, content in {**shards, "index.json": index}.items()})
-        yield Cell(way.title, "the bucket has it after", time.perf_counter() - began_s)
+        yield cell(STORED, time.perf_counter() - began_s)
 
 
 def write_originals(site: Site) -> dict[Path, str]:

@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[3]
 def bench(temporary: Path, words: str = "") -> str:
     """Return what the command prints on a machine without peers."""
     command = [sys.executable, "-m", "bench", *words.split()]
-    variables = os.environ | {"TMPDIR": str(temporary), "PATH": str(temporary)}
+    variables = os.environ | dict.fromkeys(("TMPDIR", "PATH", "PYALLUXIO_RCLONE"), str(temporary))
     done = subprocess.run(command, cwd=ROOT, env=variables, capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout
@@ -44,6 +44,18 @@ def rows(printed: str) -> dict[str, list[float]]:
     """Return the figures of all tables by the names of their rows."""
     lines = (line.strip("| ").split(" | ") for line in printed.splitlines() if re.search(r"\| \d[^|]* \|$", line))
     return {name: [float(cell.split()[0].replace(",", "")) for cell in cells] for name, *cells in lines}
+
+
+@pytest.mark.parametrize("load", ["writes", pytest.param("reads", marks=pytest.mark.full)])
+def test_the_cost_of_a_pass_is_split_by_process(tmp_path: Path, load: str) -> None:
+    """The benchmark itself fails unless the bucket, the reader and the cache have the right bytes."""
+    sizes = "--set files=4 --set large_mb=17 --set passes=1"
+    figures = rows(bench(tmp_path, f"pass-costs --load {load} --way plain --way python {sizes}"))
+    _, client, gateway, main, serving, leader, standbys, total, _, _ = figures["Python client: MB of 17 MB"]
+    assert min(client, main, leader) > 0 == gateway == standbys
+    assert total == pytest.approx(client + main + serving + leader, abs=3)
+    assert figures["plain program: file of 100 kB"][-1] == 1, "requests for a file"
+    assert figures["plain program"] == [1, 1]
 
 
 @pytest.mark.full
