@@ -73,7 +73,7 @@ class Traffic:
         if not self.carrier:
             if not is_from_client or data[: len(frames.PREFACE)] == frames.PREFACE:
                 self.carrier, parsers = GRPC, (self._http2(is_client=False), self._http2(is_client=True))
-            elif data == read_frames.PREFACE:
+            elif data in (read_frames.PREFACE, read_frames.CALL_PREFACE):
                 self.carrier, parsers = READ_LINK, (self._read_replies(), self._read_requests())
             else:
                 self.carrier, parsers = DIRECT_LINK, (self._direct(), self._direct())
