@@ -23,7 +23,7 @@ from pyalluxio.errors import (
     UfsError,
 )
 from pyalluxio.ufs import Ufs
-from pyalluxio.ufs.objects import object_store
+from pyalluxio.ufs.objects import key_tree
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.s3.s3 import S3Objects
 
@@ -87,7 +87,7 @@ async def test_more_than_a_page(store: Ufs, s3: S3Server, bucket: str) -> None:
 
 async def test_keys_that_are_no_paths(store: Ufs, s3: S3Server, bucket: str, caplog: pytest.LogCaptureFixture) -> None:
     """One `a//b` of a careless program must not hide its folder, nor be deleted with it unseen."""
-    object_store._log_invalid.cache_clear()  # each key is logged once in a process
+    key_tree._log_invalid.cache_clear()  # each key is logged once in a process
     for key in ("d/f", "d//g", "d/./h", "d/s/../i"):
         s3.put(bucket, key)
     assert await names(store, "/d") == [("f", False), ("s", True)]

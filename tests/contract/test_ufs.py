@@ -34,7 +34,6 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.ufs import ABSENT, CreateOptions, MkdirOptions, Ufs
-from pyalluxio.ufs.interface import UnsortedListing
 from pyalluxio.ufs.local import listing, thread_pool
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.objects import obstore_objects
@@ -170,31 +169,6 @@ class TestObstoreUfs(UfsContract):
     def store(self, root: str) -> Ufs:
         place = Place("Google Cloud Storage", "bucket", "nowhere", "the keys", "the address")
         return ObjectUfs(root, MemoryObjects("gcs", place, MemoryStore, Permissions("", "", 0o700)))
-
-
-class FilerObjects(MemoryObjects):
-    """A service that lists its keys folder by folder, as SeaweedFS does."""
-
-    async def _as_filer(self, prefix: str, after: str) -> AsyncIterator[Page]:
-        found = [stored async for page in self.pages(prefix) for stored in page.objects if stored.key > after]
-        yield Page(sorted(found, key=lambda stored: stored.key.split("/")))
-
-    def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page]:
-        return self._as_filer(prefix, after)
-
-
-async def test_a_service_with_another_order_is_listed_by_folder() -> None:
-    """Files that come later than expected would look deleted."""
-    permissions = Permissions("", "", 0o700)
-    store = ObjectUfs(
-        "/", FilerObjects("s3", Place("S3", "bucket", "nowhere", "the keys", "the address"), MemoryStore, permissions)
-    )
-    for name in ("a/x", "a-b", "b"):
-        await put(store, f"/{name}", b"x")
-    with pytest.raises(UnsortedListing):
-        [page async for page in store.tree("/")]
-    found = [at async for page in store.tree("/") for at, _ in page.entries]
-    assert found == ["a-b", "a/", "a/x", "b"]
 
 
 class TestLocalUfs(UfsContract):

@@ -243,7 +243,7 @@ class UfsWriter(ABC):
 
 
 class UnsortedListing(UfsError):
-    """A service does not list its keys in order: call `Ufs.tree` again from the beginning, which then sorts them."""
+    """A service has left the order of keys, so earlier pages may lack some. A new `Ufs.tree` is complete."""
 
 
 class _Directory(Struct):
@@ -259,8 +259,10 @@ class Ufs(ABC):
 
     type_name: str  # as in fingerprints: "local", "s3", …
     is_object_store: bool = False
-    # Whether each page of `tree` only contains what was read after the previous one was returned.
+    # Whether each page of `tree` only contains what was read after the previous one was returned. It turns
+    # False, also during a listing, if a bucket does not list in the order of keys.
     has_current_pages: bool = False
+    has_broken_order: bool = False  # `tree` has raised UnsortedListing
 
     @abstractmethod
     async def status(self, path: str) -> UfsStatus | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import itertools
 from bisect import bisect_left, bisect_right, insort
 from collections import Counter
@@ -131,6 +132,43 @@ class MemoryBucket(Objects):
         raise NotImplementedError("The objects have no content.")
 
     create = open_reader
+
+
+class UnknownBucket(MemoryBucket):
+    """A service that promises no order, and has the one of the sort key `order`."""
+
+    def __init__(self, order: Callable[[str], Any], keys: Iterable[str] = (), *, page_keys: int = 1000) -> None:
+        super().__init__(keys, page_keys=page_keys)
+        self.order = order
+        self.sorts_pages = False
+
+    async def promises_key_order(self) -> bool:
+        return False
+
+    async def _pages(self, prefix: str, delimited: bool, page_max: int, after: str) -> AsyncIterator[Page]:
+        while True:
+            await self._request("LIST", prefix)
+            below = self._keys[bisect_left(self._keys, prefix) : bisect_left(self._keys, prefix + LAST)]
+            folders = {key[:end] for key in below if delimited and (end := key.find("/", len(prefix)) + 1)}
+            files = {key for key in below if not delimited or "/" not in key[len(prefix) :]}
+            rest = [key for key in folders | files if not after or self.order(key) > self.order(after)]
+            rest.sort(key=self.order)
+            page, is_last = sorted(rest[:page_max]) if self.sorts_pages else rest[:page_max], len(rest) <= page_max
+            objects = [self.objects[key] for key in page if key in files]
+            yield Page(objects, [key for key in page if key in folders], is_last)
+            if is_last:
+                return
+            after = rest[page_max - 1]
+
+
+def by_folder(key: str) -> list[str]:
+    """The order of a walk of folders, as in SeaweedFS."""
+    return key.split("/")
+
+
+def by_hash(key: str) -> list[bytes]:
+    """The order of encrypted names, as in Storj."""
+    return [hashlib.sha256(name.encode()).digest() for name in key.rstrip("/").split("/")]
 
 
 def _version(key: str) -> Stored:

@@ -24,13 +24,10 @@ import asyncio
 import functools
 import hashlib
 import logging
-import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
-from itertools import groupby, islice
-from operator import itemgetter
+from itertools import islice
 from tempfile import SpooledTemporaryFile
-from urllib.parse import quote
 
 import msgspec
 
@@ -68,8 +65,21 @@ from pyalluxio.ufs.interface import (
 )
 from pyalluxio.ufs.key_order import in_key_order
 from pyalluxio.ufs.limits import Limiter
+from pyalluxio.ufs.objects.bucket_listings import BucketListings, OtherOrder
 from pyalluxio.ufs.objects.in_parallel import in_parallel
-from pyalluxio.ufs.objects.objects import Fetched, Objects, Page, Permissions, Stored, is_marker
+from pyalluxio.ufs.objects.key_tree import (
+    CONTROL,
+    TreeOfKeys,
+    directory_status,
+    file_status,
+    is_name,
+    is_shown,
+    log_hidden,
+    name_of,
+    presentable,
+    statuses_of,
+)
+from pyalluxio.ufs.objects.objects import Fetched, Objects, Stored, is_marker
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
 from pyalluxio.ufs.sorted_names import SortedNames
 
@@ -80,7 +90,6 @@ COPIES_AT_ONCE = 16
 DELETED_AT_ONCE = 1000
 COPIES_MAX = 3  # of an object that other programs replace repeatedly while it is renamed
 HIDING_KEYS_MAX = 1000
-_CONTROL = re.compile(r"[\x00-\x1f\x7f]")
 
 # Gets a renamed object before and after, if its content hash has changed.
 OnNewHash = Callable[[Stored, Stored], None]
@@ -100,6 +109,7 @@ class ObjectUfs(Ufs):
         self.type_name = objects.type_name
         self.has_current_pages = objects.in_order("") is not None
         self._objects = objects
+        self._listings = BucketListings(objects, self._stop_paging)
         self._root = key_of(root)
         self._keeps_parents = keeps_parents
         self._hiding_keys: set[str] = set()
@@ -107,6 +117,11 @@ class ObjectUfs(Ufs):
     @property
     def is_limited(self) -> bool:
         return self._objects.limiter.is_limited
+
+    @property
+    def lists_emptied_folders(self) -> bool:
+        """Whether a directory stays in its parent's listing after its last key is gone, until `delete_markers`."""
+        return self._objects.walks_folders
 
     def limit(self, limiter: Limiter) -> None:
         """Make all further requests wait for the limits of a mount."""
@@ -122,11 +137,11 @@ class ObjectUfs(Ufs):
         if found is None and not await self._has_below(key) and key:
             return None
         permissions = await self._objects.permissions()
-        return _directory_status(_name(key), permissions) if found is None else _file_status(found, permissions)
+        return directory_status(name_of(key), permissions) if found is None else file_status(found, permissions)
 
     async def _status_of_root_object(self) -> UfsStatus | None:
         found = await self._file(self._root, self._objects.examine)
-        return None if found is None else _file_status(found, await self._objects.permissions())
+        return None if found is None else file_status(found, await self._objects.permissions())
 
     async def object_at(self, path: str) -> Stored | None:
         return await self._file(key_of(path))
@@ -136,7 +151,7 @@ class ObjectUfs(Ufs):
 
     async def may_exist(self, path: str) -> bool:
         key = key_of(path)
-        if key != self._root and self._objects.lists_any_prefix and not _CONTROL.search(key):
+        if key != self._root and self._objects.lists_any_prefix and not CONTROL.search(key):
             with suppress(UfsAccessDenied):  # a policy may allow only the prefixes of folders
                 return await self._has_prefix(key)
         return True
@@ -151,14 +166,14 @@ class ObjectUfs(Ufs):
         return keys
 
     def _note_hiding(self, key: str) -> None:
-        _log_hidden(key)
+        log_hidden(key)
         if len(self._hiding_keys) < HIDING_KEYS_MAX:
             self._hiding_keys.add(key)
 
     async def status_of_written(self, path: str, length_bytes: int, content_hash: str) -> UfsStatus | None:
         key = key_of(path)
         found = Stored(key, length_bytes, None, content_hash, await self._objects.writes_opaque_hashes(key))
-        return _file_status(found, await self._objects.permissions())
+        return file_status(found, await self._objects.permissions())
 
     async def status_without_object(self, path: str) -> UfsStatus | None:
         """Return the status of a path that is known to have no object: that of a directory, or None."""
@@ -166,7 +181,7 @@ class ObjectUfs(Ufs):
 
     async def status_of_directory(self, path: str) -> UfsStatus:
         """Return the status that a directory has once any key is in it, without a request."""
-        return _directory_status(_name(key_of(path)), await self._objects.permissions())
+        return directory_status(name_of(key_of(path)), await self._objects.permissions())
 
     async def list(self, path: str) -> list[UfsStatus] | None:
         key = key_of(path)
@@ -179,11 +194,11 @@ class ObjectUfs(Ufs):
             is_there = is_there or bool(page.objects or page.prefixes)
             for found in page.objects:
                 name = found.key[len(prefix) :]
-                if found.key not in (marker, prefix) and _is_shown(name, found.key):
+                if found.key not in (marker, prefix) and is_shown(name, found.key):
                     files[name] = found
             for common in page.prefixes:
                 name = common[len(prefix) : -1]
-                if _is_shown(name, common):
+                if is_shown(name, common):
                     directories.add(name)
         if not is_there:
             return None
@@ -194,25 +209,19 @@ class ObjectUfs(Ufs):
             else:
                 del files[name]
         permissions = await self._objects.permissions()
-        children = [_file_status(found, permissions) for found in files.values()]
-        children += [_directory_status(name, permissions) for name in directories]
+        children = [file_status(found, permissions) for found in files.values()]
+        children += [directory_status(name, permissions) for name in directories]
         children.sort(key=lambda child: child.name)
         return children
 
     async def children(self, path: str, after: str = "") -> AsyncIterator[Entries]:
         if self.has_current_pages:
-            has_begun = False
-            try:
-                async for page in self.tree(path, recursive=False, after=after):
-                    if page.entries:
-                        has_begun = True
-                        yield page.entries
-                return
-            except UnsortedListing:
-                if has_begun:
-                    raise
-        async for part in self._sorted_children(path, after):
-            yield part
+            async for page in self.tree(path, recursive=False, after=after):
+                if page.entries:
+                    yield page.entries
+        else:
+            async for part in self._sorted_children(path, after):
+                yield part
 
     async def _sorted_children(self, path: str, after: str) -> AsyncIterator[Entries]:
         """Yield the children of a directory whose listing may have any order, and may not fit into memory."""
@@ -224,45 +233,48 @@ class ObjectUfs(Ufs):
                 is_there = is_there or bool(page.objects or page.prefixes)
                 for found in (*page.objects, *(Stored(common, 0) for common in page.prefixes)):
                     name = found.key[len(prefix) :].removesuffix("/")
-                    if found.key not in (marker, prefix) and _is_shown(name, found.key):
+                    if found.key not in (marker, prefix) and is_shown(name, found.key):
                         lines.write(b"%s\t%s\n" % (name.encode(), msgspec.json.encode(found)))
             if not is_there:
                 raise UfsFileDoesNotExist(f"Under storage directory {path} does not exist.")
             lines.seek(0)
             by_name = await asyncio.to_thread(SortedNames, map(bytes.decode, lines))
         with closing(by_name):
-            statuses = _statuses(by_name, await self._objects.permissions(), self._note_hiding)
+            statuses = statuses_of(by_name, await self._objects.permissions(), self._note_hiding)
             wanted = (entry for entry in in_key_order(statuses) if entry[0] > after)
             while part := await asyncio.to_thread(lambda: [*islice(wanted, PAGE_ENTRIES)]):
                 yield part
 
-    def _listing(self, path: str, after: str, *, is_delimited: bool) -> AsyncIterator[Page] | None:
-        if not self.has_current_pages:
-            return None
-        prefix = _below(key_of(path))
-        return self._objects.in_order(prefix, delimited=is_delimited, after=prefix + after if after else "")
-
     async def tree(self, path: str, *, recursive: bool = True, after: str = "") -> AsyncIterator[TreePage]:
         """Yield what a directory contains; a whole tree is one listing, with a request for a thousand objects."""
-        listing = self._listing(path, after, is_delimited=not recursive)
-        if listing is None:
-            async for tree_page in super().tree(path, recursive=recursive, after=after):
-                yield tree_page
-            return
+        if self.has_current_pages:
+            try:
+                async for page in self._tree_of_keys(path, recursive, after):
+                    after = page.entries[-1][0] if page.entries else after
+                    yield page
+                return
+            except OtherOrder as reason:
+                self._listings.distrust(reason)
+            except UnsortedListing as error:
+                self.has_broken_order = True
+                self._listings.distrust(error)
+                raise
+        async for page in super().tree(path, recursive=recursive, after=after):
+            yield page
+
+    async def _tree_of_keys(self, path: str, recursive: bool, after: str) -> AsyncIterator[TreePage]:
         key = key_of(path)
-        tree = _TreeOfKeys(_below(key), after, await self._objects.permissions(), self._note_hiding)
+        tree = TreeOfKeys(_below(key), after, await self._objects.permissions(), self._note_hiding)
         is_there = not key or key == self._root or bool(after)
-        try:
-            async for page in listing:
-                is_there = is_there or bool(page.objects or page.prefixes)
-                if is_there:  # some services begin with an empty page although more follow
-                    yield TreePage(tree.entries(page), is_last=page.is_last)
-        except UnsortedListing as error:
-            self.has_current_pages = False
-            log.warning("%s Its folders are listed one by one from now on.", error)
-            raise
+        async for page in self._listings.in_order(_below(key), after, delimited=not recursive):
+            is_there = is_there or bool(page.objects or page.prefixes)
+            if is_there:  # some services begin with an empty page although more follow
+                yield TreePage(tree.entries(page), is_last=page.is_last)
         if not is_there:
             raise UfsFileDoesNotExist(f"Under storage directory {path} does not exist.")
+
+    def _stop_paging(self) -> None:
+        self.has_current_pages = False
 
     async def list_recursive(self, path: str) -> AsyncIterator[tuple[str, UfsStatus]]:
         """Yield (path relative to `path`, status) below a directory, including hidden keys.
@@ -274,21 +286,21 @@ class ObjectUfs(Ufs):
         permissions = await self._objects.permissions()
         prefix = _below(key)
         above: list[str] = []  # the directories of the last key, for comparison with the next
-        async for page in self._objects.pages(prefix):
+        async for page in self._listings.below(prefix):
             for found in page.objects:
-                *parents, name = _presentable(found.key[len(prefix) :].split("/"))
+                *parents, name = presentable(found.key[len(prefix) :].split("/"))
                 common = 0
                 while common < min(len(above), len(parents)) and above[common] == parents[common]:
                     common += 1
                 for depth in range(common, len(parents)):
-                    yield "/".join(parents[: depth + 1]), _directory_status(parents[depth], permissions)
+                    yield "/".join(parents[: depth + 1]), directory_status(parents[depth], permissions)
                 above = parents
                 if name:
-                    yield "/".join([*parents, name]), _file_status(found, permissions, name)
+                    yield "/".join([*parents, name]), file_status(found, permissions, name)
 
     async def _file(self, key: str, look_up: Callable[[str], Awaitable[Stored | None]] | None = None) -> Stored | None:
         """Return the object of a file; an empty one above others is a directory."""
-        if not key or _CONTROL.search(key):
+        if not key or CONTROL.search(key):
             return None
         try:
             found = await (look_up or self._objects.head)(key)
@@ -317,7 +329,7 @@ class ObjectUfs(Ufs):
         return await self._has_prefix(_below(key))
 
     async def _has_prefix(self, prefix: str) -> bool:
-        async for page in self._objects.pages(prefix, page_max=1):
+        async for page in self._listings.below(prefix, page_max=1):
             if page.objects:
                 return True
         return False
@@ -359,7 +371,7 @@ class ObjectUfs(Ufs):
         described = await self._objects.describe(key_of(path), with_tags=with_tags)
         if described is None:
             return None
-        status = _file_status(described[0], await self._objects.permissions())
+        status = file_status(described[0], await self._objects.permissions())
         return msgspec.structs.replace(status, xattr=attributes.as_xattr(described[1]))
 
     async def checksums(self, path: str) -> UfsChecksums | None:
@@ -438,7 +450,7 @@ class ObjectUfs(Ufs):
         """
         key = _writable(target)
         moved = await self._move(found, key, condition, on_new_hash, is_copied=False)
-        return None if moved is None else _file_status(moved, await self._objects.permissions(), _name(key))
+        return None if moved is None else file_status(moved, await self._objects.permissions(), name_of(key))
 
     async def _move(
         self, found: Stored, key: str, condition: Condition | None, on_new_hash: OnNewHash | None, *, is_copied: bool
@@ -537,7 +549,7 @@ class ObjectUfs(Ufs):
             raise InvalidArgument(f"Cannot delete {path} as a directory: it is a file.")
         is_there = False
         own = {key, f"{key}/", self._objects.marker(key)} if key else set()
-        async for page in self._objects.pages(_below(key)):
+        async for page in self._listings.below(_below(key)):
             keys = [found.key for found in page.objects]
             is_there = is_there or bool(keys)
             if not recursive and not own.issuperset(keys):
@@ -545,10 +557,11 @@ class ObjectUfs(Ufs):
             if keys:
                 await _ask(confirm)
                 await self._objects.delete(keys)
-        if is_there and key:
-            await self._objects.delete([key])  # an empty object of that name
-            if keeps_parent:
-                await self._keep_parent(key)
+        await self._delete_all(await self._listings.emptied_folders(_below(key)), confirm)
+        if key and (is_there or self.lists_emptied_folders):
+            await self._objects.delete([key])  # an empty object of that name, or an emptied folder
+        if key and is_there and keeps_parent:
+            await self._keep_parent(key)
         return is_there
 
     async def is_rename_under_way(self, source: str, target: str) -> bool:
@@ -582,7 +595,7 @@ class ObjectUfs(Ufs):
         rehashed: dict[Stored, Stored] = {}
         note_hash = None if on_new_hash is None else rehashed.__setitem__
         try:
-            async for page in self._objects.pages(_below(old)):
+            async for page in self._listings.below(_below(old)):
                 await _ask(confirm)
                 copied += page.objects
                 await self._copy_all(old, new, page.objects, goes_on, note_hash)
@@ -598,6 +611,7 @@ class ObjectUfs(Ufs):
         # Each folder's marker comes after its content, so that the folder exists until everything in it is deleted.
         copied.sort(key=lambda found: found.key, reverse=True)
         _report_hashes(rehashed, await self._delete_copied(copied, old, new, confirm), on_new_hash)
+        await self._delete_all(await self._listings.emptied_folders(_below(old)), confirm)
         await self._objects.delete([old])  # an empty object of that name
         await self._keep_parent(old)
         await self._objects.delete([sign])
@@ -688,86 +702,6 @@ class ObjectUfs(Ufs):
         await self._objects.close()
 
 
-class _TreeOfKeys:
-    """Makes directories and files of the keys in a listing.
-
-    prefix     of the listed directory
-    after      the position behind which the listing begins
-    on_hiding  gets the key of each object that hides a directory
-    """
-
-    def __init__(self, prefix: str, after: str, permissions: Permissions, on_hiding: Callable[[str], None]) -> None:
-        self._prefix = prefix
-        self._on_hiding = on_hiding
-        self._permissions = permissions
-        self._last = after
-        self._above = after[: after.rfind("/") + 1]
-        self._files: list[str] = []  # that may hide a directory; each begins with the one before
-        self._hidden = "/"  # a directory that is not shown
-
-    def entries(self, page: Page) -> Entries:
-        """Return the positions and statuses of a page's objects and of the directories that begin in it.
-
-        Raises:   UnsortedListing.
-        """
-        found: Entries = []
-        objects: Sequence[Stored] = page.objects
-        if page.prefixes:
-            both = {common: Stored(common, 0) for common in page.prefixes} | {each.key: each for each in page.objects}
-            objects = sorted(both.values(), key=lambda each: each.key)
-        permissions, start = self._permissions, len(self._prefix)
-        owner, group, mode = permissions.owner, permissions.group, permissions.mode
-        for each in objects:
-            at = each.key[start:]
-            if at <= self._last:
-                if at == self._last or not at:
-                    continue  # the marker of the listed directory, or a repeated prefix
-                raise UnsortedListing(
-                    f"The under storage lists {each.key!r} after {self._last!r}, not in the order of keys."
-                )
-            self._last = at
-            if at.startswith(self._hidden):
-                continue
-            end = at.rfind("/") + 1
-            if at[:end] != self._above and not self._enter(at[:end], found):
-                continue
-            name = at[end:]
-            if not name:
-                continue
-            if not _is_shown(name, each.key):
-                continue
-            status = UfsStatus(
-                name, False, each.length_bytes, owner, group, mode, each.last_modified_ms, each.content_hash
-            )
-            found.append((at, msgspec.structs.replace(status, is_hash_opaque=True) if each.is_hash_opaque else status))
-            if each.length_bytes:
-                files = self._files
-                while files and not at.startswith(files[-1]):
-                    files.pop()
-                files.append(at)
-        return found
-
-    def _enter(self, directory: str, found: Entries) -> bool:
-        """Add the directories down to this one that are new; return whether it is shown."""
-        end = 0
-        while end := directory.find("/", end) + 1:
-            at = directory[:end]
-            if self._above.startswith(at):
-                continue
-            name = _name(at[:-1])
-            is_shown = _is_shown(name, at)
-            if at[:-1] in self._files:
-                self._on_hiding(self._prefix + at[:-1])
-                is_shown = False
-            if not is_shown:
-                self._hidden = at
-                self._above = at[: at.rfind("/", 0, -1) + 1]
-                return False
-            found.append((at, _directory_status(name, self._permissions)))
-        self._above = directory
-        return True
-
-
 @contextmanager
 def _saying(progress: str) -> Iterator[None]:
     """Add what was done so far to a final error, after which no one completes the operation."""
@@ -800,7 +734,7 @@ def key_of(path: str) -> str:
 def _writable(path: str) -> str:
     """Return the key to write for a path. Raises InvalidArgument: it could not be found again."""
     key = key_of(path)
-    if not key or _CONTROL.search(key) or not all(_is_name(name) for name in key.split("/")):
+    if not key or CONTROL.search(key) or not all(is_name(name) for name in key.split("/")):
         raise InvalidArgument(
             f"{path!r} cannot be stored as an object: a name in it is empty, `.` or `..`, or has a control character."
         )
@@ -809,41 +743,6 @@ def _writable(path: str) -> str:
 
 def _below(key: str) -> str:
     return f"{key}/" if key else ""
-
-
-def _name(key: str) -> str:
-    return key.rpartition("/")[2]
-
-
-def _is_name(name: str) -> bool:
-    return name not in ("", ".", "..") and _CONTROL.search(name) is None
-
-
-def _is_shown(name: str, key: str) -> bool:
-    if _is_name(name):
-        return True
-    _log_invalid(key)
-    return False
-
-
-@functools.lru_cache(maxsize=1024)
-def _log_invalid(key: str) -> None:
-    """Log a key that is not shown; once, however often its directory is listed."""
-    log.warning(
-        "The object %r is not shown: names in paths must not be empty, `.` or `..`, or have such characters.", key
-    )
-
-
-@functools.lru_cache(maxsize=1024)
-def _log_hidden(key: str) -> None:
-    log.warning("The objects below %s/ are not shown: the object %s exists, too, and is shown as a file.", key, key)
-
-
-def _presentable(names: list[str]) -> list[str]:
-    for position, name in enumerate(names[:-1]):
-        if not _is_name(name):
-            return [*names[:position], quote("/".join(names[position:]), safe=" ")]
-    return names
 
 
 def _is_same(one: Stored, other: Stored | None) -> bool:
@@ -859,39 +758,3 @@ def _sign_of_rename(old: str, new: str) -> str:
     """Return the key of the object next to `new` that marks it as an unfinished copy of `old`."""
     mark = hashlib.sha256(f"{old}\0{new}".encode()).hexdigest()[:16].upper()
     return f"{_below(new.rpartition('/')[0])}.alluxio_rename.alluxio.0x{mark}.tmp"
-
-
-def _statuses(
-    lines: Iterable[str], permissions: Permissions, on_hiding: Callable[[str], None]
-) -> Iterator[tuple[str, bool, UfsStatus]]:
-    """Yield one child for each name of sorted lines; a directory hides an empty object, and any other hides it."""
-    for name, same in groupby((line.partition("\t") for line in lines), itemgetter(0)):
-        objects = [msgspec.json.decode(text, type=Stored) for _, _, text in same]
-        file = next((found for found in objects if not found.key.endswith("/")), None)
-        has_directory = any(found.key.endswith("/") for found in objects)
-        if file is None or (has_directory and not file.length_bytes):
-            yield name, True, _directory_status(name, permissions)
-            continue
-        if has_directory:
-            on_hiding(file.key)
-        yield name, False, _file_status(file, permissions)
-
-
-def _file_status(found: Stored, permissions: Permissions, name: str | None = None) -> UfsStatus:
-    return UfsStatus(
-        name=_name(found.key) if name is None else name,
-        is_directory=False,
-        length_bytes=found.length_bytes,
-        owner=permissions.owner,
-        group=permissions.group,
-        mode=permissions.mode,
-        last_modified_ms=found.last_modified_ms,
-        content_hash=found.content_hash,
-        is_hash_opaque=found.is_hash_opaque,
-    )
-
-
-def _directory_status(name: str, permissions: Permissions) -> UfsStatus:
-    return UfsStatus(
-        name=name, is_directory=True, owner=permissions.owner, group=permissions.group, mode=permissions.mode
-    )

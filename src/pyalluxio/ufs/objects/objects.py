@@ -67,6 +67,7 @@ class Objects(ABC):
 
     type_name: str
     lists_any_prefix = False  # also one that does not end with a slash
+    walks_folders = False  # a reply has named a service that lists by walking a tree of folders
     limiter: Limiter = UNLIMITED  # each request waits for it
 
     @abstractmethod
@@ -109,7 +110,7 @@ class Objects(ABC):
 
     @abstractmethod
     def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
-        """Yield every object whose key begins with `prefix`, in order of keys.
+        """Yield every object whose key begins with `prefix`, in the service's order.
 
         delimited  keys with a slash after the prefix are not listed, only their common prefixes up to that slash
         page_max   objects in a page; the next one is requested only after the last one is used
@@ -122,6 +123,10 @@ class Objects(ABC):
         again.
         """
         return None
+
+    async def promises_key_order(self) -> bool:
+        """Return whether `in_order` can be trusted; otherwise `bucket_listings.py` tests it."""
+        return True
 
     @abstractmethod
     async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:

@@ -384,7 +384,7 @@ class S3Objects(ObstoreObjects):
             is_empty = is_empty and not found.objects and not found.prefixes
             yield found
         # The marker of the directory itself is not below the prefix then.
-        is_whole = not delimited and page_max > 1
+        is_whole = (not delimited or self.walks_folders) and page_max > 1
         if prefix and suffix != USUAL and (is_empty or is_whole):
             try:
                 own = await self._head(real_key(prefix, suffix))
@@ -398,6 +398,10 @@ class S3Objects(ObstoreObjects):
             return None
         return self._pages(prefix, delimited=delimited, page_max=1000, after=after)
 
+    async def promises_key_order(self) -> bool:
+        await self._store()  # which finds the service
+        return self._service.sorts_keys
+
     async def _pages(self, prefix: str, *, delimited: bool, page_max: int, after: str = "") -> AsyncIterator[Page]:
         arguments: dict[str, Any] = {"Prefix": prefix, "MaxKeys": page_max}
         if delimited:
@@ -410,6 +414,7 @@ class S3Objects(ObstoreObjects):
             found = await listed(request, self._place)
             if found.keys() <= {"ResponseMetadata"}:  # botocore takes any XML, also a web page, for an empty listing
                 raise foreign_reply(self._place, "a listing with another document")
+            self.walks_folders |= _headers_of(found).get("server", "").startswith("SeaweedFS")
             objects = found.get(PARSED) or [_listed(item) for item in found.get("Contents", ())]
             prefixes = [item["Prefix"] for item in found.get("CommonPrefixes", ())]
             # A page of one object only shows whether a directory exists.

@@ -17,6 +17,7 @@ class Service:
                         condition, and delete
     decides_conditions  it is known to decide the conditions of all writes; others are tried, see `conditions.py`
     tags_uploads        it is known to keep the tags with which an upload in parts begins
+    sorts_keys          it is known to list in the order of keys; others are tried, see `objects/bucket_listings.py`
     """
 
     limits: PartLimits = field(default_factory=PartLimits)
@@ -24,15 +25,16 @@ class Service:
     deletes_by_version: bool = False
     decides_conditions: bool = False
     tags_uploads: bool = False
+    sorts_keys: bool = False
 
 
 # https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
-AMAZON = Service(deletes_by_version=True, decides_conditions=True, tags_uploads=True)
+AMAZON = Service(deletes_by_version=True, decides_conditions=True, tags_uploads=True, sorts_keys=True)
 _OTHERS = {
     # https://developers.cloudflare.com/r2/objects/multipart-objects/: all parts but the last must have the same size.
     # 64 MiB allow a file of unknown length to have 671 GB.
     ".r2.cloudflarestorage.com": Service(PartLimits(streamed=Cut(64 * MIB), copied_max_bytes=(5 << 30) - 5 * MIB)),
-    ".storage.googleapis.com": Service(copies_parts=False),
+    ".storage.googleapis.com": Service(copies_parts=False, sorts_keys=True),
     ".gateway.storjshare.io": Service(copies_parts=False),
 }
 

@@ -115,6 +115,9 @@ async def _forget_if_ended(master: FileSystemMaster, path: str) -> bool:
             async with aclosing(ufs.children(ufs_path)) as parts:  # type: ignore[type-var]
                 has_only_marker = not await anext(parts, None)
         except UfsFileDoesNotExist:
+            if ufs.lists_emptied_folders:
+                async with fence.confirmed():
+                    await ufs.delete_markers(ufs_path)
             await master.write(None, lambda context: remove_inode(context, directory, path), (path,), lock)
             return True
         is_unclear = has_only_marker and ufs.type_name.startswith(_WITH_DIRECTORIES)

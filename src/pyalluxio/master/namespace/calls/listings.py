@@ -21,7 +21,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import AlluxioError, DiskFull, FileDoesNotExist, InvalidPath
+from pyalluxio.errors import AlluxioError, DiskFull, FailedPrecondition, FileDoesNotExist, InvalidPath
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import NEVER_S, Segment, Span, SyncTimes, segment_of
@@ -161,6 +161,13 @@ class Listing(Children):
             has_pages = self._revalidation.lists_pages(path)
             is_forced = self._is_forced and ages.is_interval
             tree = self._trees[path] = _Tree(path, top, mount.mount_id, ages, has_pages, only_new, is_forced)
+        elif tree.has_pages and not (ufs := self._master.under_storages.of_mount(mount.mount_id)).has_current_pages:
+            if ufs.has_broken_order:
+                raise FailedPrecondition(
+                    f'The listing of "{self._path}" may lack names: its under storage has stopped listing in the order '
+                    "of keys. List it again, which no longer depends on the order."
+                )
+            tree.has_pages = False
         return tree
 
     # --- what the walks read ---------------------------------------------------------------------------------------

@@ -255,7 +255,12 @@ class TreeSync:
                         tally.change_count += (await self._compare_path(area.path, wanted)).changed
                     page = None
                 except UnsortedListing:
+                    self._times.declare_stale(mount.path, self._master.clock.monotonic_s())
                     return await self._compare(area, Place(area.path), wanted, tally, end_s)
+                if listing.is_current and not ufs.has_current_pages:
+                    # The bucket has turned out to have another order, so the rest is compared as in other storages.
+                    rest_from = Place(area.path, after, begun)
+                    return await self._compare(area, rest_from, wanted, tally, end_s, spans=spans)
                 if page is None:
                     rest = Part((), after, None, unreadable.keys(), begun)
                     await self._take(area, rest, Span(after, END, asked_s), wanted, tally, listing, spans)
@@ -670,6 +675,7 @@ class Listing:
     """The pages of a storage's listing; the next page is requested while the current one is processed.
 
     pauses     it ends after about one page, with `is_paused` if more may follow
+    is_current `Ufs.has_current_pages` when it began
     touched    paths that clients have changed since the last page was requested
     opened_s   how long the first page took: some storages read a whole folder before it
     began_s    when the first page was requested, by `times`; `asked_s`: the same for the last page
@@ -689,7 +695,7 @@ class Listing:
     ) -> None:
         self._pages: AsyncIterator[TreePage] = ufs.tree(ufs_path, recursive=area.recursive, after=after)
         self._locks, self._clock, self._times = master.locks, master.clock, times
-        self._is_current = ufs.has_current_pages
+        self.is_current = ufs.has_current_pages
         self.pauses = pauses
         self._entry_count = 0
         self.is_paused = False
@@ -718,10 +724,10 @@ class Listing:
             return None
         self._entry_count += len(page.entries)
         # A storage that has read a whole folder would read it again for the next page, so more of it is used.
-        is_enough = self._entry_count >= FULL_PAGE and (self._is_current or took_s >= 3 * self.opened_s)
+        is_enough = self._entry_count >= FULL_PAGE and (self.is_current or took_s >= 3 * self.opened_s)
         self.is_paused = self.pauses and is_enough and bool(page.entries)
         if not self.is_paused:
-            if self._is_current:
+            if self.is_current:
                 self._next_touched = self._locks.watch(self.touched.top)
                 self._next_asked_s = self._times.stamp(self._clock.monotonic_s())
             self._next = asyncio.create_task(self._read())
