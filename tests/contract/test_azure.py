@@ -227,8 +227,18 @@ APPLICATION = {"AZURE_CLIENT_ID": "an id", "AZURE_TENANT_ID": "tenant"}
         (APPLICATION | {"AZURE_FEDERATED_TOKEN_FILE": "jwt"}, "client_assertion=of-the-pod"),
         ({"AZURE_CLIENT_ID": "assigned"}, "client_id=assigned"),
         ({"AZURE_TOKEN": "of DevOps", "AZURE_ACCESS_KEY": KEY, "AZURE_SAS_TOKEN": "sig=1"}, "/machine/token"),
+        ({"AZURE_OBJECT_ID": "of a group", "AZURE_CLIENT_ID": "assigned"}, "client_id=assigned"),
+        ({"AZURE_CLIENT_ID": "general", "AZURE_STORAGE_CLIENT_ID": "assigned"}, "client_id=assigned"),
     ],
-    ids=["options", "application", "workload identity", "managed identity", "secrets of other services"],
+    ids=[
+        "options",
+        "application",
+        "workload identity",
+        "managed identity",
+        "secrets of other services",
+        "an unrelated object",
+        "an identity for storage",
+    ],
 )
 async def test_an_identity_may_ask_for_every_name(
     odd: OddService,

@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 import jwt
 import pytest
 from cryptography.hazmat.primitives import serialization
+from google.auth import default as default_credentials
 from tests.support.certificates import Authority
 from tests.support.storage.contract import UfsContract, put
 from tests.support.storage.gcs_account import rsa_key, write_account
@@ -163,7 +164,9 @@ async def test_keys_of_other_programs(
 @pytest.fixture
 def odd(google: OddService, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[OddService]:
     """The service, which is also the metadata service of a machine without other credentials."""
-    for name in [name for name in os.environ if name.startswith(("GOOGLE_", "SERVICE_ACCOUNT"))]:
+    for name in [
+        name for name in os.environ if name.startswith(("GOOGLE_", "SERVICE_ACCOUNT", "CLOUDSDK_", "NO_GCE_"))
+    ]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("HOME", str(tmp_path))
     authority = Authority(tmp_path)
@@ -232,6 +235,56 @@ async def test_a_service_account_signs_its_own_token(s3: S3Server, odd: OddServi
     key: Any = serialization.load_pem_private_key(rsa_key().encode(), None).public_key()
     claims = jwt.decode(bearer.removeprefix("Bearer "), key, ["RS256"], issuer="tester@example.com")
     assert claims["scope"].endswith("/cloud-platform") and not odd.seen(is_login)
+
+
+@pytest.mark.parametrize(
+    ("variables", "account"),
+    [
+        ({"SERVICE_ACCOUNT": "other.json", "GOOGLE_APPLICATION_CREDENTIALS": "named.json"}, "named"),
+        ({"GOOGLE_SERVICE_ACCOUNT": "other.json", "GOOGLE_APPLICATION_CREDENTIALS": "named.json"}, "named"),
+        ({"CLOUDSDK_CONFIG": "gcloud", "GOOGLE_APPLICATION_CREDENTIALS": "named.json"}, "named"),
+        ({"CLOUDSDK_CONFIG": "gcloud"}, "configured"),
+        ({"SERVICE_ACCOUNT": "default", "APPDATA": "."}, "home"),
+        ({"GOOGLE_BEARER_TOKEN": "other", "GOOGLE_SERVICE_ACCOUNT_KEY": "other"}, "home"),
+        ({"CLOUDSDK_CONFIG": "empty", "SERVICE_ACCOUNT": "other.json"}, "machine"),
+        ({"CLOUDSDK_CONFIG": "empty", "GOOGLE_SERVICE_ACCOUNT": "a@p.iam.gserviceaccount.com"}, "machine"),
+        ({"CLOUDSDK_CONFIG": "empty", "GOOGLE_SERVICE_ACCOUNT": "other.json"}, "other"),
+    ],
+)
+async def test_the_identity_is_that_of_google_auth(
+    s3: S3Server,
+    odd: OddService,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    variables: dict[str, str],
+    account: str,
+) -> None:
+    """The cache would read and write with other rights than the user's own programs."""
+    described = json.loads(write_account(tmp_path, odd.endpoint).read_text())
+    described |= {"type": "service_account", "token_uri": f"{odd.endpoint}/token", "project_id": "p"}
+    of_gcloud = "gcloud/application_default_credentials.json"
+    files = {"named": "named.json", "other": "other.json", "configured": of_gcloud, "home": f".config/{of_gcloud}"}
+    for name, file in files.items():
+        (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / file).write_text(json.dumps(described | {"client_email": name}))
+    monkeypatch.chdir(tmp_path)
+    for name, text in variables.items():
+        monkeypatch.setenv(name, text)
+    odd.answer(is_login, token(jwt.encode({"iss": "machine"}, SECRET * 2)))
+    store = ufs.open(f"gs://{s3.new_bucket()}", {"fs.gs.storage.root.url": odd.endpoint})
+    assert await store.status("/f") is None
+    await store.close()
+    [bearer] = {request.headers["authorization"] for request in odd.requests if not is_login(request)}
+    assert jwt.decode(bearer.removeprefix("Bearer "), options={"verify_signature": False})["iss"] == account
+    if variables.get("CLOUDSDK_CONFIG") != "empty":  # it would look for a real metadata service
+        assert default_credentials()[0].service_account_email == account
+
+
+async def test_the_account_of_the_machine_can_be_ruled_out(odd: OddService, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NO_GCE_CHECK", "true")
+    with pytest.raises(StorageMisconfigured, match="NO_GCE_CHECK"):
+        await ufs.open("gs://bucket", {"fs.gs.storage.root.url": odd.endpoint}).status("/f")
+    assert not odd.requests
 
 
 async def test_tokens_are_renewed_for_both_libraries(

@@ -20,7 +20,7 @@ def storage_environment(folder: Path) -> Iterator[None]:
 
     The machine's own settings are removed. Changes to `os.environ` are undone at the end.
     """
-    of_storages = ("AWS_", "AZURE_", "GOOGLE_", "SSL_CERT_", "REQUESTS_")
+    of_storages = ("AWS_", "AZURE_", "GOOGLE_", "CLOUDSDK_", "SSL_CERT_", "REQUESTS_")
     variables = {
         name: text
         for name, text in os.environ.items()

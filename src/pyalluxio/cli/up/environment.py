@@ -11,16 +11,22 @@ import urllib.request
 from pathlib import Path
 
 from pyalluxio.errors import InvalidArgument
+from pyalluxio.ufs.gcs.credentials import default_file
 
 HADOOP_FILES = "alluxio.underfs.hdfs.configuration"
 _FILES = (
     "AWS_CA_BUNDLE",
     "AWS_CONFIG_FILE",
+    "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+    "AWS_CREDENTIAL_FILE",
     "AWS_SHARED_CREDENTIALS_FILE",
     "AWS_WEB_IDENTITY_TOKEN_FILE",
     "AZURE_FEDERATED_TOKEN_FILE",
+    "BOTO_CONFIG",
+    "CLOUDSDK_CONFIG",
     "GOOGLE_APPLICATION_CREDENTIALS",
     "GOOGLE_SERVICE_ACCOUNT",
+    "GOOGLE_SERVICE_ACCOUNT_PATH",
     "HADOOP_CONF_DIR",
     "SSL_CERT_FILE",
 )
@@ -28,9 +34,9 @@ _FILES = (
 _READ_ONCE = {
     "AWS_CONFIG_FILE": "~/.aws/config",
     "AWS_SHARED_CREDENTIALS_FILE": "~/.aws/credentials",
-    "GOOGLE_APPLICATION_CREDENTIALS": "~/.config/gcloud/application_default_credentials.json",
 }
 _OF_STORAGES = ("AWS_", "AZURE_", "GOOGLE_", "HADOOP_", "KRB5", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
+_OF_LOGINS = ("BOTO_CONFIG", "CLOUDSDK_CONFIG", "GCE_METADATA_", "IDENTITY_ENDPOINT", "NO_GCE_CHECK")
 # The names of Azure's command line and of its connection strings, and those of the library that the servers use.
 _OF_AZURE = {"AZURE_STORAGE_KEY": "AZURE_STORAGE_ACCOUNT_KEY", "AZURE_STORAGE_ACCOUNT": "AZURE_STORAGE_ACCOUNT_NAME"}
 _OF_CONNECTION_STRING = {
@@ -43,7 +49,7 @@ _OF_CONNECTION_STRING = {
 def prepare_for_servers() -> None:
     """Change this process's environment into the one that the servers get; they have another working directory."""
     for name, value in os.environ.items():
-        if name.upper().startswith(_OF_STORAGES):
+        if name.upper().startswith(_OF_STORAGES + _OF_LOGINS):
             os.environ[name] = value.rstrip("\r\n")  # from a file with CRLF, or a secret with a final newline
     for name in _FILES:
         if os.environ.get(name):
@@ -61,11 +67,12 @@ def digest(salt: str) -> str:
     """Return a value that changes with the credentials of this environment, and does not show them."""
     found = hashlib.sha256(salt.encode())
     for name, value in sorted(os.environ.items()):
-        if name.upper().startswith(_OF_STORAGES):
+        if name.upper().startswith(_OF_STORAGES + _OF_LOGINS):
             found.update(os.fsencode(f"{name}={value}\0"))
-    for name, default in _READ_ONCE.items():
+    files = [os.environ.get(name) or default for name, default in _READ_ONCE.items()]
+    for file in filter(None, [*files, default_file()]):
         try:
-            found.update(Path(os.environ.get(name) or default).expanduser().read_bytes() + b"\0")
+            found.update(Path(file).expanduser().read_bytes() + b"\0")
         except (OSError, RuntimeError):  # no such file, or no home folder
             continue
     return found.hexdigest()

@@ -97,7 +97,8 @@ def _kind(config: Config) -> str:
 
 def _of_environment() -> dict[str, str]:
     config = {"msi_endpoint": url} if (url := os.environ.get("IDENTITY_ENDPOINT")) else {}
-    for variable, text in os.environ.items():
+    # AZURE_STORAGE_CLIENT_ID wins over AZURE_CLIENT_ID, whichever was exported first.
+    for variable, text in sorted(os.environ.items(), key=lambda pair: ("_STORAGE_" not in pair[0], pair[0])):
         if variable.startswith("AZURE_") and text.lower() not in ("", "0", "false", "off", "no", "n"):
             name = variable.lower().removeprefix("azure_").removeprefix("storage_")
             name = _ALIASES.get(name, name)
@@ -121,7 +122,8 @@ def _of_application(config: Config, send: Send, *, is_federated: bool) -> tuple[
 
 def _of_machine(config: Config) -> tuple[str, float]:
     url = config.get("msi_endpoint", "http://169.254.169.254/metadata/identity/oauth2/token")
-    names = {"msi_res_id": "msi_resource_id", "object_id": "object_id", "client_id": "client_id"}
+    # Azure's own libraries choose by AZURE_CLIENT_ID, so an AZURE_OBJECT_ID beside it is meant for something else.
+    names = {"client_id": "client_id", "msi_res_id": "msi_resource_id", "object_id": "object_id"}
     identity = next(({field: config[name]} for field, name in names.items() if name in config), {})
     fields, headers = {"api-version": "2019-08-01", "resource": RESOURCE, **identity}, {"Metadata": "true"}
     if secret := os.environ.get("IDENTITY_HEADER"):

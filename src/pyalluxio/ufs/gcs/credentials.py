@@ -1,7 +1,10 @@
 """Finds the credentials of a Google Cloud mount, and fetches their tokens.
 
-They are in the first of: the mount's file, a variable, gcloud's file, and the machine's metadata service. A file is
-read again for each token, so it can be replaced while the servers run.
+Without a file of the mount, a server must act as the same account as the user's other programs. So it looks where
+google-auth does: at GOOGLE_APPLICATION_CREDENTIALS, then at gcloud's file, and last at the machine's metadata service.
+obstore's own `GOOGLE_…` variables, which earlier versions accepted, count only if there is no such file.
+
+A file is read again for each token, so it can be replaced while the servers run.
 """
 
 from __future__ import annotations
@@ -9,7 +12,10 @@ from __future__ import annotations
 import importlib
 import json
 import os
+import threading
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from datetime import UTC
 from pathlib import Path
 from typing import Any
@@ -18,19 +24,16 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.ufs.objects.tokens import STATIC_S, Send, granted, login_reply, send_directly
 
 SCOPES = ["https://www.googleapis.com/auth/cloud-platform"]
-_FILE_VARIABLES = (
-    "GOOGLE_SERVICE_ACCOUNT",
-    "GOOGLE_SERVICE_ACCOUNT_PATH",
-    "SERVICE_ACCOUNT",
-    "GOOGLE_APPLICATION_CREDENTIALS",
-)
+_FILES_OF_OBSTORE = ("GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH")
+_hiding = threading.Lock()
 
 
 def fetch_token(file: str | None, send: Send) -> tuple[str, float]:
     """Return a new token and its lifetime in seconds; `file` is the mount's own. Blocks."""
+    file = file or default_file()
     if not file and (token := os.environ.get("GOOGLE_BEARER_TOKEN")):
         return token, STATIC_S
-    text = Path(file).read_text() if file else _of_environment()
+    text = Path(file).read_text() if file else _of_obstore_variables()
     if text is None:
         return _of_machine()
     described = json.loads(text)
@@ -47,17 +50,43 @@ def fetch_token(file: str | None, send: Send) -> tuple[str, float]:
     return token, STATIC_S if expiry is None else expiry.replace(tzinfo=UTC).timestamp() - time.time()
 
 
-def _of_environment() -> str | None:
-    """Return the JSON document with the credentials of this process; None if there is none."""
+def default_file() -> str | None:
+    """Return the file of credentials that google-auth would read; None if it would ask the machine."""
+    if file := os.environ.get("GOOGLE_APPLICATION_CREDENTIALS"):
+        return file
+    with suppress(OSError, RuntimeError):  # a closed folder, or no home folder
+        folder = os.environ["CLOUDSDK_CONFIG"] if "CLOUDSDK_CONFIG" in os.environ else Path.home() / ".config/gcloud"
+        if (of_gcloud := Path(folder, "application_default_credentials.json")).is_file():
+            return str(of_gcloud)
+    return None
+
+
+def _of_obstore_variables() -> str | None:
+    """Return the JSON document that they contain or name; None if there is none."""
     if key := os.environ.get("GOOGLE_SERVICE_ACCOUNT_KEY"):
         return key
-    if file := next(filter(None, map(os.environ.get, _FILE_VARIABLES)), None):
-        return Path(file).read_text()
-    folder = os.environ.get("APPDATA") or f"{os.environ.get('HOME', '')}/.config"
-    try:
-        return Path(folder, "gcloud", "application_default_credentials.json").read_text()
-    except (FileNotFoundError, NotADirectoryError, PermissionError):
-        return None
+    for file in filter(None, map(os.environ.get, _FILES_OF_OBSTORE)):
+        if not file.endswith(".gserviceaccount.com"):  # scripts keep an account's address under the same name
+            return Path(file).read_text()
+    return None
+
+
+@contextmanager
+def hidden_from_obstore() -> Iterator[None]:
+    """Hide the variables for service accounts from native code while a store is created; `os.environ` keeps them.
+
+    obstore parses them even if it is given a provider, and fails for other content. No option turns that off.
+    """
+    names = ("SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_KEY", *_FILES_OF_OBSTORE)
+    with _hiding:
+        hidden = {name: os.environ[name] for name in names if name in os.environ}
+        for name in hidden:
+            os.unsetenv(name)
+        try:
+            yield
+        finally:
+            for name, text in hidden.items():
+                os.putenv(name, text)
 
 
 def _credentials(described: dict[str, Any]) -> Any:
@@ -86,6 +115,8 @@ def _credentials(described: dict[str, Any]) -> Any:
 
 
 def _of_machine() -> tuple[str, float]:
+    if os.environ.get("NO_GCE_CHECK") == "true":
+        raise ConfigurationError("there is no file of credentials, and NO_GCE_CHECK rules out the machine's account")
     variables = ("GCE_METADATA_HOST", "GCE_METADATA_ROOT", "GCE_METADATA_IP")
     host = next(filter(None, map(os.environ.get, variables)), "169.254.169.254")
     url = f"http://{host}/computeMetadata/v1/instance/service-accounts/default/token"

@@ -14,7 +14,7 @@ from typing import Any
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import UfsError
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
-from pyalluxio.ufs.gcs.credentials import fetch_token
+from pyalluxio.ufs.gcs.credentials import fetch_token, hidden_from_obstore
 from pyalluxio.ufs.gcs.kms_upload import KmsUpload
 from pyalluxio.ufs.gcs.requests import GcsRequests, kms_key_in
 from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, UfsChecksums, UfsWriter
@@ -77,13 +77,11 @@ class GcsObjects(ObstoreObjects):
         # Without a provider, obstore reads the environment's credentials, and fails for types that it does not know.
         provider: Any = self._tokens or (lambda: {"token": "", "expires_at": None})
         config: Any = {"base_url": self._endpoint, "skip_signature": self._tokens is None}
-        return GCSStore(
-            self._bucket,
-            config=config,
-            client_options=self._network().client_options(read_timeout_s),
-            retry_config=retries,
-            credential_provider=provider,
-        )
+        options = self._network().client_options(read_timeout_s)
+        with hidden_from_obstore():
+            return GCSStore(
+                self._bucket, config=config, client_options=options, retry_config=retries, credential_provider=provider
+            )
 
     async def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page]:
         token = ""
