@@ -48,6 +48,11 @@ def file_id_of_block(block: int) -> InodeId:
     return InodeId(block | SEQUENCE_MAX)
 
 
+def first_block_id(file: int) -> BlockId:
+    """Return the id that the first block of a file has, or will have."""
+    return block_id(container_id(file), 0)
+
+
 def container_id(block_or_file: int) -> ContainerId:
     """Return the container of a block or file id."""
     return ContainerId(block_or_file >> SEQUENCE_BITS)

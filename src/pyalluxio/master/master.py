@@ -112,6 +112,11 @@ class StoreBlockMetadata:
     def is_reserved(self, block_id: int) -> bool:
         return self._is_reserved(file_id_of_block(block_id))
 
+    def is_listed(self, block_id: int) -> bool:
+        with self._store.read() as tx:
+            inode = tx.get(INODES, file_id_of_block(block_id))
+        return inode is not None and block_id in inode.block_ids
+
     def is_orphan(self, block_id: int) -> bool:
         if self.is_reserved(block_id):
             return False

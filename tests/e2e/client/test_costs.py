@@ -84,8 +84,8 @@ def test_masters_use_direct_links(served: Cluster) -> None:
     wait_until(lambda: metric(served, "alluxio_journal_direct_links") == 2, 90)
 
 
-def write_in_a_block(fs: FileSystem, number: int) -> None:
-    with fs.create_file(f"/u{number}") as file:
+def write_in_a_block(fs: FileSystem, path: str, **options: Any) -> None:
+    with fs.create_file(path, **options) as file:
         file.write(b"x")
 
 
@@ -102,17 +102,37 @@ def write_in_a_block(fs: FileSystem, number: int) -> None:
         ),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/t{n}", b"x", write_type="CACHE_THROUGH"),
-            3,
+            2,
             "CreateFile PutFile CompleteFile",
             id="write through",
         ),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/o{n}", b"x", write_type="CACHE_THROUGH", overwrite=True),
-            3,
+            2,
             "CreateFile PutFile CompleteFile",
             id="write through, may replace",
         ),
-        pytest.param(write_in_a_block, 3, "CreateFile GetNewBlockIdForFile PutBlock CompleteFile", id="unknown length"),
+        pytest.param(
+            lambda fs, n: fs.write_bytes(f"/s{n}", b"x", write_type="THROUGH"),
+            2,
+            "CreateFile PutFile CompleteFile",
+            id="only stored",
+        ),
+        pytest.param(
+            lambda fs, n: write_in_a_block(fs, f"/u{n}"), 2, "CreateFile PutBlock CompleteFile", id="unknown length"
+        ),
+        pytest.param(
+            lambda fs, n: write_in_a_block(fs, "/first1", overwrite=True),
+            2,
+            "CreateFile PutBlock CompleteFile",
+            id="unknown length, overwrite",
+        ),
+        pytest.param(
+            lambda fs, n: write_in_a_block(fs, f"/v{n}", write_type="CACHE_THROUGH"),
+            3,
+            "CreateFile PutFile CompleteFile",
+            id="unknown length, write through",
+        ),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/b{n}", bytes(1 << 19)),
             2,

@@ -42,6 +42,9 @@ class FakeMetadata:
     def is_reserved(self, block_id: int) -> bool:
         return False
 
+    def is_listed(self, block_id: int) -> bool:
+        return block_id not in self.orphans
+
     def is_orphan(self, block_id: int) -> bool:
         return block_id in self.orphans
 

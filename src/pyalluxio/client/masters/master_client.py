@@ -399,22 +399,11 @@ class MasterClient:
         reply = await self.call(method(FILES, "ListStatusPartial"), request)
         return [info.file_info(message) for message in reply.fileInfos], reply.isTruncated, reply.fileCount
 
-    async def create_file(
-        self, path: str, options: Any
-    ) -> tuple[info.FileInfo, bool, int | None, bool, bool, int, bool]:
-        """Create an incomplete file; return its status, and the other facts of `NewFile`."""
+    async def create_file(self, path: str, options: Any) -> tuple[info.FileInfo, pb.CreateFilePResponse]:
+        """Create an incomplete file; return its status, and the reply with the other facts of `NewFile`."""
         reply = await self.call(method(FILES, "CreateFile"), pb.CreateFilePRequest(path=path, options=options))
-        block_id = reply.onlyBlockId if reply.HasField("onlyBlockId") else None
-        created, self.keeps_permissions = info.file_info(reply.fileInfo), reply.knowsDefaultMode
-        return (
-            created,
-            reply.knowsFileIds,
-            block_id,
-            reply.isDeferred,
-            reply.publishesOnce,
-            reply.sessionRenewalMs,
-            reply.knowsIfFileId,
-        )
+        self.keeps_permissions = reply.knowsDefaultMode
+        return info.file_info(reply.fileInfo), reply
 
     async def new_block_id(self, path: str, block_count: int, options: Any) -> int:
         """Append a block to an incomplete file that has `block_count` of them, and return its id.

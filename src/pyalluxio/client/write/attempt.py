@@ -19,7 +19,8 @@ from pyalluxio.client.write.block_writer import WriteLimits, ufs_file_command
 from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.placement import Placement
 from pyalluxio.client.write.plan import WRITTEN_THROUGH
-from pyalluxio.errors import AlreadyExists, NotFound, ResourceExhausted
+from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, ResourceExhausted, Unavailable
+from pyalluxio.ids import ROOT_INODE_ID, first_block_id
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -101,7 +102,7 @@ class Attempt:
                 raise
             return await self.block_id(number, length_bytes=length_bytes)
         if number == 0:
-            self.file = self.file._replace(only_block_id=block_id)  # another plan may take over
+            self.file = self.file._replace(only_block_id=block_id, takes_only_block=False)
         return block_id
 
     async def _begin_again(self) -> bool:
@@ -127,6 +128,17 @@ class Attempt:
         if self.file.is_deferred:
             self.is_refused = True
             raise ResourceExhausted(f"Cannot write {self.file.path}: no worker has space for it.")
+
+    def check_may_stream(self) -> None:
+        """Raise Unavailable if the file waits for its publication, which an official worker would not announce."""
+        if self.file.is_deferred and self.options.is_through:
+            self.is_refused = True
+            raise Unavailable(f"{self.file.path} was reserved for one call, but needs a stream: write it again.")
+
+    def lost_race(self, refusal: AlreadyExists) -> AlluxioError:
+        """Return the error of a file whose object was refused: FileReplaced for a compare-and-swap."""
+        options = self.file.options
+        return FileReplaced.at(self.file.path, options.ifFileId) if options.HasField("ifFileId") else refusal
 
     def ufs_command(self) -> Any:
         """Return the command that opens the file in the under storage."""
@@ -169,7 +181,10 @@ class Attempt:
             xattr=xattr,
         )
         renaming = request_options.replace_file(file.options) if file.is_beside else None
-        if renaming is not None and (file.is_deferred or self._names_target):
+        if file.takes_only_block and length_bytes and not self.options.is_through:
+            completing.onlyBlockId, completing.onlyBlockBytes = first_block_id(created.file_id), length_bytes
+            completing.fileId = ROOT_INODE_ID  # a leader of 0.4 has to refuse the call, or the file would be empty
+        if renaming is not None and (self._names_target or not self.options.is_through):
             request_options.announce_rename(completing, created.path, file.path, renaming)
         if xattr and not file.knows_ids:
             # Such a master ignores the attributes in CompleteFile. Set afterwards, they would be lost in a crash.
@@ -178,7 +193,7 @@ class Attempt:
         try:
             took_xattr, is_renamed = await master.complete_file(created.path, completing)
         except (NotFound, AlreadyExists):
-            self.is_refused = file.is_deferred
+            self.is_refused = file.is_deferred and not self.options.is_through
             raise
         if xattr and file.knows_ids and not took_xattr:  # an official master leads by now
             await self._set_xattr(xattr)

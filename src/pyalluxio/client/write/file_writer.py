@@ -18,10 +18,10 @@ from pyalluxio.client.write.attempt import Attempt, WriteOptions
 from pyalluxio.client.write.block_links import LinkedWrite
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.new_file import NewFile
-from pyalluxio.client.write.plan import Plan, Support, WritePlan, choose_plan
+from pyalluxio.client.write.plan import Plan, is_small
 from pyalluxio.client.write.small import NeedsStream, SmallWrite
 from pyalluxio.client.write.streamed import StreamedWrite
-from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, InvalidArgument, InvalidFileSize
+from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, InvalidFileSize
 from pyalluxio.ids import BLOCKS_MAX
 
 log = logging.getLogger(__name__)
@@ -63,15 +63,16 @@ class AsyncFileWriter:
         creating        the options of CreateFile
         may_start_over  the caller writes the file again if it `is_refused`, so the master may just reserve it
         """
-        # A file that is written through needs its inode first: that hides its object until it has its attributes.
-        if may_start_over and not options.is_through:
-            plan = _plan_for(context, creating, options, creating.lengthBytes, knows_ids=True)
-            if plan is not WritePlan.STREAMED:
-                creating.mayBeDeferred = True
+        if may_start_over and creating.withAllBlocks:
+            creating.mayBeDeferred = not options.is_through
+        elif may_start_over and _takes_one_call(context, creating, options, creating.lengthBytes):
+            is_one_chunk = creating.lengthBytes < context.settings_at(path).writer_chunk_bytes
+            creating.mayBeDeferred = not options.is_through
+            creating.mayAwaitPublication = options.is_through and is_one_chunk
         file = await NewFile.create(context, path, creating)
         writer = cls(context, file, options)
         shortest_bytes = 1 if file.length_bytes is None else file.length_bytes
-        if options.is_through and writer._choose(shortest_bytes) is WritePlan.STREAMED:
+        if options.is_through and not creating.withAllBlocks and not writer._is_small(shortest_bytes):
             try:
                 await writer.open_ufs()
             except BaseException:  # also when the caller is cancelled
@@ -203,8 +204,7 @@ class AsyncFileWriter:
         try:
             self._check_length()
             self._attempt.expected_bytes = self._length_bytes
-            content_hash = await self._finish_or_lose()
-            await self._attempt.complete(self._length_bytes, content_hash, self._xattr)
+            await self._finish()
         except BaseException as error:
             await self._drop(error)
             raise
@@ -236,12 +236,15 @@ class AsyncFileWriter:
 
     # --- handing bytes to the plan ----------------------------------------------------------------------------------
 
-    def _choose(self, length_bytes: int) -> WritePlan:
+    def _is_small(self, length_bytes: int) -> bool:
         attempt, file = self._attempt, self._attempt.file
-        return _plan_for(attempt.context, file.options, attempt.options, length_bytes, knows_ids=file.knows_ids)
+        if attempt.options.is_through and not file.knows_ids:
+            return False  # such a master keeps a failed file; with a stream, a failure shows while that is empty
+        return _takes_one_call(attempt.context, file.options, attempt.options, length_bytes)
 
     def _streamed(self) -> StreamedWrite:
         if self._plan is None:
+            self._attempt.check_may_stream()
             self._plan = StreamedWrite(self._attempt)
         if not isinstance(self._plan, StreamedWrite):
             raise InvalidArgument(f"{self.status.path} cannot be written: it consists of linked blocks.")
@@ -264,26 +267,21 @@ class AsyncFileWriter:
             data, self._buffer = self._buffer, bytearray()
             await self._streamed().write(memoryview(data))
 
-    async def _finish_or_lose(self) -> str | None:
-        """Like `_finish`. Raises FileReplaced: the storage has refused a compare-and-swap."""
-        try:
-            return await self._finish()
-        except AlreadyExists as error:
-            file = self._attempt.file
-            if not file.options.HasField("ifFileId"):
-                raise
-            raise FileReplaced.at(file.path, file.options.ifFileId) from error
-
-    async def _finish(self) -> str | None:
-        """Send the rest of the content, and finish the plan; return the content hash in the under storage."""
-        if self._plan is None and self._choose(self._length_bytes) is WritePlan.SMALL:
+    async def _finish(self) -> None:
+        """Send the rest of the content, and complete the file."""
+        if self._plan is None and self._is_small(self._length_bytes):
             self._plan = SmallWrite(self._attempt, bytes(self._buffer))
             try:
-                return await self._plan.finish()
+                await self._plan.write(self._xattr)
+                return
             except NeedsStream:
                 self._plan = None
-        await self._send_buffer()
-        return await (self._plan or self._streamed()).finish()
+        try:
+            await self._send_buffer()
+            content_hash = await (self._plan or self._streamed()).finish()
+        except AlreadyExists as error:
+            raise self._attempt.lost_race(error) from None
+        await self._attempt.complete(self._length_bytes, content_hash, self._xattr)
 
     # --- ending -----------------------------------------------------------------------------------------------------
 
@@ -321,17 +319,11 @@ class AsyncFileWriter:
         self._attempt.end()
 
 
-def _plan_for(
-    context: Context, creating: Any, options: WriteOptions, length_bytes: int, *, knows_ids: bool
-) -> WritePlan:
-    """Return the plan for a file with these options of CreateFile, by what the client knows of the servers now."""
+def _takes_one_call(context: Context, creating: Any, options: WriteOptions, length_bytes: int) -> bool:
+    """Return whether a file with these options of CreateFile needs no stream, as far as the workers are known."""
     old = context.only_streams
-    has_old_workers = bool(old) and any(worker.address in old for worker in context.workers_known)
-    return choose_plan(
-        length_bytes,
-        options.write_type,
-        Support(file_ids=knows_ids, small_calls=not has_old_workers),
-        block_size_bytes=creating.blockSizeBytes,
-        replicas=options.replicas,
-        is_linked=creating.withAllBlocks,
-    )
+    if creating.withAllBlocks or (old and any(worker.address in old for worker in context.workers_known)):
+        return False
+    if not (options.is_cached or creating.HasField("lengthBytes")):
+        return False  # its stream is opened at once
+    return is_small(length_bytes, creating.blockSizeBytes, options.replicas)

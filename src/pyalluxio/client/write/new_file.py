@@ -28,9 +28,10 @@ class NewFile(NamedTuple):
 
     knows_ids  the master looks at the file's id, so that calls for it never reach another file at the path
     only_block_id  the master has added this block, with the length in the options; or all blocks from this one on
-    is_deferred  the master has only reserved its id, and creates it when it is completed
+    is_deferred  the master has only reserved its id, and creates it when it is published or completed
     publishes_once  the master lets only one worker store it
     renewal_ms  how often the session has to name it; 0 if it belongs to none
+    takes_only_block  its first block may be written without asking for it, and CompleteFile adds that
     """
 
     created: FileInfo
@@ -41,6 +42,7 @@ class NewFile(NamedTuple):
     is_deferred: bool = False
     publishes_once: bool = False
     renewal_ms: int = 0
+    takes_only_block: bool = False
 
     @classmethod
     async def create(cls, context: Context, path: str, options: Any) -> NewFile:
@@ -53,15 +55,7 @@ class NewFile(NamedTuple):
         options.session.CopyFrom(context.session.message_for(path))
         creation = asyncio.ensure_future(context.master.create_file(path, options))
         try:
-            (
-                created,
-                knows_ids,
-                block_id,
-                is_deferred,
-                publishes_once,
-                renewal_ms,
-                knows_condition,
-            ) = await shield(creation)
+            created, reply = await shield(creation)
         except asyncio.CancelledError:
             await context.to_its_end(cls._undo(context, path, options, creation))
             raise
@@ -72,8 +66,18 @@ class NewFile(NamedTuple):
                 f'"{path}" was not replaced: these masters cannot check which file it is. That needs pyalluxio masters '
                 "with feature level 3; `alluxio quorum info` shows theirs."
             ) from None
-        file = cls(created, path, options, knows_ids, block_id, is_deferred, publishes_once, renewal_ms)
-        if options.HasField("ifFileId") and not knows_condition:  # such a master accepts the call if the path is free
+        file = cls(
+            created,
+            path,
+            options,
+            reply.knowsFileIds,
+            reply.onlyBlockId if reply.HasField("onlyBlockId") else None,
+            reply.isDeferred,
+            reply.publishesOnce,
+            reply.sessionRenewalMs,
+            reply.takesOnlyBlock,
+        )
+        if options.HasField("ifFileId") and not reply.knowsIfFileId:  # such a master accepts a path that is free
             await context.to_its_end(file.remove(context))
             raise FileReplaced.at(path, options.ifFileId)
         return file
@@ -82,10 +86,10 @@ class NewFile(NamedTuple):
     async def _undo(cls, context: Context, path: str, options: Any, creation: asyncio.Future[Any]) -> None:
         try:
             async with asyncio.timeout(CREATED_WITHIN_S):
-                created, knows_ids, *_ = await creation
+                created, reply = await creation
         except (AlluxioError, TimeoutError):
             return
-        await cls(created, path, options, knows_ids).remove(context)
+        await cls(created, path, options, reply.knowsFileIds).remove(context)
 
     @property
     def is_beside(self) -> bool:

@@ -4,6 +4,8 @@ For a file that is written through that call is PutFile, which stores and caches
 the next one is asked: the leader lets only one of them store the file. Older masters do not, so there the file goes to
 the first worker that answers a ping, and to no other.
 
+The block's id follows from the file's, so the writer does not ask for it if the leader lets CompleteFile add the block.
+
 Nothing is lost until the file is published, so the plan can give way to the streamed one: see `NeedsStream`.
 """
 
@@ -11,14 +13,17 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from pyalluxio.client import options as request_options
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.block_writer import greet, put_block, put_file
 from pyalluxio.client.write.placement import lacks_descriptors
-from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.errors import AlluxioError, AlreadyExists, NotFound, PermissionDenied, Unimplemented
+from pyalluxio.ids import first_block_id
 from pyalluxio.shielding import shield
-from pyalluxio.wire.blocks.small_blocks import PUBLISHED_ELSEWHERE
+from pyalluxio.wire.blocks.small_blocks import NOTHING_STORED, PUBLISHED_ELSEWHERE, UNLISTED_BLOCK
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockRequest
 
 if TYPE_CHECKING:
@@ -44,23 +49,74 @@ class SmallWrite:
         self._content = content
         self._calls: list[tuple[WorkerAddress, asyncio.Future[Any]]] = []  # of PutFile
 
+    async def write(self, xattr: Mapping[str, bytes]) -> None:
+        """Send the content, and complete the file with these extended attributes. Raises NeedsStream."""
+        attempt, length_bytes, content_hash = self._attempt, len(self._content), await self.finish()
+        file = attempt.file
+        try:
+            await attempt.complete(length_bytes, content_hash, xattr)
+            return
+        except NotFound:
+            if attempt.options.is_through or not file.takes_only_block:
+                raise
+            await self._ask_for_block()
+            if attempt.file.created is not file.created:
+                await self.finish()
+        except PermissionDenied:
+            if not (attempt.options.is_through and file.takes_only_block) or file.is_beside:
+                raise
+            # A secure leader of 0.4 may have taken over, which has to see the object first.
+            comparing = request_options.get_status(attempt.settings.defaults, sync_interval_ms=0)
+            await attempt.context.master.get_status(file.path, comparing)
+        await attempt.complete(length_bytes, content_hash, xattr)
+
     async def finish(self) -> str | None:
         """Send the content. Raises NeedsStream."""
         attempt = self._attempt
-        block_id = await attempt.block_id(0, length_bytes=len(self._content), may_begin_again=True)
+        if attempt.options.is_cached and not attempt.file.takes_only_block:
+            await self._ask_for_block()
+        try:
+            return await self._send()
+        except (NotFound, PermissionDenied) as error:
+            is_missing = isinstance(error, NotFound)
+            if is_missing and attempt.file.is_deferred and attempt.options.is_through:
+                attempt.is_refused = True
+                raise
+            may_help = not self.may_be_stored if is_missing else UNLISTED_BLOCK in str(error)
+            if not (may_help and attempt.file.takes_only_block):
+                raise
+        await self._ask_for_block()
+        return await self._send()
+
+    async def _ask_for_block(self) -> None:
+        """Add the block by a call, as leaders before 0.5 need. A hidden file that has expired is created again."""
+        await self._attempt.block_id(0, length_bytes=len(self._content), may_begin_again=not self.may_be_stored)
+
+    async def _send(self) -> str | None:
+        attempt = self._attempt
+        block_id = attempt.file.only_block_id or first_block_id(attempt.file.created.file_id)
         if not attempt.options.is_through:
             await self._cache(block_id)
             return None
         try:
             reply = await self._store(block_id)
+        except AlreadyExists as error:
+            raise attempt.lost_race(error) from None
+        except NotFound as error:
+            self.may_be_stored = not self._has_stored_nothing(error)
+            raise
         finally:
             self.cancel()
-        if not reply.isCached:  # that worker is full, or older
+        if attempt.options.is_cached and not reply.isCached:  # that worker is full, or older
             try:
                 await self._cache(block_id)
             except (AlluxioError, NeedsStream) as error:
                 log.warning("%s is written to the under storage only, caching it failed: %s", attempt.file.path, error)
         return str(reply.contentHash) or None
+
+    def _has_stored_nothing(self, error: NotFound) -> bool:
+        """Return whether the only worker that was asked has been refused before its request to the storage."""
+        return len(self._calls) == 1 and str(error).endswith(NOTHING_STORED)
 
     async def _put(self, address: WorkerAddress, block_id: int, command: Any = None) -> Any:
         """Send the block to a worker; with a command, it stores the file, too."""
@@ -78,7 +134,8 @@ class SmallWrite:
             if command is None:
                 await put_block(context.channel(address), block, self._content, attempt.limits)
             else:
-                reply = await put_file(context.channel(address), command, self._content, attempt.limits, block)
+                cached = block if attempt.options.is_cached else None
+                reply = await put_file(context.channel(address), command, self._content, attempt.limits, cached)
         except Unimplemented:
             context.only_streams.add(address)
             raise NeedsStream(f"The worker at {address} takes only streams.") from None

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pyalluxio.client.write import placement
-from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, NotFound
+from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, NotFound, Unavailable
 from pyalluxio.retry import Retry
 
 if TYPE_CHECKING:
@@ -71,7 +71,9 @@ async def _write_until_done(
         except AlluxioError as error:
             avoid = file.failed_workers
             if file.is_refused and wanted.pop("deferred", False):
-                # Nothing was created. Created at once, the file survives a fail-over, or gets the proper error.
+                if file.may_be_stored:
+                    doubts.append(Unavailable(f"{file.status.path} may or may not have been stored: {error}"))
+                # Created at once, the file survives a fail-over, or gets the proper error.
                 log.info("Writing %s again: %s", file.status.path, error)
                 wanted["recursive"] = False  # its directory existed: creating that again would undo a delete or unmount
                 # A worker that was too full for its block may still store it.

@@ -54,6 +54,9 @@ class BlockMetadata(Protocol):
     def is_reserved(self, block_id: int) -> bool:
         """Return whether the block's file is yet to be created, by a commit that also records the block."""
 
+    def is_listed(self, block_id: int) -> bool:
+        """Return whether a file has the block."""
+
     def is_orphan(self, block_id: int) -> bool:
         """Return whether the file that owns the block was deleted, or is complete without it."""
 

@@ -31,7 +31,7 @@ from msgspec.structs import replace
 
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import NotLeader
-from pyalluxio.ids import ROOT_MOUNT_ID
+from pyalluxio.ids import ROOT_MOUNT_ID, first_block_id
 from pyalluxio.journal.entries import OperationId
 from pyalluxio.master.clock import Clock
 from pyalluxio.master.commit.confirmation import lost_leadership
@@ -74,7 +74,7 @@ from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import ChooseContainer, IdAllocator
 from pyalluxio.master.state.intents import NUMBER_BITS
 from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_uri
-from pyalluxio.master.state.tx import INODES, WRITERS, Store
+from pyalluxio.master.state.tx import BLOCKS, INODES, WRITERS, Store
 from pyalluxio.path import has_prefix, is_temporary
 from pyalluxio.shielding import shield
 from pyalluxio.ufs.registry import use_of_server_rights
@@ -523,6 +523,32 @@ class FileSystemMaster:
         if (file := self.reserved.committed(file_id)) is not None:
             self._locations.adopt(file.block_ids)
 
+    async def write_publication(self, file_id: int, path: str, grant: Callable[[OpContext], T], lock: PathLock) -> T:
+        """Run `grant` for the file at a locked path. If that is only reserved, the same commit creates it first."""
+        if (reserved := self.reserved.to_publish(file_id, path)) is None:
+            return await self.write(None, grant, lock.paths, lock)
+        user = reserved[0]
+
+        def run(batch: Batch) -> T:
+            self.reserved.create(file_id, path, user, partial(create_whole_file.begin, self.context_of(batch, user)))
+            return grant(self.context_of(batch))
+
+        try:
+            if (closing := self.closing(lock.paths)) is not None:
+                await closing
+            return await self.pipeline.submit(run, lock.paths, lock)
+        finally:
+            # It has an inode now, or will never get one. And a block that is also in the storage needs no protection.
+            if self.reserved.to_publish(file_id, path) is None:
+                self.reserved.committed(file_id)
+
+    def adopt_only_block(self, file_id: int) -> None:
+        """Notice if the block that a file has got with its completion was lost before that."""
+        with self._store.read() as tx:
+            is_recorded = tx.get(BLOCKS, block_id := first_block_id(file_id)) is not None
+        if is_recorded and not self._locations.may_lack_some(self.clock.now_ms()):
+            self._locations.adopt((block_id,))
+
     def give_up_reserved(self, file_id: int, path: str, user: str) -> bool:
         """Cancel a reservation and free its blocks; return whether it was cancelled."""
         file = self.reserved.give_up(file_id, path, user)
@@ -630,10 +656,17 @@ class FileSystemMaster:
 
     # --- whole changes ---------------------------------------------------------------------------------------------
 
-    async def change(self, user: str | None, request: ChangeRequest, begun: Begun | None = None) -> Any:
+    async def change(
+        self,
+        user: str | None,
+        request: ChangeRequest,
+        begun: Begun | None = None,
+        run: Callable[..., Any] | None = None,
+    ) -> Any:
         """Carry out a client's request completely or not at all, even if this master dies in between.
 
         begun  its intent and the lock on its paths, if they exist already
+        run    extends the request's operation by something that the next leader may leave out
 
         Raises:   what the operation raises; NotLeader: the next leader completes a change that was begun.
         """
@@ -641,6 +674,7 @@ class FileSystemMaster:
             await self.delete(user, request, begun=begun)
             return None
         operation = changes.operation_of(request, is_secure=self.settings.is_secure)
+        operation = operation if run is None else replace(operation, run=run)
         planned = Planned(user, changes.paths_of(request), operation, request, is_whole=True)
         if not (planned.operation.is_long or begun or changes.may_need_storage(request)):
             # A plan would only repeat the checks, a third of the CPU time of such a call.

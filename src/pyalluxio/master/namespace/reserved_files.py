@@ -62,6 +62,12 @@ class ReservedFiles:
         found = self._by_id[file_id] if self.protects(file_id) else None
         return None if found is None else (found.user, found.file)
 
+    def to_publish(self, file_id: int, path: str) -> tuple[str, ReservedFile] | None:
+        """Like `held`, for a file at `path` that is written through, and whose creation has not begun."""
+        held = self.held(file_id)
+        is_open = held is not None and self._open(file_id, path, held[0]) is not None
+        return held if held is not None and is_open and held[1].request.write_type.is_through else None
+
     def paths(self) -> list[str]:
         """Return the paths of the files that may still be created."""
         return [each.file.request.path for each in self._by_id.values() if self._is_usable(each)]

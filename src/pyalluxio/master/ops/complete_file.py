@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied, BlockInfoMissing, FileAlreadyCompleted, FileDoesNotExist, InvalidFileSize
-from pyalluxio.ids import BLOCKS_MAX, block_id, container_id
+from pyalluxio.ids import BLOCKS_MAX, block_id, container_id, first_block_id
 from pyalluxio.journal.entries import (
     PERSISTED,
     TO_BE_PERSISTED,
@@ -41,6 +41,8 @@ class CompleteFileRequest(Struct):
 
     file_id  the file that the caller writes; None completes whatever is at the path
     xattr    is added to the file's extended attributes
+    only_block_bytes  the length of the block that its writer has written without asking for it
+    is_reported       a worker has reported its object, with `ufs_length` bytes
     """
 
     path: str
@@ -50,6 +52,8 @@ class CompleteFileRequest(Struct):
     operation_id: OperationId | None = None
     file_id: int | None = None
     xattr: dict[str, bytes] | None = None
+    only_block_bytes: int | None = None
+    is_reported: bool = False
 
 
 def plan(context: ReadContext, request: CompleteFileRequest) -> tuple[UfsStep, ...]:
@@ -63,7 +67,7 @@ def plan(context: ReadContext, request: CompleteFileRequest) -> tuple[UfsStep, .
     if inode.persistence_state != PERSISTED:
         return ()
     length = _length(context, inode, request)
-    if context.settings.is_secure and length:
+    if context.settings.is_secure and length and not request.is_reported:
         _check_published(context, inode, request.path, length)
     resolution = context.mounts.resolve(request.path)
     mount_id = resolution.mount.mount_id
@@ -101,7 +105,7 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
     blocks = _blocks(inode, length)
     if not is_persisted:
         pin_quotas.check_growth(context, request.path, inode, length)
-    else:
+    if is_persisted or request.only_block_bytes:
         for number, block in enumerate(blocks):
             full = inode.block_size_bytes
             context.emit(BlockInfoEntry(block, min(full, length - number * full) if length >= 0 else UNKNOWN_LENGTH))
@@ -208,6 +212,8 @@ def _length(context: ReadContext, inode: Inode, request: CompleteFileRequest) ->
         committed += length
     if inode.completed and inode.length_bytes != UNKNOWN_LENGTH:
         raise FileAlreadyCompleted(f"File {inode.name} has already been completed.")
+    if request.only_block_bytes is not None:
+        committed = _only_block_bytes(context, inode, request.path, request.only_block_bytes)
     length = request.ufs_length if is_persisted else committed
     if length < 0 and length != UNKNOWN_LENGTH:
         raise InvalidFileSize(f"File {inode.name} cannot have a length of {length}.")
@@ -225,6 +231,19 @@ def _length(context: ReadContext, inode: Inode, request: CompleteFileRequest) ->
             f"{length} bytes fill. A call for a block was repeated, as after a fail-over; write the file again."
         )
     return length
+
+
+def _only_block_bytes(context: ReadContext, inode: Inode, path: str, length_bytes: int) -> int:
+    """Check and return the length of the block that the completion adds. An older leader may have recorded it."""
+    if inode.block_ids:
+        raise BlockInfoMissing(f'File "{path}" cannot be completed: another client has added a block. Write it again.')
+    is_other = context.tx.get(BLOCKS, first_block_id(inode.id)) not in (None, length_bytes)
+    if is_other or not 0 < length_bytes <= inode.block_size_bytes:
+        raise InvalidFileSize(
+            f'The only block of "{path}" cannot have {length_bytes} bytes: name the length that its worker has got, '
+            f"from 1 to {inode.block_size_bytes}."
+        )
+    return length_bytes
 
 
 def _blocks(inode: Inode, length: int) -> tuple[int, ...]:

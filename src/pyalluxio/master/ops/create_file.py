@@ -56,7 +56,6 @@ class CreateFileRequest(CreateRequest):
 class Content(Struct, frozen=True):
     """What workers have of a file whose id was reserved."""
 
-    file_id: int
     length_bytes: int
     block_ids: tuple[int, ...]
 
@@ -183,12 +182,19 @@ def run(context: OpContext, request: CreateFileRequest, results: UfsResults = NO
 
 
 def add(
-    context: OpContext, request: CreateFileRequest, results: UfsResults = NO_RESULTS, content: Content | None = None
+    context: OpContext,
+    request: CreateFileRequest,
+    results: UfsResults = NO_RESULTS,
+    content: Content | None = None,
+    file_id: int | None = None,
 ) -> Inode:
-    """Create the file and return its inode; with `content` it is complete. Raises like `run`."""
+    """Create the file and return its inode; with `content` it is complete. Raises like `run`.
+
+    file_id  the id that was reserved for it
+    """
     found = check(context, request, 0 if content is None else content.length_bytes)
     create_path.check_results(context, found, request, results)
-    kept_acl = new_permissions.kept(context, request.permissions_of) if request.permissions_of else None
+    kept_acl = _kept_acl(context, request)
     existing = found.inode
     if existing is not None:
         if older_version.is_stored(existing):
@@ -200,7 +206,20 @@ def add(
         create_path.persist_ancestors(context, found, results)
     create_path.touch_parent(context, found.deepest, request)
     parent = create_path.create_missing_parents(context, found, request, results)
-    return _add_file(context, parent, request, content, kept_acl)
+    return _add_file(context, parent, request, content, kept_acl or _new_acl(context, parent, request), file_id)
+
+
+def acl_of(context: ReadContext, parent: Inode, request: CreateFileRequest) -> Acl:
+    """Return the permissions that a file would get now."""
+    return _kept_acl(context, request) or _new_acl(context, parent, request)
+
+
+def _kept_acl(context: ReadContext, request: CreateFileRequest) -> Acl | None:
+    return new_permissions.kept(context, request.permissions_of) if request.permissions_of else None
+
+
+def _new_acl(context: ReadContext, parent: Inode, request: CreateFileRequest) -> Acl:
+    return new_permissions.inherited(parent, *create_path.creator(context, parent), request.mode, request.unmasked_mode)
 
 
 def check(context: ReadContext, request: CreateFileRequest, length_bytes: int = 0) -> Lookup:
@@ -243,12 +262,15 @@ def check_limits(context: ReadContext, request: CreateFileRequest, length_bytes:
 
 
 def _add_file(
-    context: OpContext, parent: Inode, request: CreateFileRequest, content: Content | None, kept_acl: Acl | None
+    context: OpContext,
+    parent: Inode,
+    request: CreateFileRequest,
+    content: Content | None,
+    acl: Acl,
+    file_id: int | None,
 ) -> Inode:
     now = context.now_ms
-    owner, group = create_path.creator(context, parent)
-    acl = kept_acl or new_permissions.inherited(parent, owner, group, request.mode, request.unmasked_mode)
-    inode_id = context.ids.file(context.tx, context.emit) if content is None else content.file_id
+    inode_id = context.ids.file(context.tx, context.emit) if file_id is None else file_id
     context.emit(
         InodeFileEntry(
             id=inode_id,

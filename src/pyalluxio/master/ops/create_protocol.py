@@ -1,40 +1,27 @@
-"""Decides how CreateFile creates a file: at which path, and how much of it the call journals.
+"""Decides at which path CreateFile puts a file, and whether it creates the file or only reserves it.
 
-A writer only says what it knows and what it can do. The master may always fall back to a slower protocol, and its reply
-shows which one applies. So clients and masters of all versions work together.
+A commit costs more than all other steps of a small file. So if the writer can start over, CreateFile only checks the
+request and reserves an id in the leader's memory. The file is then created by a commit that it needs anyway:
 
-    protocol          CreateFile journals            commits of a file with one block
-    EMPTY             the inode                      4: CreateFile, the block's id, its length, CompleteFile
-    WITH_BLOCKS       the inode with its blocks      2; see `create_small_file`
-    BLOCKS_FOLLOW     the inode, then its blocks     3, for linked blocks if the under storage is changed first
-    RESERVED          nothing                        1; see `create_whole_file`
+    a cached file               by CompleteFile; see `create_whole_file`
+    one that is written through by the worker's BEGIN, which journals the publication
 
-A file that is written through is never RESERVED. Its inode must exist before its object does: the inode keeps the
-object from being loaded as another program's, without its attributes, if a process dies before the file is complete.
+The inode of the latter must exist before its object does. It keeps the object from being loaded as another program's,
+without its attributes, if a process dies before the file is complete.
+
+A writer only says what it knows and what it can do. The master may always create the file at once, and its reply shows
+what it has done. So clients and masters of all versions work together.
 """
 
 from __future__ import annotations
 
-from enum import Enum
-
 from msgspec import Struct
 
 from pyalluxio.master.ops import create_file, create_path, create_small_file, pin_quotas
-from pyalluxio.master.ops.changes import may_need_storage
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.create_file import CreateFileRequest
-from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import lookup
-
-
-class CreateProtocol(Enum):
-    """What CreateFile does; see the table above."""
-
-    EMPTY = "empty"
-    WITH_BLOCKS = "with blocks"
-    BLOCKS_FOLLOW = "blocks follow"
-    RESERVED = "reserved"
 
 
 class Writer(Struct, frozen=True):
@@ -43,6 +30,7 @@ class Writer(Struct, frozen=True):
     length_bytes            it will write exactly so many bytes; 0 if it does not know
     links_blocks            it links blocks of other files, and needs the ids of all blocks at once
     can_start_over          it writes the file again if a reservation is lost
+    awaits_publication      it does so for a file that is written through, too
     replaces_when_complete  it renames its file over an existing one, which stays until then
     is_hidden               it renames its file also if the path is free
     renews                  it shows that it is alive while the file has a temporary path
@@ -52,13 +40,14 @@ class Writer(Struct, frozen=True):
     length_bytes: int = 0
     links_blocks: bool = False
     can_start_over: bool = False
+    awaits_publication: bool = False
     replaces_when_complete: bool = False
     is_hidden: bool = False
     renews: bool = False
     if_file_id: int | None = None
 
 
-# A writer that says nothing always gets EMPTY, so its calls need no look at the state.
+# A writer that says nothing gets an empty file at its path, so its calls need no look at the state.
 PLAIN_WRITER = Writer()
 
 
@@ -73,13 +62,13 @@ def supports_conditions(context: ReadContext) -> bool:
 
 def choose(
     context: ReadContext, request: CreateFileRequest, writer: Writer, number: int, *, may_reserve: bool
-) -> tuple[CreateProtocol, CreateFileRequest]:
-    """Return the protocol, and the request for the path at which the file is created.
+) -> tuple[bool, CreateFileRequest]:
+    """Return whether the file is only reserved, and the request for the path that it gets.
 
     number       determines a temporary name; see `create_file.beside`
     may_reserve  the leader has room for another reservation
 
-    Raises:      like `create_file.beside` and `create_file.plan`.
+    Raises:      like `create_file.beside`.
     """
     if writer.length_bytes > 0 and context.pins.is_on and not context.is_done(request.operation_id):
         found = create_path.check(context, request)
@@ -96,18 +85,7 @@ def choose(
             is_hidden=is_hidden,
             if_file_id=writer.if_file_id,
         )
-    if is_reserved:
-        return CreateProtocol.RESERVED, request
-    if not gets_blocks:
-        return CreateProtocol.EMPTY, request
-    if request.write_type is WriteType.THROUGH or (may_need_storage(request) and create_file.plan(context, request)):
-        return with_storage(writer), request
-    return CreateProtocol.WITH_BLOCKS, request
-
-
-def with_storage(writer: Writer) -> CreateProtocol:
-    """Return the protocol for a file whose creation changes the under storage, which is an operation of its own."""
-    return CreateProtocol.BLOCKS_FOLLOW if writer.links_blocks else CreateProtocol.EMPTY
+    return is_reserved, request
 
 
 def _is_stored_in_place(request: CreateFileRequest, writer: Writer) -> bool:
@@ -126,14 +104,17 @@ def _is_stored_in_place(request: CreateFileRequest, writer: Writer) -> bool:
 
 
 def _can_wait(context: ReadContext, request: CreateFileRequest, writer: Writer) -> bool:
-    """Return whether a file's first journal entry can wait for CompleteFile.
+    """Return whether a file's first journal entry can wait.
 
     Repeated calls must be recognized for that, and its directory must exist: creating that later could undo a delete.
+    A file that is written through needs its directory in the storage, too, and a session that cleans up after it.
     """
-    return (
-        (writer.can_start_over or (writer.is_hidden and writer.links_blocks))
-        and not request.write_type.is_through
-        and context.settings.retry_cache_enabled
-        and not context.is_done(request.operation_id)
-        and len(lookup(context.tx, request.path).missing) <= 1
-    )
+    is_through = request.write_type.is_through
+    if is_through:
+        is_repeatable = writer.awaits_publication and request.session is not None and not writer.links_blocks
+    else:
+        is_repeatable = writer.can_start_over or (writer.is_hidden and writer.links_blocks)
+    if not (is_repeatable and context.settings.retry_cache_enabled) or context.is_done(request.operation_id):
+        return False
+    found = lookup(context.tx, request.path)
+    return len(found.missing) <= 1 and not (is_through and create_path.parent_steps(context, found, request))

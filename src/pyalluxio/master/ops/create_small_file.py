@@ -7,16 +7,18 @@ only after a worker has acknowledged the block. A writer that links the blocks o
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
-from pyalluxio.ids import block_id, container_id
+from pyalluxio.ids import first_block_id
 from pyalluxio.journal.entries import BlockInfoEntry, NewBlockEntry, OperationId, UpdateInodeFileEntry
 from pyalluxio.master.ops import create_file
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.file_info import FileInfo
 from pyalluxio.master.ops.load_metadata import block_lengths
+from pyalluxio.master.ops.ufs_steps import NO_RESULTS, UfsResults
+from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.state import features, operation_ids
-from pyalluxio.master.state.tx import INODES
 
 # Combined with a block id, it records among the recent operations that the block was added in this way.
 _MARK = OperationId(0x536D_616C_6C46_696C, 0)
@@ -24,35 +26,45 @@ _MARK = OperationId(0x536D_616C_6C46_696C, 0)
 BLOCKS_AT_ONCE_MAX = 10_000
 
 
+class Created(NamedTuple):
+    """A new file.
+
+    block_id          its first block, if it has got any
+    takes_only_block  its writer may add that block with CompleteFile
+    """
+
+    info: FileInfo
+    block_id: int | None = None
+    takes_only_block: bool = False
+
+
 def run(
-    context: OpContext, request: CreateFileRequest, length_bytes: int, *, all_blocks: bool = False
-) -> tuple[FileInfo, int | None]:
-    """Create a file that needs nothing of the under storage; return its status, and its first block if it got any.
+    context: OpContext,
+    request: CreateFileRequest,
+    results: UfsResults = NO_RESULTS,
+    *,
+    length_bytes: int,
+    all_blocks: bool,
+) -> Created:
+    """Create a file, with its blocks if it can get them now; 0 is an unknown length.
 
     Raises:  like `create_file.run`.
     """
     is_repeated = context.is_done(request.operation_id)
-    info = create_file.run(context, request)
-    if request.operation_id is None or not gets_blocks(context, request, length_bytes, all_blocks=all_blocks):
-        return info, None
-    block = block_id(container_id(info.file_id), 0)
+    info = create_file.run(context, request, results)
+    if request.write_type is WriteType.THROUGH or request.operation_id is None:
+        return Created(info)
     if is_repeated:  # the file at the path may be another writer's by now
-        return info, block if context.is_done(operation_ids.with_block(request.operation_id, block)) else None
-    return info, _add_blocks(context, request, info.file_id, length_bytes)
-
-
-def add_all_blocks(context: OpContext, request: CreateFileRequest, file_id: int, length_bytes: int) -> int | None:
-    """Give its blocks to a file that was just created with steps in the under storage; return the first, if it can."""
-    inode = context.tx.get(INODES, file_id)
-    is_new = inode is not None and not inode.completed and not inode.block_ids
-    if not (is_new and gets_blocks(context, request, length_bytes, all_blocks=True)):
-        return None
-    return _add_blocks(context, request, file_id, length_bytes)
+        block = first_block_id(info.file_id)
+        return Created(info, block if context.is_done(operation_ids.with_block(request.operation_id, block)) else None)
+    if gets_blocks(context, request, length_bytes, all_blocks=all_blocks):
+        return Created(info, _add_blocks(context, request, info.file_id, length_bytes))
+    return Created(info, takes_only_block=request.session is not None)
 
 
 def _add_blocks(context: OpContext, request: CreateFileRequest, file_id: int, length_bytes: int) -> int:
     assert request.operation_id is not None
-    block, lengths = block_id(container_id(file_id), 0), block_lengths(length_bytes, request.block_size_bytes)
+    block, lengths = first_block_id(file_id), block_lengths(length_bytes, request.block_size_bytes)
     if len(lengths) == 1:
         context.emit(NewBlockEntry(file_id))
     else:
@@ -64,7 +76,7 @@ def _add_blocks(context: OpContext, request: CreateFileRequest, file_id: int, le
 
 def record_lengths(context: OpContext, file_id: int, lengths: Sequence[int]) -> None:
     """Journal the lengths of all blocks of a file before they are written."""
-    block = block_id(container_id(file_id), 0)
+    block = first_block_id(file_id)
     for number, length in enumerate(lengths):
         context.emit(BlockInfoEntry(block + number, length))
     context.remember(operation_ids.with_block(_MARK, block), file_id)
@@ -79,4 +91,4 @@ def gets_blocks(context: ReadContext, request: CreateFileRequest, length_bytes: 
 
 def has_early_lengths(context: ReadContext, file_id: int) -> bool:
     """Return whether a recent file has such lengths, so that only its own writer knows if its blocks are written."""
-    return context.is_done(operation_ids.with_block(_MARK, block_id(container_id(file_id), 0)))
+    return context.is_done(operation_ids.with_block(_MARK, first_block_id(file_id)))

@@ -27,6 +27,7 @@ from pyalluxio.errors import (
     ReadOnly,
     refusal_in,
 )
+from pyalluxio.ids import first_block_id
 from pyalluxio.journal.entries import (
     LOST,
     TO_BE_PERSISTED,
@@ -459,8 +460,9 @@ def remove_inode(context: OpContext, inode: Inode, path: str, operation_id: Oper
                 context.emit(replace(entry, acl=acl))
     if inode.pinned:
         context.pins.note(context.tx, inode.id)  # so that a file which replaces it is not counted beside it
-    for block_id in inode.block_ids:
-        if context.tx.get(BLOCKS, block_id) is not None:
+    may_have_unlisted = not (inode.is_directory or inode.completed or inode.block_ids)  # CompleteFile would add it
+    for block_id in (first_block_id(inode.id),) if may_have_unlisted else inode.block_ids:
+        if context.tx.get(BLOCKS, block_id) is not None or (may_have_unlisted and context.locations(block_id)):
             context.emit(DeleteBlockEntry(block_id))
 
 

@@ -16,6 +16,7 @@ from pyalluxio.master.state.mount_table import MountInfo, normalise_uri
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
 from pyalluxio.ufs.reserved_paths import persist_path
+from pyalluxio.wire.blocks.small_blocks import NOTHING_STORED
 
 
 def path_at(context: ReadContext, mount_id: int, ufs_path: str) -> str:
@@ -69,6 +70,11 @@ def file_at(context: ReadContext, path: str, file_id: int | None = None) -> Inod
             "The written data is discarded."
         )
     return inode
+
+
+def before_storing(error: FileDoesNotExist) -> FileDoesNotExist:
+    """Return the refusal of a worker that has sent nothing to the storage, so that its client may safely start over."""
+    return FileDoesNotExist(f"{error} {NOTHING_STORED}")
 
 
 def leave_stored(context: OpContext, path: str, file_id: int) -> None:

@@ -1,7 +1,8 @@
 """Turns the calls of writers into the events of `ops/publication_state.py`, and locks their paths meanwhile.
 
     ASK           which file is being written at a path, and where its content waits until it is complete
-    BEGIN         announces the object. The leader locks the path, journals the attempt, and replies with its condition
+    BEGIN         announces the object. The leader locks the path, journals the attempt, and returns its condition.
+                  The same commit creates a file that was only reserved
     END           reports the object, or that the condition has failed, or neither
     CompleteFile  closes the publication of a file that is written through; for a small one it is also the report
 
@@ -41,7 +42,6 @@ from pyalluxio.master.ops.target_write import TargetWrite
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, StepResult, UfsResults
 from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler, WaitingFiles, content_of
 from pyalluxio.master.state.inode_tree import inode_at
-from pyalluxio.master.state.tx import INODES
 from pyalluxio.retry import now_s
 from pyalluxio.shielding import shield
 from pyalluxio.ufs import Condition, ConditionFailed, UfsWriter
@@ -69,6 +69,8 @@ class _Lease:
         self.lock: PathLock | None = None
         self.is_over = False  # a report can no longer rely on the lock
         self.expires = True  # not while this master itself is the writer
+        self.is_small = False  # the file came with its block in one call
+        self.awaits_completion = False  # its report needs no commit
         self.has_news = asyncio.Event()
 
     def on(self, event: Event, stored: Content | None = None) -> None:
@@ -106,17 +108,25 @@ class Publications:
         """Handle one request of a worker. Raises like `publish.grant`."""
         if step.overflowedUfsPath:
             return pb.Reply(isJournaled=await self._announce_overflowed(mount_id, step))
-        if step.kind == pb.ASK:
-            return self._ask(mount_id, step)
         if step.isRenewal:  # a new lease would hide that the path was unlocked in between
             if (lease := self._lease((step.fileId, step.number))) is not None:
                 lease.has_news.set()
-        elif step.kind == pb.BEGIN:
-            return await self._begin(*self._parse(mount_id, step))
+        elif step.kind != pb.END:
+            return await self._admit(mount_id, step)
         else:
             event = Event.STORE if step.HasField("length") else Event.REFUSE if step.isTaken else Event.LOSE_TRACK
             await self._end(*self._parse(mount_id, step), event)
         return pb.Reply(fileId=step.fileId)
+
+    async def _admit(self, mount_id: int, step: pb.Step) -> pb.Reply:
+        try:
+            if step.kind == pb.ASK:
+                return self._ask(mount_id, step)
+            return await self._begin(*self._parse(mount_id, step), is_small=step.isCompletedAtOnce)
+        except FileDoesNotExist as error:
+            if step.kind == pb.ASK or step.HasField("length"):
+                raise write_through.before_storing(error) from error
+            raise
 
     def _ask(self, mount_id: int, step: pb.Step) -> pb.Reply:
         """Official clients name no file: theirs is the one at the path. Without a path, content has no file yet."""
@@ -124,7 +134,8 @@ class Publications:
         with self._master.view() as context:
             if file_id is None or step.ufsPath:
                 path = write_through.path_at(context, mount_id, step.ufsPath)
-                file_id = write_through.file_at(context, path, file_id).id
+                if file_id is None or not self._master.reserved.protects(file_id):
+                    file_id = write_through.file_at(context, path, file_id).id
             if not step.ufsPath:
                 write_through.check_writable(context, mount_id)
             unfinished = write_through.unfinished_path(context, mount_id, file_id)
@@ -135,9 +146,6 @@ class Publications:
         with self._master.view() as context:
             path = write_through.path_at(context, mount_id, step.overflowedUfsPath or step.ufsPath)
             target = write_through.path_at(context, mount_id, step.targetUfsPath) if step.targetUfsPath else path
-            file = context.tx.get(INODES, step.fileId) if step.targetUfsPath else None
-            writer = None if file is None else acting_user.of(file) or file.owner
-            is_superusers = writer is not None and checks.is_superuser(self._master.read_context(context.tx, writer))
         kind = Kind.PERSISTED if step.isPersisted else Kind.HIDDEN if step.targetUfsPath else Kind.IN_PLACE
         length = step.length if step.HasField("length") else -1
         entry = PublicationEntry(
@@ -148,7 +156,7 @@ class Publications:
             raise InvalidArgument(f"{step.ufsPath} is not in a bucket: persist it under its temporary name.")
         entry.may_overwrite = kind is Kind.IN_PLACE and self._published.is_overwriting(step.fileId)
         if_file_id = step.ifFileId if step.HasField("ifFileId") else None
-        return entry, TargetWrite(step.fileId, path, target, step.onlyNew, if_file_id, is_superusers)
+        return entry, TargetWrite(step.fileId, path, target, step.onlyNew, if_file_id)
 
     def _is_bucket(self, entry: PublicationEntry) -> bool:
         return self._master.under_storages.of_mount(entry.mount_id).is_object_store
@@ -162,7 +170,9 @@ class Publications:
         with self._master.view() as context:
             return publish.is_journaled(context)
 
-    async def _begin(self, entry: PublicationEntry, write: TargetWrite, *, expires: bool = True) -> pb.Reply:
+    async def _begin(
+        self, entry: PublicationEntry, write: TargetWrite, *, expires: bool = True, is_small: bool = False
+    ) -> pb.Reply:
         """A repeated BEGIN without a length means that a fence has failed; workers of 0.2 renew their lease so."""
         key = (entry.file_id, entry.number)
         earlier, lease = self._published.open.get(key), self._lease(key)
@@ -170,7 +180,7 @@ class Publications:
         if lease is None:
             publication = Publication(entry if earlier is None else earlier.entry, State.ANNOUNCED)
             lease = self._leases[key] = _Lease(publication, write, self._master.pipeline.fence())
-            lease.expires = expires
+            lease.expires, lease.is_small = expires, is_small
             lease.task = self._master.run_in_background(self._run(lease, asks_again), f"publish-{entry.file_id}")
             lease.task.add_done_callback(lambda task: task.cancelled() or task.exception())
         elif asks_again and lease.publication.state is State.GRANTED:
@@ -269,7 +279,7 @@ class Publications:
         state, kind = publication.state, publication.entry.kind
         if state is State.UNKNOWN or (state is State.STORED and kind == Kind.HIDDEN):
             await self._reconciler.settle(publication.entry.path, await self._reconciler.status(publication), lock)
-        elif state is State.STORED and lease.granted.result().isEndOptional and _announces(granted, publication.entry):
+        elif state is State.STORED and lease.awaits_completion and _announces(granted, publication.entry):
             return  # the journal knows enough, and CompleteFile follows
         elif state is not State.CLOSED:
             await self._reconciler.settle_report(publication, lock)
@@ -286,22 +296,34 @@ class Publications:
             await self._master.pipeline.submit(lambda batch: None)  # appends from before the lock are committed
             lease.write = replace(lease.write, file_id=self._waiting.latest_of(entry.file_id))
 
+        is_small = lease.is_small or self._master.reserved.protects(entry.file_id)
+
         def grant(context: OpContext) -> tuple[PublicationEntry, bool]:
+            file, write = publish.file_of(context, entry, lease.write), lease.write
             if not is_repeated:
-                publish.check_first(context, entry, publish.file_of(context, entry, lease.write), has_rival=has_rival)
-            # In secure mode only a worker's word counts: a client could claim another program's object.
-            trusts_client = publish.is_journaled(context) and not context.settings.is_secure
-            return publish.grant(context, entry, lease.write, seen_hash, is_bucket=is_bucket), trusts_client
+                publish.check_first(context, entry, file, has_rival=has_rival)
+            if entry.kind == Kind.HIDDEN:
+                of_writer = self._master.read_context(context.tx, acting_user.of(file) or file.owner)
+                write = replace(write, is_superusers=checks.is_superuser(of_writer))
+            # A secure leader of 0.4 completes only what its journal shows as stored. Clients that can cope with that
+            # after a fail-over are those that have not asked for the block of a small file.
+            needs_record = context.settings.is_secure and not (is_small and not file.block_ids)
+            granted = publish.grant(context, entry, write, seen_hash, is_bucket=is_bucket)
+            return granted, publish.is_journaled(context) and not needs_record
 
         lease.fence.check()
-        publication.entry, trusts_client = await self._master.write(None, grant, lock.paths, lock)
+        publication.entry, may_await = await self._master.write_publication(
+            entry.file_id, lease.write.path, grant, lock
+        )
         self._published.add(publication)
         publication.on(Event.GRANT)
         entry = publication.entry
         reply = pb.Reply(fileId=entry.file_id, isFence=self._is_fenced(entry))
-        reply.isEndOptional = (
-            trusts_client and entry.kind != Kind.PERSISTED and bool(entry.digest or entry.content_hash)
+        lease.awaits_completion = (
+            may_await and entry.kind != Kind.PERSISTED and bool(entry.digest or entry.content_hash)
         )
+        # In secure mode only a worker's word counts: a client could claim another program's object.
+        reply.isEndOptional = lease.awaits_completion and not self._master.settings.is_secure
         if reply.isFence or not entry.may_overwrite:
             reply.onlyNew, reply.ifHash = not entry.replaced_hash, entry.replaced_hash
         return reply
@@ -383,6 +405,11 @@ class Publications:
         publication, lease = self._reported_by(completion, completion.path)
         if lease is not None and lease.publication.state is State.STORED:
             await asyncio.wait([lease.task])
+        if publication is not None and master.settings.is_secure and completion.file_id is not None:
+            if publication.state is State.UNKNOWN:  # its report may have gone to the previous leader
+                await self._reconciler.look(publication)
+            is_reported = publication.state is State.STORED and publication.entry.length == completion.ufs_length
+            completion = replace(completion, is_reported=is_reported)
 
         def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = NO_RESULTS) -> None:
             complete_file.run(context, request, results)

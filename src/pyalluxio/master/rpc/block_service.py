@@ -405,9 +405,9 @@ class BlockMasterWorkerService:
         if len(block_ids) > EXTENSION_BLOCKS_MAX or len(set(map(file_id_of_block, block_ids))) > 1:
             raise InvalidArgument(f"CommitBlock takes up to {EXTENSION_BLOCKS_MAX} blocks, which must be of one file.")
         metadata = self._blocks.metadata
-        # An earlier leader may have reserved it; then its writer starts over with another block.
+        # CompleteFile journals such a block, unless an earlier leader has reserved its file, or its writer gives up.
         lacks_file = metadata.is_reserved(request.blockId) or (
-            request.needsFile and metadata.is_orphan(request.blockId)
+            request.needsFile and not metadata.is_listed(request.blockId)
         )
         known = request.length if lacks_file else await self._record(request.blockId, request.length)
         if known != request.length:
@@ -420,6 +420,7 @@ class BlockMasterWorkerService:
             registry.commit_block(request.workerId, block_id, *place, now_ms)
         if lacks_file:  # it may never get one
             registry.unknown.watch(block_ids, now_ms)
+            await self._blocks.confirm_leadership()  # as in `_record`
         elif request.moreBlockIds:
             registry.unknown.watch(metadata.unknown_blocks(block_ids), now_ms)
         return pb.CommitBlockPResponse(

@@ -6,7 +6,6 @@ import hashlib
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from functools import partial
 from typing import Any
 
 from pyalluxio.client.copy.file_copy import Source
@@ -45,8 +44,7 @@ async def put(request: Request) -> None:
         await write_folder(request, xattr)
     else:
         fill, is_repeatable = await filler(payload, xattr)
-        is_deferred = is_repeatable and request.settings.writes_through
-        await write_object(request, fill, payload.length, xattr, is_repeatable=is_repeatable, deferred=is_deferred)
+        await write_object(request, fill, payload.length, xattr, is_repeatable=is_repeatable, deferred=is_repeatable)
     await request.exchange.answer(200, headers={"etag": f'"{payload.md5}"', **payload.checksums})
 
 
@@ -115,9 +113,17 @@ async def write_object(
     path, (only_new, if_match) = request.address.new_path, conditions.of_write(request.exchange.headers)
     options = {"write_type": request.settings.write_type, "hidden": only_new, **options}
     options |= {"overwrite": not only_new, "length_bytes": length, "xattr": of_object(xattr)}
-    if not only_new and if_match is None:
-        options["default_mode"] = await _known_mode(request, path)
-    was_filled = False
+    master, was_filled = request.fs.context.master, False
+
+    async def create() -> AsyncFileWriter:
+        if not only_new and if_match is None:
+            if master.keeps_permissions:
+                writer = await request.fs.create_file(path, **options)
+                if master.keeps_permissions:
+                    return writer
+                await writer.cancel()  # an older master has taken over
+            options["default_mode"] = await _known_mode(request, path)
+        return await request.fs.create_file(path, **options)
 
     async def fill_once(writer: AsyncFileWriter) -> None:
         nonlocal was_filled
@@ -130,7 +136,7 @@ async def write_object(
                 old = await matching_object(request, if_match)
                 options |= {"if_file_id": old.file_id, "default_mode": old.masked_mode}
             try:
-                writer = await folders.with_parents(request, path, partial(request.fs.create_file, path, **options))
+                writer = await folders.with_parents(request, path, create)
                 await complete_file(request.fs, writer, fill_once, options, is_repeatable=is_repeatable)
                 return
             except PermissionDenied:

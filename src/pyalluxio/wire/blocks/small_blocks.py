@@ -20,3 +20,7 @@ AHEAD_BLOCK_BYTES_MAX = 8 << 20
 AHEAD_HELD_S = 60.0
 # In the error of a worker that may not store a file, since the leader has allowed another one to.
 PUBLISHED_ELSEWHERE = "is being stored by another worker"
+# In the error of a worker that was refused before its request to the under storage, since the file does not exist.
+NOTHING_STORED = "Nothing was stored."
+# In the refusal of a secure leader to let a block be written that it has not added to its file.
+UNLISTED_BLOCK = "ask the master for a new block first"

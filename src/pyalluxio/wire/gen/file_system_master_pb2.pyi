@@ -215,7 +215,7 @@ class CompleteFilePResponse(_message.Message):
     def __init__(self, tookXattr: _Optional[bool] = ..., isRenamed: _Optional[bool] = ...) -> None: ...
 
 class CompleteFilePOptions(_message.Message):
-    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr", "nextRename")
+    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr", "nextRename", "onlyBlockId", "onlyBlockBytes")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -230,6 +230,8 @@ class CompleteFilePOptions(_message.Message):
     FILEID_FIELD_NUMBER: _ClassVar[int]
     XATTR_FIELD_NUMBER: _ClassVar[int]
     NEXTRENAME_FIELD_NUMBER: _ClassVar[int]
+    ONLYBLOCKID_FIELD_NUMBER: _ClassVar[int]
+    ONLYBLOCKBYTES_FIELD_NUMBER: _ClassVar[int]
     ufsLength: int
     asyncPersistOptions: ScheduleAsyncPersistencePOptions
     commonOptions: FileSystemMasterCommonPOptions
@@ -237,7 +239,9 @@ class CompleteFilePOptions(_message.Message):
     fileId: int
     xattr: _containers.ScalarMap[str, bytes]
     nextRename: RenamePRequest
-    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., nextRename: _Optional[_Union[RenamePRequest, _Mapping]] = ...) -> None: ...
+    onlyBlockId: int
+    onlyBlockBytes: int
+    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., nextRename: _Optional[_Union[RenamePRequest, _Mapping]] = ..., onlyBlockId: _Optional[int] = ..., onlyBlockBytes: _Optional[int] = ...) -> None: ...
 
 class CompleteFilePRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -305,13 +309,14 @@ class CreateDirectoryPRequest(_message.Message):
     def __init__(self, path: _Optional[str] = ..., options: _Optional[_Union[CreateDirectoryPOptions, _Mapping]] = ...) -> None: ...
 
 class CreateFilePResponse(_message.Message):
-    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId", "isDeferred", "knowsIfFileId", "publishesOnce", "knowsDefaultMode", "sessionRenewalMs")
+    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId", "isDeferred", "knowsIfFileId", "publishesOnce", "takesOnlyBlock", "knowsDefaultMode", "sessionRenewalMs")
     FILEINFO_FIELD_NUMBER: _ClassVar[int]
     KNOWSFILEIDS_FIELD_NUMBER: _ClassVar[int]
     ONLYBLOCKID_FIELD_NUMBER: _ClassVar[int]
     ISDEFERRED_FIELD_NUMBER: _ClassVar[int]
     KNOWSIFFILEID_FIELD_NUMBER: _ClassVar[int]
     PUBLISHESONCE_FIELD_NUMBER: _ClassVar[int]
+    TAKESONLYBLOCK_FIELD_NUMBER: _ClassVar[int]
     KNOWSDEFAULTMODE_FIELD_NUMBER: _ClassVar[int]
     SESSIONRENEWALMS_FIELD_NUMBER: _ClassVar[int]
     fileInfo: FileInfo
@@ -320,12 +325,13 @@ class CreateFilePResponse(_message.Message):
     isDeferred: bool
     knowsIfFileId: bool
     publishesOnce: bool
+    takesOnlyBlock: bool
     knowsDefaultMode: bool
     sessionRenewalMs: int
-    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ..., publishesOnce: _Optional[bool] = ..., knowsDefaultMode: _Optional[bool] = ..., sessionRenewalMs: _Optional[int] = ...) -> None: ...
+    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ..., publishesOnce: _Optional[bool] = ..., takesOnlyBlock: _Optional[bool] = ..., knowsDefaultMode: _Optional[bool] = ..., sessionRenewalMs: _Optional[int] = ...) -> None: ...
 
 class CreateFilePOptions(_message.Message):
-    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId", "hasDefaultMode", "unmaskedMode", "session", "appenderId", "appenderSendsBytes")
+    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId", "mayAwaitPublication", "hasDefaultMode", "unmaskedMode", "session", "appenderId", "appenderSendsBytes")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -355,6 +361,7 @@ class CreateFilePOptions(_message.Message):
     WITHALLBLOCKS_FIELD_NUMBER: _ClassVar[int]
     MAYBEDEFERRED_FIELD_NUMBER: _ClassVar[int]
     IFFILEID_FIELD_NUMBER: _ClassVar[int]
+    MAYAWAITPUBLICATION_FIELD_NUMBER: _ClassVar[int]
     HASDEFAULTMODE_FIELD_NUMBER: _ClassVar[int]
     UNMASKEDMODE_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
@@ -382,12 +389,13 @@ class CreateFilePOptions(_message.Message):
     withAllBlocks: bool
     mayBeDeferred: bool
     ifFileId: int
+    mayAwaitPublication: bool
     hasDefaultMode: bool
     unmaskedMode: _common_pb2.PMode
     session: _session_pb2.Session
     appenderId: int
     appenderSendsBytes: int
-    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ..., mayBeDeferred: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., hasDefaultMode: _Optional[bool] = ..., unmaskedMode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., session: _Optional[_Union[_session_pb2.Session, _Mapping]] = ..., appenderId: _Optional[int] = ..., appenderSendsBytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ..., mayBeDeferred: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., mayAwaitPublication: _Optional[bool] = ..., hasDefaultMode: _Optional[bool] = ..., unmaskedMode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., session: _Optional[_Union[_session_pb2.Session, _Mapping]] = ..., appenderId: _Optional[int] = ..., appenderSendsBytes: _Optional[int] = ...) -> None: ...
 
 class CreateFilePRequest(_message.Message):
     __slots__ = ("path", "options")

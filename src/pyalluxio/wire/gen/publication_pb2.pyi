@@ -15,7 +15,7 @@ BEGIN: Kind
 END: Kind
 
 class Step(_message.Message):
-    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal", "digest", "overflowedUfsPath", "keepsEncryption")
+    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal", "digest", "overflowedUfsPath", "isCompletedAtOnce", "keepsEncryption")
     KIND_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -30,6 +30,7 @@ class Step(_message.Message):
     ISRENEWAL_FIELD_NUMBER: _ClassVar[int]
     DIGEST_FIELD_NUMBER: _ClassVar[int]
     OVERFLOWEDUFSPATH_FIELD_NUMBER: _ClassVar[int]
+    ISCOMPLETEDATONCE_FIELD_NUMBER: _ClassVar[int]
     KEEPSENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     kind: Kind
     ufsPath: str
@@ -45,8 +46,9 @@ class Step(_message.Message):
     isRenewal: bool
     digest: str
     overflowedUfsPath: str
+    isCompletedAtOnce: bool
     keepsEncryption: bool
-    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ..., keepsEncryption: _Optional[bool] = ...) -> None: ...
+    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ..., isCompletedAtOnce: _Optional[bool] = ..., keepsEncryption: _Optional[bool] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew", "ifHash", "isFence", "knowsTargets", "isEndOptional", "isJournaled")

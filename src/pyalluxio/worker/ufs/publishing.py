@@ -97,6 +97,7 @@ class Publication:
             length=length_bytes,
             contentHash=expected_hash,
             digest=None if digest is None else str(digest),
+            isCompletedAtOnce=self.is_completed_at_once,
         )
         renewing = asyncio.create_task(self._renew(partial(begin, isRenewal=True)), name="renew-publication")
         published = Published()

@@ -20,6 +20,7 @@ from tests.support.waiting import until
 
 SMALL = {"lengthBytes": len(DATA)}
 REPEATABLE = {**SMALL, "mayBeDeferred": True}
+PUBLISHED = {**SMALL, "mayAwaitPublication": True, "session": {"id": 1}}
 REPLACING = {"overwrite": True, "replaceWhenComplete": True}
 UPLOAD = {"lengthBytes": 25, "withAllBlocks": True, "hiddenUntilComplete": True}
 
@@ -45,7 +46,12 @@ async def test_the_choice_of_a_protocol() -> None:
         ("/d/upload", cache, UPLOAD, (True, True, True)),
         ("/d/through", through, REPEATABLE | REPLACING, (False, True, False)),
         ("/d/first", through, REPEATABLE | REPLACING, (False, True, True)),
-        ("/not/stored", through, REPEATABLE, (False, False, False)),
+        ("/not/stored", through, REPEATABLE, (False, True, False)),
+        ("/d/published", through, PUBLISHED, (True, False, False)),
+        ("/d/first", through, PUBLISHED | REPLACING, (True, False, True)),
+        ("/d/only stored", messages.THROUGH, PUBLISHED, (True, False, False)),
+        ("/d/no session", through, PUBLISHED | {"session": None}, (False, True, False)),
+        ("/missing/in the storage", through, PUBLISHED, (False, True, False)),
         ("/nor/stored", through, UPLOAD | REPLACING, (False, True, True)),
         ("/d/released upload", through, UPLOAD | REPLACING | {"mayBeDeferred": True}, (False, True, False)),
         ("/d/first", through, UPLOAD | REPLACING | {"mayBeDeferred": True}, (False, True, True)),

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import FileDoesNotExist, NotLeader
-from pyalluxio.master.ops import create_protocol
 from pyalluxio.master.rpc.block_service import BlockMasterWorkerService
 from pyalluxio.master.state import features
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -41,16 +40,11 @@ async def test_a_repeated_call_gets_its_own_block_and_never_another() -> None:
     disk.check()
 
 
-@pytest.mark.parametrize("is_foreseen", [True, False])
-async def test_a_file_that_is_written_through_needs_its_folder_first(
-    monkeypatch: pytest.MonkeyPatch, is_foreseen: bool
-) -> None:
-    """With its block at once, it would be acknowledged in a folder that the under storage does not have."""
-    if not is_foreseen:  # as if the folder were deleted right after the check
-        monkeypatch.setattr(create_protocol, "may_need_storage", lambda _: False)
+async def test_a_file_that_is_written_through_needs_its_folder_first() -> None:
+    """It would be acknowledged in a folder that the under storage does not have."""
     disk = Disk()
     async with disk.master() as cluster:
-        assert not (await create(cluster, 1, 5, "CACHE_THROUGH", "/d/first")).HasField("onlyBlockId")
+        assert (await create(cluster, 1, 5, "CACHE_THROUGH", "/d/first")).HasField("onlyBlockId")
         assert await disk.ufs.status("/data/d") is not None
         assert (await create(cluster, 2, 5, "CACHE_THROUGH", "/d/second")).HasField("onlyBlockId")
         assert not (await create(cluster, 3, 5, "THROUGH", "/d/uncached")).HasField("onlyBlockId")

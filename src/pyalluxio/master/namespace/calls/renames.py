@@ -12,7 +12,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import checks, older_version, renamed_paths, ttl_rights
 from pyalluxio.master.ops.create_file import already_exists
-from pyalluxio.master.ops.rename import RenameRequest
+from pyalluxio.master.ops.rename import RenameRequest, may_walk_trees
 from pyalluxio.master.ops.ufs_steps import DirectoryVanished
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs import ConditionFailed
@@ -63,6 +63,23 @@ async def rename(
     with suppress(NotLeader), master.view() as context:
         if is_bucket(context.mounts.mount_of(request.new_path).ufs_uri):
             master.costly_writes.renamed(request.path, request.new_path, master.clock.monotonic_s())
+
+
+async def prepare_completion(
+    master: FileSystemMaster, metadata: Metadata, user: str, request: RenameRequest, wanted: Wanted
+) -> None:
+    """Load what `rename` would for a file that is only cached, and is renamed in the commit that completes it."""
+    if not metadata.revalidation.has_max_age(request.new_path):
+        await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
+    if request.replaces_file:
+        await replaced_permissions.load_if_sticky(master, metadata, user, request.new_path)
+
+
+def follows_completion(request: RenameRequest, path: str) -> bool:
+    """Return whether a rename only gives the hidden file at `path` the name for which it was created."""
+    is_own = request.path == path and paths.is_temporary(path) and request.new_path != paths.ROOT
+    is_plain = (request.replaces_file or request.completes_file) and not may_walk_trees(request)
+    return is_own and is_plain and paths.without_mark(paths.beside(request.new_path, 0)) == paths.without_mark(path)
 
 
 async def _check_ttl(master: FileSystemMaster, metadata: Metadata, user: str, request: RenameRequest) -> None:

@@ -7,6 +7,7 @@ from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidArgument
+from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.namespace.sync.ufs_sync import Wanted
 from pyalluxio.master.ops import intents, limits
@@ -101,6 +102,7 @@ def writer_of(options: CreateFilePOptions, if_file_id: int | None) -> Writer:
         length_bytes=options.lengthBytes,
         links_blocks=options.withAllBlocks,
         can_start_over=options.mayBeDeferred,
+        awaits_publication=options.mayAwaitPublication,
         replaces_when_complete=options.replaceWhenComplete,
         is_hidden=options.hiddenUntilComplete,
         renews=options.renewsWhileOpen,
@@ -133,14 +135,16 @@ def complete_file_request(message: Any) -> CompleteFileRequest:
     wait_ms = None
     if options.HasField("asyncPersistOptions"):
         wait_ms = options.asyncPersistOptions.persistenceWaitTime
+    file_id, adds_block = options.fileId if options.HasField("fileId") else None, options.onlyBlockId > 0
     return CompleteFileRequest(
         path=paths.parse(message.path),
         ufs_length=options.ufsLength,
         persistence_wait_ms=wait_ms,
         content_hash=options.contentHash if options.HasField("contentHash") else None,
         operation_id=operation_id_of(options.commonOptions),
-        file_id=options.fileId if options.HasField("fileId") else None,
+        file_id=file_id_of_block(options.onlyBlockId) if adds_block else file_id,
         xattr=xattr_of(options) if options.xattr else None,
+        only_block_bytes=options.onlyBlockBytes if adds_block else None,
     )
 
 

@@ -23,10 +23,9 @@ from pyalluxio.journal.entries import NOT_PERSISTED
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
 from pyalluxio.master.jobs.load.loads import Loads
-from pyalluxio.master.namespace.calls import empty_prefixes, lost_versions, replaced_permissions
+from pyalluxio.master.namespace.calls import empty_prefixes, lost_versions, renames, replaced_permissions
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.calls.overwritten_files import OverwrittenFiles
-from pyalluxio.master.namespace.calls.renames import rename
 from pyalluxio.master.namespace.calls.unlisted_files import UnlistedFiles
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -36,21 +35,25 @@ from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Needs, StorageFai
 from pyalluxio.master.ops import (
     append,
     checks,
+    complete_file,
     create_file,
     create_protocol,
     create_small_file,
+    create_whole_file,
     get_new_block_id,
     get_status,
     hidden_files,
     lost_files,
 )
+from pyalluxio.master.ops.complete_file import CompleteFileRequest
+from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.create_directory import lacks_only_write_permission
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.create_path import XAttrPropagation
-from pyalluxio.master.ops.create_protocol import CreateProtocol, Writer
+from pyalluxio.master.ops.create_protocol import Writer
 from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.delete import DeleteRequest, may_skip_listing
-from pyalluxio.master.ops.ufs_steps import StalePlan
+from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.files import file_requests as requests
@@ -160,7 +163,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             reply.publishesOnce = publishes_once
         if writer.if_file_id is not None:
             reply.knowsIfFileId = True
-        if not reply.isDeferred:
+        if reply.isDeferred and creation.write_type.is_through:
+            reply.sessionRenewalMs = self._sessions.renewal_ms
+        elif not reply.isDeferred:
             self._writers.created(reply.fileInfo.path, call)
             if self._master.has_session(reply.fileInfo.fileId):  # a repeated call may be from a lower feature level
                 reply.sessionRenewalMs = self._sessions.renewal_ms
@@ -196,7 +201,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
     async def _create(self, user: str, request: CreateFileRequest, writer: Writer) -> messages.CreateFilePResponse:
         """Create or reserve a file, as `create_protocol` decides; the status in the reply has the path that it got."""
         if writer == create_protocol.PLAIN_WRITER:
-            return await self._create_now(user, request, writer, CreateProtocol.EMPTY)
+            return await self._create_now(user, request, writer)
         master, operation_id = self._master, request.operation_id
         number = secrets.randbits(64) if operation_id is None else operation_id.most_significant_bits
         attempts_left = CREATIONS_MAX
@@ -204,14 +209,15 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             attempts_left -= 1
             with master.view(user) as context:
                 may_reserve = master.reserved.has_room()
-                protocol, chosen = create_protocol.choose(context, request, writer, number, may_reserve=may_reserve)
-                if protocol is CreateProtocol.RESERVED:
-                    create_file.check(context, chosen)
-                    ufs_path, fence = context.mounts.resolve(chosen.path).ufs_path, master.pipeline.fence()
+                is_reserved, chosen = create_protocol.choose(context, request, writer, number, may_reserve=may_reserve)
+                if is_reserved:
+                    parent = create_file.check(context, chosen).deepest
+                    acl = create_file.acl_of(context, parent, chosen) if chosen.write_type.is_through else None
+                    (ufs_path, mount), fence = context.mounts.resolve(chosen.path), master.pipeline.fence()
                     file_id = master.journaled_file_id(context)
                     break
             try:
-                return await self._create_now(user, chosen, writer, protocol)
+                return await self._create_now(user, chosen, writer)
             except FileAlreadyExists:
                 # A file to replace has appeared at a path that was free: now the new one belongs beside it.
                 was_free = request.overwrite and not chosen.overwrite and chosen.path == request.path
@@ -219,37 +225,27 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                     raise
         if file_id is None:
             file_id = await master.write(user, lambda context: context.ids.file(context.tx, context.emit))
-        file = ReservedFile(file_id, replace(chosen, recursive=False), writer.length_bytes)
-        master.reserved.add(file, user, fence, holds_directory=writer.is_hidden)
+        file = ReservedFile(file_id, replace(chosen, recursive=False), writer.length_bytes, acl)
+        master.reserved.add(file, user, fence, holds_directory=writer.is_hidden or chosen.write_type.is_through)
         info = messages.FileInfo(
             fileId=file.id, path=chosen.path, ufsPath=ufs_path, blockSizeBytes=chosen.block_size_bytes
         )
+        if acl is not None:
+            info.mountId, info.owner, info.group, info.mode = mount.mount_id, acl.owner, acl.group, acl.masked_mode
         # Only here: the reply for a file that is created at once may come from the retry cache, long after its end.
         if self.grants is not None:
             info.grant = self.grants.for_new_block(file.block_ids[0], user)
+        if chosen.write_type.is_through:
+            return messages.CreateFilePResponse(fileInfo=info, takesOnlyBlock=True, isDeferred=True)
         return messages.CreateFilePResponse(fileInfo=info, onlyBlockId=file.block_ids[0], isDeferred=True)
 
-    async def _create_now(
-        self, user: str, request: CreateFileRequest, writer: Writer, protocol: CreateProtocol
-    ) -> messages.CreateFilePResponse:
-        """Journal a new file, with its blocks if the protocol says so."""
-        master, length_bytes, block_id = self._master, writer.length_bytes, None
-        if protocol is CreateProtocol.WITH_BLOCKS:
-            run = partial(
-                create_small_file.run, request=request, length_bytes=length_bytes, all_blocks=writer.links_blocks
-            )
-            try:
-                info, block_id = await master.write(user, run, (request.path,))
-            except StalePlan:  # it does need the under storage by now
-                return await self._create_now(user, request, writer, create_protocol.with_storage(writer))
-        else:
-            info = await master.change(user, request)
-        if protocol is CreateProtocol.BLOCKS_FOLLOW:
-            add = partial(
-                create_small_file.add_all_blocks, request=request, file_id=info.file_id, length_bytes=length_bytes
-            )
-            block_id = await master.write(user, add, (request.path,))
-        return messages.CreateFilePResponse(fileInfo=file_info_message(info), onlyBlockId=block_id)
+    async def _create_now(self, user: str, request: CreateFileRequest, writer: Writer) -> messages.CreateFilePResponse:
+        """Journal a new file, with its blocks if their lengths are known."""
+        run = partial(create_small_file.run, length_bytes=writer.length_bytes, all_blocks=writer.links_blocks)
+        info, block_id, takes_only_block = await self._master.change(user, request, run=run)
+        return messages.CreateFilePResponse(
+            fileInfo=file_info_message(info), onlyBlockId=block_id, takesOnlyBlock=takes_only_block or None
+        )
 
     async def _prepare_through(self, user: str, request: CreateFileRequest, wanted: Wanted) -> None:
         """Learn what is needed of the path of a file to be written through.
@@ -352,26 +348,43 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         await self._sessions.resume(wanted.file_id, call.user)
         options = request.options
         move = requests.rename_request(options.nextRename) if options.HasField("nextRename") else None
+        own_move = move if move is not None and renames.follows_completion(move, wanted.path) else None
         if wanted.file_id is not None and self._master.reserved.protects(wanted.file_id):
-            await self._master.create_reserved(call.user, wanted.file_id, wanted, move)
-            if move is not None and move.replaces_file:
-                self._overwritten.completed(move.new_path)
-            if move is not None:
-                self._metadata.wrote(move.new_path)
+            await self._master.create_reserved(call.user, wanted.file_id, wanted, own_move)
         elif self._publications.target_of(wanted.file_id, wanted.path) is not None:
             move = requests.rename_request(options.nextRename)
             await self._publications.complete_hidden(call.user, wanted, move)
-            self._metadata.wrote(move.new_path)
+        elif own_move is not None and not options.HasField("ufsLength"):
+            loading = requests.metadata_wanted(options.nextRename.options.commonOptions)
+            await self._complete_and_rename(call.user, wanted, own_move, loading)
         else:
             await self._publications.complete(call.user, wanted)
+        if wanted.file_id is not None and wanted.only_block_bytes:
+            self._master.adopt_only_block(wanted.file_id)
+        is_renamed = move is not None and self._master.is_done(move.operation_id)
+        if move is not None and is_renamed:
+            self._metadata.wrote(move.new_path)
+            self._overwritten.completed(move.new_path)
         self._metadata.wrote(wanted.path)
         self._writers.completed(wanted.path)
         self._overwritten.completed(wanted.path)
         if wanted.ufs_length:
             path = wanted.path if move is None else move.new_path
             self._master.costly_writes.stored(path, wanted.ufs_length, self._master.clock.monotonic_s())
-        is_renamed = move is not None and self._master.is_done(move.operation_id)
         return messages.CompleteFilePResponse(tookXattr=bool(wanted.xattr) or None, isRenamed=is_renamed or None)
+
+    async def _complete_and_rename(
+        self, user: str, completion: CompleteFileRequest, move: RenameRequest, loading: Wanted
+    ) -> None:
+        """Complete a hidden file that is only cached, and give it its path in the same commit if possible."""
+
+        def run(context: OpContext) -> None:
+            complete_file.run(context, completion)
+            if context.is_done(completion.operation_id):  # else the writer's own Rename could not be recognized
+                create_whole_file.rename_if_possible(context, move)
+
+        await renames.prepare_completion(self._master, self._metadata, user, move, loading)
+        await self._master.write(user, run, (move.path, move.new_path))
 
     # --- moving and removing ---------------------------------------------------------------------------------------
 
@@ -382,7 +395,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         metadata_wanted = requests.metadata_wanted(request.options.commonOptions)
         is_heeded = wanted.replaces_file or wanted.completes_file
         if not (is_heeded and self._master.is_done(wanted.operation_id)):  # by CompleteFile
-            await rename(self._master, self._metadata, call.user, wanted, metadata_wanted)
+            await renames.rename(self._master, self._metadata, call.user, wanted, metadata_wanted)
         if wanted.replaces_file:
             self._overwritten.completed(wanted.new_path)
         return messages.RenamePResponse(replacedFile=True) if is_heeded else messages.RenamePResponse()

@@ -141,8 +141,8 @@ class Audited:
             await self._log.room()
             message = parse(request) if type(request) is bytes else request
             gone = self._permissions(message.alluxioPath) if handler.method.name == "Unmount" else None
-            if handler.method.name == "CreateFile":
-                request.options.mayBeDeferred = False  # the record shows the new file's owner and mode
+            if handler.method.name == "CreateFile":  # the record shows the new file's owner and mode
+                request.options.mayBeDeferred = request.options.mayAwaitPublication = False
             if handler.method.name == "GetStatus" and message.options.takesContent:
                 message.options.takesContent = False  # likewise
                 request = message.SerializeToString() if type(request) is bytes else message

@@ -23,16 +23,16 @@ from pyalluxio.master.blocks.holds import Holds
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks, live_writers, older_version, write_through
 from pyalluxio.master.ops.append import Extends
-from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.context import ReadContext, require
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup, path_of
-from pyalluxio.master.state.tx import BLOCKS, INODES
+from pyalluxio.master.state.tx import BLOCKS, INODES, WRITERS
 from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import KEY_BYTES, NEW_BLOCK_VALID_MS, QUESTIONS_MAX, VALID_MS, GrantKey
 from pyalluxio.wire.blocks.frames import varint
-from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX, UNLISTED_BLOCK
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.gen.grant_pb2 import AuthorizeResponse, Grant, Question
 from pyalluxio.wire.server.handlers import Call
@@ -115,7 +115,7 @@ class GrantService:
         if question.kind == Question.WRITE_BLOCK:
             return self._to_write_block(context, question.id)
         if question.kind == Question.WRITE_OBJECT:
-            return _to_write_object(context, question)
+            return self._to_write_reserved(context, question) or _to_write_object(context, question)
         if question.kind == Question.USE_PART:
             _check_either(context, of_proxy, question.id, READ)
             return Grant(fileId=question.id)
@@ -139,6 +139,24 @@ class GrantService:
             grant.mayOverflow = True
         return grant
 
+    def _to_write_reserved(self, context: ReadContext, question: Question) -> Grant | None:
+        """Return the grant for the object of a file that its publication will create; None for any other file."""
+        path, ufs_path = _place(context, question.mountId, question.ufsPath)
+        if (reserved := self._master.reserved.to_publish(question.id, path)) is None:
+            return None
+        holder, acl = reserved[0], require(reserved[1].acl, "The ACL of a file that is written through")
+        if holder != context.user or not checks.credential_permits(context, path, WRITE):
+            raise checks.denied_id(context.user, WRITE, question.id)
+        target = question.targetUfsPath and _new_object(context, question.mountId, question.targetUfsPath)
+        return Grant(
+            fileId=question.id,
+            ufsPath=ufs_path,
+            targetUfsPath=target,
+            owner=acl.owner,
+            group=acl.group,
+            mode=acl.masked_mode,
+        )
+
     def _to_write_block(self, context: ReadContext, block_id: int) -> Any:
         file_id = file_id_of_block(block_id)
         reserved = None if context.tx.get(INODES, file_id) is not None else self._master.reserved.held(file_id)
@@ -153,10 +171,12 @@ class GrantService:
             inode = _inode(context, file_id)
             if inode.completed:
                 raise AccessDenied(f"Block {block_id} belongs to a complete file, which cannot be changed.")
-            block_count, old = len(inode.block_ids), _extended(context, inode.xattr)
+            # CompleteFile may add the first block of a file that has a session.
+            block_count = len(inode.block_ids) or int(context.tx.get(WRITERS, file_id) is not None)
+            old = _extended(context, inode.xattr)
             length_bytes = 0 if old is None else sum(context.tx.get(BLOCKS, each) or 0 for each in inode.block_ids)
         if sequence_number(block_id) >= block_count:
-            raise AccessDenied(f"Block {block_id} does not belong to its file: ask the master for a new block first.")
+            raise AccessDenied(f"Block {block_id} does not belong to its file: {UNLISTED_BLOCK}.")
         mount = context.mounts.mount_of(path)
         grant = Grant(fileId=file_id, mountId=mount.mount_id, mayOverflow=not mount.read_only)
         if old is not None:
@@ -198,7 +218,10 @@ def _to_write_object(context: ReadContext, question: Any) -> Any:
     checks.check_writer(
         context, found, is_own=inode is not None and not inode.completed and inode.owner == context.user
     )
-    inode = write_through.file_at(context, path, question.id or None)
+    try:
+        inode = write_through.file_at(context, path, question.id or None)
+    except FileDoesNotExist as error:
+        raise write_through.before_storing(error) from None
     if inode.persistence_state != PERSISTED:
         raise AccessDenied(f'"{path}" was not created to be written through, so it gets no object from its writer.')
     target = question.targetUfsPath and _new_object(context, question.mountId, question.targetUfsPath)

@@ -1,0 +1,126 @@
+"""Small files in a secure cluster: their commits, and a leader or worker of 0.4 that takes a part of the write."""
+
+from __future__ import annotations
+
+import re
+import ssl
+import urllib.request
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from itertools import product
+from pathlib import Path
+from threading import Event
+from typing import Any
+
+import pytest
+
+from pyalluxio import FileSystem
+from pyalluxio.client.write.attempt import Attempt
+from pyalluxio.client.write.small import SmallWrite
+from tests.support.e2e import secure
+from tests.support.e2e.cluster import HOST
+from tests.support.e2e.older_program import source_of
+from tests.support.e2e.secure import SecureCluster
+from tests.support.storage.s3_server import s3_server
+from tests.support.waiting import until, wait_until
+
+pytestmark = pytest.mark.e2e
+
+STEPS = {"finish": SmallWrite, "complete": Attempt}
+TYPES = ("CACHE_THROUGH", "MUST_CACHE")
+
+
+@pytest.fixture(scope="module")
+def older(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return source_of("6d7f78d7", tmp_path_factory.mktemp("older"))
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureCluster]:
+    master = {"alluxio.master.worker.connect.wait.time": "1s"}
+    with s3_server() as s3, secure.running(tmp_path_factory.mktemp("small"), master=master) as running:
+        wait_until(lambda: "The feature level is now" in running.cluster.master.log_text(), 60, "the feature level")
+        with running.file_system("root") as fs:
+            fs.mount("/bucket", f"s3://{s3.new_bucket()}/", properties=s3.options, shared=True)
+            fs.create_directory("/folder", write_type="CACHE_THROUGH")
+            for path in ("/bucket", "/folder"):
+                fs.set_attribute(path, mode=0o777)
+        yield running
+
+
+def write(fs: FileSystem, path: str, write_type: str, is_opened: bool) -> None:
+    if is_opened:
+        with fs.create_file(path, write_type=write_type, overwrite=True) as file:
+            file.write(path.encode())
+    else:
+        fs.write_bytes(path, path.encode(), write_type=write_type, overwrite=True)
+
+
+@pytest.mark.parametrize("is_opened", [False, True])
+@pytest.mark.parametrize("pattern", ["/bucket/{}", "/folder/{}", "/bucket/replaced"])
+def test_the_report_of_a_worker_takes_no_commit(site: SecureCluster, pattern: str, is_opened: bool) -> None:
+    def commits() -> float:
+        port = site.cluster.master.properties["alluxio.master.web.port"]
+        own, context = site.authority.issued("root"), ssl.create_default_context(cafile=site.authority.file)
+        context.load_cert_chain(own.certificate, own.key)
+        with urllib.request.urlopen(f"https://{HOST}:{port}/metrics/prometheus/", timeout=30, context=context) as page:
+            return float(re.findall(r"alluxio_journal_commit_seconds_count (\S+)", page.read().decode())[0])
+
+    with site.file_system("alice") as fs:
+        before = commits()
+        for number in range(20):
+            write(fs, pattern.format(f"{is_opened}{number}"), "CACHE_THROUGH", is_opened)
+        assert round((commits() - before) / 20) == 2 + is_opened
+
+
+@pytest.mark.parametrize("successor", ["new", "old"])
+def test_the_next_leader_completes_them(
+    site: SecureCluster, older: Path, successor: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """One of 0.4 would complete a cached file without its block, and refuse one whose report it has not seen."""
+    master = site.cluster.master
+    files = {
+        f"/{top}/{successor}-{write_type}-{is_opened}.{step}": (write_type, is_opened)
+        for top, write_type, is_opened, step in product(("bucket", "folder"), TYPES, (False, True), STEPS)
+    }
+    arrived: set[str] = set()
+    has_changed = Event()
+
+    def pause_before(step: str) -> None:
+        usual = getattr(STEPS[step], step)
+
+        async def paused(self: Any, *arguments: Any) -> Any:
+            if (path := getattr(self, "_attempt", self).file.path).endswith(step):
+                arrived.add(path)
+                await until(has_changed.is_set, 120)
+            return await usual(self, *arguments)
+
+        monkeypatch.setattr(STEPS[step], step, paused)
+
+    for step in STEPS:
+        pause_before(step)
+    with site.file_system("alice") as fs, ThreadPoolExecutor(len(files)) as threads:
+        writes = [threads.submit(write, fs, path, *how) for path, how in files.items()]
+        wait_until(lambda: len(arrived) == len(files), 60)
+        master.kill()
+        master.source = older if successor == "old" else None
+        has_changed.set()
+        master.start()
+        assert [each.exception() for each in writes if each.exception()] == []
+        assert [fs.read_bytes(path).decode() for path in files] == list(files)
+    master.source = None
+    if successor == "old":
+        master.kill()
+        master.start()
+
+
+def test_an_older_worker_publishes_a_reserved_file(site: SecureCluster, older: Path) -> None:
+    worker = site.cluster.worker
+    worker.kill()
+    worker.source = older
+    worker.start()
+    with site.file_system("alice") as fs:
+        wait_until(fs.workers, 60)
+        for top, write_type, is_opened, _ in product(("bucket", "folder"), TYPES, (False, True), ("new", "replaced")):
+            write(fs, path := f"/{top}/older-{write_type}-{is_opened}", write_type, is_opened)
+            assert fs.read_bytes(path) == path.encode()
