@@ -13,7 +13,7 @@ from pyalluxio import ufs
 from pyalluxio.ufs import ABSENT, Condition, CreateOptions, Ufs
 from pyalluxio.ufs.attributes import CONTENT_TYPE, HEADERS, TAGS, Attributes, as_xattr, of_xattr
 from pyalluxio.ufs.objects import metadata_names
-from pyalluxio.ufs.objects.obstore_objects import PART_BYTES
+from pyalluxio.ufs.objects.parted_writer import PART_BYTES
 
 ALL = Attributes(
     {
@@ -47,7 +47,7 @@ async def attributes_at(store: Ufs, path: str) -> Attributes:
 
 
 @pytest.mark.parametrize(
-    ("length", "condition"), [(1, None), (1, ABSENT), pytest.param(PART_BYTES + 1, None, marks=pytest.mark.full)]
+    ("length", "condition"), [(1, None), (1, ABSENT), pytest.param(4 * PART_BYTES + 1, None, marks=pytest.mark.full)]
 )
 async def test_attributes_stay_with_an_object(
     bucket: tuple[Ufs, str], length: int, condition: Condition | None

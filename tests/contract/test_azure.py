@@ -34,7 +34,7 @@ from pyalluxio.ufs.azure.azure import AzureObjects
 from pyalluxio.ufs.azure.settings import of_azure
 from pyalluxio.ufs.interface import CreateOptions
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.objects.obstore_objects import PART_BYTES
+from pyalluxio.ufs.objects.parted_writer import PART_BYTES
 
 OK = 200
 pytestmark = pytest.mark.azure
@@ -438,10 +438,10 @@ async def test_a_large_file_goes_up_in_parts(azure: AzureServer, container: str)
     """One request for a file of some gigabytes would need as much memory."""
     root = f"abfs://{container}@{HOST}"
     store = ufs.open(root, azure.options_at(azure.endpoint))
-    data = bytes(range(256)) * (PART_BYTES // 256) + b"the rest"
+    data = bytes(range(256)) * (2 * PART_BYTES // 256) + b"the rest"
     await put(store, f"{root}/old", data)
     await store.rename_file(f"{root}/old", f"{root}/new")
-    async with await store.open_reader(f"{root}/new", PART_BYTES - 10) as reader:
+    async with await store.open_reader(f"{root}/new", 2 * PART_BYTES - 10) as reader:
         assert await reader.read(100) == data[-18:]
 
 
@@ -521,7 +521,7 @@ async def test_metadata_names_are_signed_in_the_order_of_azure(azure: AzureServe
     await store.close()
 
 
-@pytest.mark.parametrize("length", [4, PART_BYTES + 1])
+@pytest.mark.parametrize("length", [4, 2 * PART_BYTES + 1])
 async def test_an_append_keeps_the_scope(azure: AzureServer, odd: OddService, container: str, length: int) -> None:
     """The old bytes would get the container's key."""
     odd.answer(is_look, Answer(OK, headers={uploads.SCOPE: "payroll"}))

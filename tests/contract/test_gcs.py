@@ -35,7 +35,7 @@ from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, Ufs
 from pyalluxio.ufs.attributes import Attributes, as_xattr
 from pyalluxio.ufs.gcs.requests import KMS_KEY
 from pyalluxio.ufs.objects import tokens
-from pyalluxio.ufs.objects.obstore_objects import PART_BYTES
+from pyalluxio.ufs.objects.obstore_objects import UPLOADED_BYTES
 from pyalluxio.wire.blocks.checksums import crc32c
 
 __all__ = ["google"]
@@ -68,7 +68,7 @@ async def test_a_repeated_conditional_write_has_not_lost(s3: S3Server, google: O
 
 async def test_a_damaged_upload_is_noticed(s3: S3Server, google: OddService, tmp_path: Path) -> None:
     """A small object is sent again. One in parts fails, since its bytes are no longer there."""
-    root, large = f"gs://{s3.new_bucket()}", bytes(PART_BYTES)
+    root, large = f"gs://{s3.new_bucket()}", bytes(UPLOADED_BYTES)
     reported = [crc32c(large), crc32c(b"other")]
 
     def with_crc(request: Request, answer: Answer) -> Answer:

@@ -1,14 +1,19 @@
-"""The GET that also brings an object's attributes returns the right bytes, whatever happens to it."""
+"""The GETs and PUTs that take no library move the right bytes, whatever happens to them."""
 
 from __future__ import annotations
 
 import asyncio
+import calendar
 import random
 import threading
+import time
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 
 import pytest
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 from tests.support.storage.odd_buckets import options
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error, slowly
 from tests.support.storage.s3_server import S3Server
@@ -20,6 +25,7 @@ from pyalluxio.ufs.limits import Limiter
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.s3.direct_requests import FAILURES_MAX
 from pyalluxio.ufs.s3.s3 import DIRECT_BYTES_MAX
+from pyalluxio.ufs.s3.signing import signed
 
 CONTENT = random.Random(1).randbytes(3 << 20)
 
@@ -157,3 +163,39 @@ async def test_a_large_read_does_not_wait_for_a_silent_head(s3: S3Server, odd: O
     finally:
         goes_on.set()
         await store.close()
+
+
+def is_new_put(request):
+    return request.method == "PUT" and request.path.endswith("/new")
+
+
+async def put_new(store, data):
+    writer = await store.create("/new")
+    await writer.write(data)
+    return await writer.close(condition=ufs.ABSENT)
+
+
+async def test_a_small_file_and_its_refusal_take_one_direct_put_each(store, odd):
+    """An equal object is another writer's, such as its lock file, unless a reply was lost."""
+    assert await put_new(store, b"lock")
+    with pytest.raises(ufs.ConditionFailed):
+        await put_new(store, b"lock")
+    assert [is_direct(each) and "content-md5" in each.headers for each in odd.seen(is_new_put)] == [True, True]
+
+
+async def test_a_put_whose_reply_was_lost_does_not_lose_against_itself(store, odd):
+    odd.change(is_new_put, lambda *_: s3_error(500, "InternalError"), times=1)
+    assert await put_new(store, b"data") == (await store.status("/new")).content_hash
+    assert [is_direct(each) for each in odd.seen(is_new_put)] == [True, False]
+
+
+@pytest.mark.parametrize("token", [None, "a/token=="])
+def test_signatures_are_those_of_botocore(token):
+    """Emulators accept any signature."""
+    keys, path = Credentials("id", "se/cret", token), "/bucket/a%20b/%C3%A4~%2B"
+    headers = {"host": "s3.test:9000", "x-amz-meta-a": " two  words ", "x-amz-meta-a-b": "", "if-none-match": "*"}
+    request = AWSRequest("PUT", f"http://s3.test:9000{path}", headers, b"data")
+    S3SigV4Auth(keys, "s3", "eu-west-1").add_auth(request)
+    now_s = calendar.timegm(time.strptime(request.headers["x-amz-date"], "%Y%m%dT%H%M%SZ"))
+    expected = {name.lower(): text for name, text in request.headers.items()}
+    assert signed("PUT", path, headers, b"data", keys, "eu-west-1", now_s) == expected

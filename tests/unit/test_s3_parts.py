@@ -46,7 +46,7 @@ def test_an_upload_that_memory_cannot_hold_is_refused_at_once() -> None:
 def test_an_upload_of_unknown_length_begins_with_small_parts() -> None:
     """Most files are small, and each holds some parts in memory; a file of 1.7 TB must fit as well."""
     cut = LIMITS.of_upload(None)
-    assert cut.part_bytes(0) == 16 * MIB
+    assert cut.part_bytes(0) == 8 * MIB
     assert cut.count(1_700_000_000_000) <= 10_000
     on_r2 = service_at("https://0123.eu.r2.cloudflarestorage.com").limits.of_upload(None)
     assert on_r2.grows_after == 0 and on_r2.count(600_000_000_000) <= 10_000
@@ -66,7 +66,9 @@ def test_copies_reach_to_the_largest_objects(length_bytes: int) -> None:
         (20 * GIB, LIMITS.of_upload(20 * GIB), None),
         (20 * GIB, LIMITS.of_upload(None), None),
         (TIB, LIMITS.of_upload(TIB), None),
-        (TIB, LIMITS.of_upload(None), 16 * MIB),
+        (TIB, LIMITS.of_upload(None), 8 * MIB),
+        (40 * MIB, Cut(16 * MIB), None),  # by 0.4
+        (TIB, Cut(16 * MIB, grows_after=500), 16 * MIB),
         (20 * GIB, Cut(8 * MIB), 8 * MIB),  # by Amazon's command line
         (20 * GIB, Cut(100 * 1000 * 1000), 100 * 1000 * 1000),
     ],

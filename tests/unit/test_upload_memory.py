@@ -17,10 +17,11 @@ import pytest
 
 from pyalluxio.errors import AlluxioError, ResourceExhausted
 from pyalluxio.ufs import registry
-from pyalluxio.ufs.objects import obstore_objects, upload_buffer
-from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
+from pyalluxio.ufs.gcs import uploads as gcs_uploads
+from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.ufs.objects.upload_buffer import UploadMemory
 from pyalluxio.ufs.s3.multipart import Cut, S3Writer
+from pyalluxio.ufs.s3.settings import ANONYMOUS
 from tests.support.waiting import until
 
 KB = 1 << 10
@@ -92,37 +93,40 @@ def memory(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> UploadMemory:
     limited = UploadMemory()
     limited.configure(LIMIT_BYTES, [str(tmp_path)])
     monkeypatch.setattr(upload_buffer, "OF_THIS_PROCESS", limited)
-    monkeypatch.setattr(obstore_objects, "PART_BYTES", PART_BYTES)
-    monkeypatch.setattr(obstore_objects, "UPLOADED_BYTES", 2 * PART_BYTES)
+    monkeypatch.setattr(gcs_uploads, "GROWING", Cut(PART_BYTES))
+    monkeypatch.setattr(gcs_uploads, "UPLOADED_BYTES", 2 * PART_BYTES + 1)
     # Shrunk like the parts: each thread that signs one holds this much, and their number varies with the machine.
     monkeypatch.setattr("botocore.auth.PAYLOAD_BUFFER", 32 * KB)
     return limited
 
 
-@pytest.fixture(params=["botocore", "obstore"])
+@pytest.fixture(params=["s3", "gs"])
 async def create(request: pytest.FixtureRequest, bucket: Bucket) -> AsyncIterator[Any]:
-    """Begins an upload with the writer for S3, or with the one for Google Cloud and Azure."""
+    """Begins an upload with the writer for S3, or with the one for Google Cloud."""
     options = {
         "alluxio.underfs.s3.endpoint": f"http://127.0.0.1:{bucket.server_port}",
         "alluxio.underfs.s3.endpoint.region": "us-east-1",
         "s3a.accessKeyId": "tester",
         "s3a.secretKey": "secret",
     }
-    ufs: Any = registry.open("s3://bucket/", options)
+    if request.param == "gs":
+        options = {"fs.gs.storage.root.url": options["alluxio.underfs.s3.endpoint"], ANONYMOUS: "true"}
+    ufs: Any = registry.open(f"{request.param}://bucket/", options)
     objects = ufs._objects
     await objects._store()
 
     async def begin(key: str) -> Any:
-        if request.param == "botocore":
+        if request.param == "s3":
             return S3Writer(objects, key, Cut(PART_BYTES), 10_000)
-        return await ObstoreObjects.create(objects, key)
+        return await objects.create(key)
 
     yield begin
     await ufs.close()
 
 
 def parts_of(content: memoryview) -> dict[int, tuple[int, int]]:
-    parts = [content[at : at + PART_BYTES] for at in range(0, len(content) or 1, PART_BYTES)]
+    size = PART_BYTES if len(content) > 2 * PART_BYTES else 2 * PART_BYTES
+    parts = [content[at : at + size] for at in range(0, len(content) or 1, size)]
     return {number: (len(part), zlib.crc32(part)) for number, part in enumerate(parts, 1)}
 
 
@@ -190,6 +194,36 @@ async def test_parts_that_are_kept_for_a_new_start_give_way(memory: UploadMemory
     await sent.write(memoryview(b"part"))
     spare.keep(1, sent)
     await other.write(memoryview(bytes(memory.buffered_bytes_max - 4)))
-    assert spare.parts == {1: b"part"}
+    assert spare.parts == {1: [b"part"]}
     await other.write(memoryview(b"x"))
     assert (spare.parts, memory.spare_bytes, memory.buffered_bytes) == (None, 0, other.length)
+
+
+@pytest.mark.parametrize(("parts_of_others", "at_once"), [(0, 16), (24, 7), (40, 2)])
+async def test_a_lone_file_gets_many_connections_and_shares_them_with_other_processes(
+    create, bucket, memory, parts_of_others, at_once
+):
+    """Two connections take four times as long as boto3, and sixteen for every file would exceed the memory."""
+    memory.configure(64 * PART_BYTES, [])
+    counters = memoryview(bytearray(16)).cast("q")
+    memory.share(counters, 0)
+    counters[1] = parts_of_others * PART_BYTES
+    bucket.is_open.clear()
+    writer, content = await create("file"), random.Random(1).randbytes(20 * PART_BYTES)
+    writing = asyncio.create_task(writer.write(content))
+    await until(lambda: len(bucket.parts.get("file", ())) >= at_once)
+    assert (len(bucket.parts["file"]), counters[0], writing.done()) == (at_once, (at_once + 1) * PART_BYTES, False)
+    bucket.is_open.set()
+    await writing
+    await writer.close()
+    assert (bucket.parts["file"], counters[0]) == (parts_of(memoryview(content)), 0)
+
+
+async def test_a_buffer_shares_only_chunks_that_cannot_change(memory):
+    """Callers fill their buffers again while a part is still on its way."""
+    buffer, fixed, reused = upload_buffer.UploadBuffer(), b"a" * 100 * KB, bytearray(b"b" * 100 * KB)
+    for chunk in (fixed, reused, b"c", b"d"):
+        await buffer.write(memoryview(chunk))
+    reused[:] = bytes(len(reused))
+    assert buffer.rewound().read(KB).obj is fixed
+    assert buffer.rewound().read() == fixed + b"b" * 100 * KB + b"cd"

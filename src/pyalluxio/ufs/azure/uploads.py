@@ -17,14 +17,16 @@ from io import BytesIO
 from typing import BinaryIO
 from urllib.parse import quote, urlencode
 
-from pyalluxio.errors import AlreadyExists, InvalidArgument, UfsError, UfsFileDoesNotExist
+from pyalluxio.errors import AlreadyExists, UfsError, UfsFileDoesNotExist
 from pyalluxio.retry import Retry
 from pyalluxio.ufs.attributes import Attributes
-from pyalluxio.ufs.interface import ABSENT, Condition, UfsWriter
-from pyalluxio.ufs.objects.obstore_objects import CONDITIONAL_RETRIES, PART_BYTES, PARTS_AT_ONCE
+from pyalluxio.ufs.interface import ABSENT, Condition
+from pyalluxio.ufs.objects.obstore_objects import CONDITIONAL_RETRIES
+from pyalluxio.ufs.objects.parted_writer import PART_BYTES, Cut, PartedWriter
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 BLOCKS_MAX = 50_000
+BLOCKS_GROW_AFTER = 2_000  # so they end at 200 MB, and a file at 5.4 TB
 SCOPE = "x-ms-encryption-scope"
 
 Headers = Mapping[str, str]
@@ -32,8 +34,8 @@ Headers = Mapping[str, str]
 Put = Callable[[BinaryIO, Headers, Mapping[str, str]], Awaitable[Headers]]
 
 
-class BlobWriter(UfsWriter):
-    """Uploads a file with one request, or in blocks if it is larger than one. Azure deletes unused blocks in a week.
+class BlobWriter(PartedWriter):
+    """Uploads a file with one request, or in blocks if it is large. Azure deletes unused blocks in a week.
 
     name        of the blob, for messages
     attributes  in the form that Azure accepts
@@ -43,12 +45,11 @@ class BlobWriter(UfsWriter):
     def __init__(
         self, name: str, attributes: Attributes, put: Put, look: Callable[[], Awaitable[Headers | None]]
     ) -> None:
-        self._name = name
+        super().__init__(name, Cut(PART_BYTES, BLOCKS_GROW_AFTER), BLOCKS_MAX)
         self._attributes = attributes
         self._put = put
         self._look = look
-        self._buffer = UploadBuffer()
-        self._blocks: list[asyncio.Task[str]] = []
+        self._summing = asyncio.Lock()
         self._md5 = hashlib.md5(usedforsecurity=False)  # of all blocks
         self._encryption: Headers = {}
 
@@ -56,55 +57,34 @@ class BlobWriter(UfsWriter):
         if scope := (await self._look() or {}).get(SCOPE):
             self._encryption = {SCOPE: scope}
 
-    async def write(self, data: bytes | memoryview) -> None:
-        view = memoryview(data)
-        while view:
-            if self._buffer.length == PART_BYTES:  # only when more data follows
-                await self._begin_block()
-            taken = view[: PART_BYTES - self._buffer.length]
-            await self._buffer.write(taken)
-            view = view[len(taken) :]
+    async def _begin_upload(self) -> None:
+        """Do nothing: blocks belong to their blob's name."""
 
-    async def _begin_block(self) -> None:
-        """Begin to upload the buffer; wait first if enough uploads are running."""
-        if len(self._blocks) == BLOCKS_MAX:
-            raise InvalidArgument(
-                f"{self._name} is too large for Azure: {BLOCKS_MAX} blocks of {PART_BYTES} bytes are the limit. "
-                "Split it."
-            )
-        await self._buffer.add_to(self._md5.update)
-        if len(self._blocks) >= PARTS_AT_ONCE:
-            await self._blocks[-PARTS_AT_ONCE]
-        block, self._buffer = self._buffer, UploadBuffer()
-        self._blocks.append(asyncio.create_task(self._upload(block)))
-
-    async def _upload(self, block: UploadBuffer) -> str:
+    async def _send_part(self, number: int, part: UploadBuffer) -> str:
+        async with self._summing:
+            await part.add_to(self._md5.update)
         # All ids of a blob must have one length, also those that obstore has left there.
         block_id = base64.b64encode(secrets.token_hex(16).encode()).decode()
-        try:
-            headers = _of_body(block.length, await block.md5())
-            await self._send(block.rewound, headers, {"comp": "block", "blockid": block_id})
-        finally:
-            block.discard()
+        await self._put_patiently(
+            part.rewound, _of_body(part.length, await part.md5()), {"comp": "block", "blockid": block_id}
+        )
         return block_id
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
         headers = _of_blob(self._attributes, condition)
-        if self._blocks:
-            if self._buffer.length:
-                await self._begin_block()
-            listed = "".join([f"<Latest>{await block}</Latest>" for block in self._blocks])
+        if not self._is_whole:
+            listed = "".join(f"<Latest>{block_id}</Latest>" for block_id in await self._all_parts())
             body = f'<?xml version="1.0" encoding="utf-8"?><BlockList>{listed}</BlockList>'.encode()
             headers |= _of_body(len(body), hashlib.md5(body, usedforsecurity=False).hexdigest())
             headers["x-ms-blob-content-md5"] = _in_base64(self._md5.hexdigest())
-            reply = await self._send(lambda: BytesIO(body), headers, {"comp": "blocklist"}, condition)
+            reply = await self._put_patiently(lambda: BytesIO(body), headers, {"comp": "blocklist"}, condition)
         else:
             headers |= {"x-ms-blob-type": "BlockBlob", **_of_body(self._buffer.length, await self._buffer.md5())}
-            reply = await self._send(self._buffer.rewound, headers, {}, condition)
+            reply = await self._put_patiently(self._buffer.rewound, headers, {}, condition)
             self._buffer.discard()
         return reply.get("ETag", "").strip('"') or None
 
-    async def _send(
+    async def _put_patiently(
         self,
         body: Callable[[], BinaryIO],
         headers: Headers,
@@ -129,13 +109,6 @@ class BlobWriter(UfsWriter):
                 if (pause_s := retry.delay_s()) is None:
                     raise
             await asyncio.sleep(pause_s)
-
-    async def abort(self) -> None:
-        self._buffer.discard()
-        blocks, self._blocks = self._blocks, []
-        for block in blocks:
-            block.cancel()
-        await asyncio.gather(*blocks, return_exceptions=True)
 
 
 def _of_body(length_bytes: int, md5: str) -> dict[str, str]:

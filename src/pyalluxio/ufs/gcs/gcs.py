@@ -17,6 +17,7 @@ from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.gcs.credentials import fetch_token, hidden_from_obstore
 from pyalluxio.ufs.gcs.kms_upload import KmsUpload
 from pyalluxio.ufs.gcs.requests import GcsRequests, kms_key_in
+from pyalluxio.ufs.gcs.uploads import GcsWriter
 from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects.hedged_requests import LISTING
 from pyalluxio.ufs.objects.http_connections import sender
@@ -105,6 +106,11 @@ class GcsObjects(ObstoreObjects):
         await self.limiter.send("HEAD")
         return await self._keys.checksums(key)
 
+    async def create(
+        self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> UfsWriter:
+        return GcsWriter(self, self._keys, key, attributes)
+
     async def create_grown(
         self, key: str, length_bytes: int | None, attributes: Attributes, old_hash: str
     ) -> UfsWriter:
@@ -141,6 +147,7 @@ class GcsObjects(ObstoreObjects):
         return content_hash
 
     async def hash_of_upload(self, key: str, length_bytes: int, crc32c: int) -> str | None:
+        """Return the content hash of an object that was just uploaded in parts. Raises UfsError if it is damaged."""
         found = await self.checksums(key)
         if found is not None and found.length_bytes == length_bytes and found.crc32c not in ("", f"{crc32c:08x}"):
             raise self._damaged(key)  # it is not deleted, since it may be another program's by now

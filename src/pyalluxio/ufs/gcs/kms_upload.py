@@ -5,17 +5,14 @@ Source:   https://cloud.google.com/storage/docs/xml-api/put-object-upload
 
 from __future__ import annotations
 
-import base64
-
 from pyalluxio.errors import AlreadyExists, UfsError
 from pyalluxio.retry import Retry
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.gcs.requests import KMS_KEY, GcsRequests
+from pyalluxio.ufs.gcs.uploads import headers_of, put_buffer
 from pyalluxio.ufs.interface import ABSENT, Condition, UfsWriter
 from pyalluxio.ufs.limits import Limiter
-from pyalluxio.ufs.objects import metadata_names
-from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
-from pyalluxio.ufs.objects.obstore_objects import CONDITIONAL_RETRIES, UPLOADED_BYTES, upload_timeout_s
+from pyalluxio.ufs.objects.obstore_objects import CONDITIONAL_RETRIES
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 
@@ -24,9 +21,7 @@ class KmsUpload(UfsWriter):
 
     def __init__(self, requests: GcsRequests, limiter: Limiter, key: str, attributes: Attributes, kms_key: str) -> None:
         self._requests, self._limiter, self._key = requests, limiter, key
-        kept = metadata_names.as_stored(attributes, "gcs")
-        metadata = {f"x-goog-meta-{name}": text for name, text in kept.metadata.items()}
-        self._headers = {**kept.headers, **metadata, KMS_KEY: kms_key}
+        self._headers = headers_of(attributes) | {KMS_KEY: kms_key}
         self._buffer = UploadBuffer()
 
     async def write(self, data: bytes | memoryview) -> None:
@@ -34,7 +29,7 @@ class KmsUpload(UfsWriter):
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
         md5, retry = await self._buffer.md5(), Retry(CONDITIONAL_RETRIES)
-        headers = self._headers | {"Content-MD5": base64.b64encode(bytes.fromhex(md5)).decode()}
+        headers = dict(self._headers)
         if condition is not None:
             headers["x-goog-if-generation-match"] = await self._generation(condition)
         while True:
@@ -60,15 +55,10 @@ class KmsUpload(UfsWriter):
         return found["x-goog-generation"]
 
     async def _put(self, headers: dict[str, str]) -> str | None:
-        import urllib3
-
-        length, body = self._buffer.length, self._buffer.rewound()
-        limits = urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=upload_timeout_s(min(length, UPLOADED_BYTES)))
-        await self._limiter.send("PUT", length)
-        headers = headers | {"Content-Length": str(length)}
-        reply = await self._requests.send("PUT", self._key, headers=headers, body=body, retries=False, timeout=limits)
+        await self._limiter.send("PUT", self._buffer.length)
+        etag = await put_buffer(self._requests, self._key, self._buffer, headers, {})
         self._buffer.discard()
-        return str(reply.headers.get("ETag", "")).strip('"') or None
+        return etag.strip('"') or None
 
     async def abort(self) -> None:
         self._buffer.discard()

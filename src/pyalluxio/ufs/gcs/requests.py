@@ -11,6 +11,7 @@ from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from typing import Any, TypeVar
 from urllib.parse import quote, unquote_plus, urlencode
+from xml.etree.ElementTree import Element
 
 from pyalluxio.errors import UfsFileDoesNotExist
 from pyalluxio.ufs.interface import UfsChecksums
@@ -19,6 +20,7 @@ from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import ErrorReply, Place, translated
 from pyalluxio.ufs.objects.objects import Page, Stored
 from pyalluxio.ufs.objects.packed_objects import ACCEPT_GZIP
+from pyalluxio.ufs.objects.parted_writer import PART_THREADS
 from pyalluxio.ufs.objects.request_threads import in_thread
 from pyalluxio.ufs.objects.tokens import Send, Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, quoted
@@ -38,6 +40,7 @@ class GcsRequests(UnusualKeys):
         self._tokens = tokens
         self._send = send
         self._threads = ThreadPoolExecutor(CONNECTIONS_MAX, thread_name_prefix="ufs-gcs")
+        self._upload_threads = ThreadPoolExecutor(PART_THREADS, thread_name_prefix="ufs-gcs-upload")
 
     async def page(
         self, prefix: str, *, delimited: bool, page_max: int, after: str, start_after: str = ""
@@ -85,12 +88,18 @@ class GcsRequests(UnusualKeys):
     async def delete(self, key: str) -> None:
         await self._ask("DELETE", key)
 
-    async def send(self, method: str, key: str, **options: Any) -> Any:
+    async def send(self, method: str, key: str, query: Mapping[str, str] | None = None, **options: Any) -> Any:
         """Send a request with urllib3's options, and return its reply. Raises UfsFileDoesNotExist."""
-        return await self._in_thread(lambda: self._request(method, key, {}, **options), key)
+        threads = self._upload_threads if "body" in options else None
+        return await self._in_thread(lambda: self._request(method, key, query or {}, **options), key, threads)
+
+    async def post(self, key: str, query: Mapping[str, str], result: str, **options: Any) -> Element:
+        """Send a POST, and return its reply, which must be the document `result`."""
+        return await self._in_thread(lambda: document_in(self._request("POST", key, query, **options), result), key)
 
     def close(self) -> None:
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        for threads in (self._threads, self._upload_threads):
+            threads.shutdown(wait=False, cancel_futures=True)
 
     async def _ask(self, method: str, key: str) -> Any:
         """Return the reply, None if there is no such object."""
@@ -99,9 +108,9 @@ class GcsRequests(UnusualKeys):
         except UfsFileDoesNotExist:
             return None
 
-    async def _in_thread(self, call: Callable[[], _T], key: str) -> _T:
+    async def _in_thread(self, call: Callable[[], _T], key: str, threads: ThreadPoolExecutor | None = None) -> _T:
         try:
-            return await in_thread(self._threads, call)
+            return await in_thread(threads or self._threads, call)
         except Exception as error:
             raise translated(error, self._place, f"{self._place.bucket}/{key}") from None
 

@@ -16,6 +16,7 @@ from pyalluxio.ufs.objects.request_threads import stop_if_cancelled
 
 RETRIES = 3
 CONNECTIONS_MAX = 32  # that are kept open
+SENT_BYTES = 256 << 10  # of a body at a time; the default of 16 kB keeps the threads of an upload in each other's way
 
 
 class Connections:
@@ -75,6 +76,8 @@ def _pool(network: Network, proxy: str | None) -> Any:
         "ca_certs": network.authorities_file(),
         "ssl_context": context,
     }
+    if "key_blocksize" in urllib3.poolmanager.PoolKey._fields:  # from urllib3 2 on
+        options["blocksize"] = SENT_BYTES
     if proxy is None:
         return urllib3.PoolManager(**options)
     login = unquote(urlsplit(proxy).netloc.rpartition("@")[0])  # urllib3 ignores it in the URL

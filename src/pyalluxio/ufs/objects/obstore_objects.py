@@ -15,7 +15,6 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
-import google_crc32c
 import obstore
 
 from pyalluxio.errors import (
@@ -28,7 +27,7 @@ from pyalluxio.errors import (
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.shielding import shield
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
-from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, UfsWriter, warn_of_gap
+from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, warn_of_gap
 from pyalluxio.ufs.objects import hedged_requests, metadata_names
 from pyalluxio.ufs.objects.md5_check import Md5Check
 from pyalluxio.ufs.objects.network import READ_TIMEOUT_S
@@ -37,15 +36,12 @@ from pyalluxio.ufs.objects.objects import Fetched, Objects, Page, Permissions, S
 from pyalluxio.ufs.objects.packed_objects import PackedReply, is_sign_of_unpacking, is_weak, stored_length
 from pyalluxio.ufs.objects.tokens import Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, is_path
-from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 log = logging.getLogger(__name__)
 
 LOWEST_BYTES_PER_S = 50_000  # of an upload to Google Cloud or Azure
 
-PART_BYTES = 16 << 20
-PARTS_AT_ONCE = 2
-UPLOADED_BYTES = PARTS_AT_ONCE * PART_BYTES  # sent by one file at a time
+UPLOADED_BYTES = 32 << 20  # by one request of obstore, at most
 SMALL_BYTES = 1 << 20  # sent in time over any connection
 READ_BYTES = 1 << 20
 # Under a limit, a range up to this size waits before its request, so that no connection is open meanwhile.
@@ -323,24 +319,14 @@ class ObstoreObjects(Objects):
         condition.check(key, _hash(found["e_tag"]))
         return {name: found[name] for name in ("e_tag", "version") if found[name] is not None}
 
-    async def _compare_instead(self, key: str, condition: Condition) -> None:
-        """Check a condition that obstore cannot send with a copy or an upload in parts."""
+    async def compare_instead(self, key: str, condition: Condition) -> None:
+        """Check a condition that cannot be sent with a copy or an upload in parts."""
         warn_of_gap(f"For renames and large files, the bucket {self._place.bucket}", condition)
         await self.compare(key, condition)
 
-    async def create(
-        self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
-    ) -> UfsWriter:
-        return _Writer(self, key, attributes)
-
-    async def hash_of_upload(self, key: str, length_bytes: int, crc32c: int) -> str | None:
-        """Return the content hash of an object that was just uploaded in parts. Raises UfsError if it is damaged."""
-        found = await self.head(key)
-        return None if found is None else found.content_hash
-
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         if condition is not None and (condition != ABSENT or not is_path(source.key)):
-            await self._compare_instead(target, condition)
+            await self.compare_instead(target, condition)
         if self._unusual_keys is not None and not is_path(source.key):
             await self._unusual_keys.copy(source, target)
             return None
@@ -487,72 +473,6 @@ class ObjectReader(UfsReader):
     async def close(self) -> None:
         self._stream = None
         self._rest = memoryview(b"")
-
-
-class _Writer(UfsWriter):
-    """A file that is uploaded in parts; an aborted upload is never visible, and later deleted by the store.
-
-    obstore does not report when a part has been sent, but with `max_concurrency=1` a write waits for all earlier parts.
-    So it gets `PARTS_AT_ONCE` parts in one write, and an empty write tells when their memory is free again.
-    """
-
-    def __init__(self, objects: ObstoreObjects, key: str, attributes: Attributes) -> None:
-        self._objects = objects
-        self._key = key
-        self._attributes = attributes
-        self._file: Any = None
-        self._length_bytes = self._crc32c = 0
-        self._buffer = UploadBuffer()
-        self._sending: asyncio.Task[None] | None = None
-
-    async def write(self, data: bytes | memoryview) -> None:
-        view = memoryview(data)
-        self._length_bytes += len(view)
-        self._crc32c = google_crc32c.extend(self._crc32c, view)
-        while view:
-            taken = view[: UPLOADED_BYTES - self._buffer.length]
-            await self._buffer.write(taken)
-            view = view[len(taken) :]
-            if self._buffer.length == UPLOADED_BYTES:
-                await self._begin_sending(is_last=False)
-
-    async def _begin_sending(self, *, is_last: bool) -> asyncio.Task[None]:
-        if self._sending is not None:
-            await self._sending
-        if self._file is None:
-            store = await self._objects._store_for(PART_BYTES)
-            options = self._objects._options_for(self._attributes)
-            self._file = obstore.open_writer_async(
-                store, self._key, buffer_size=PART_BYTES, max_concurrency=1, **options
-            )
-        parts, self._buffer = self._buffer, UploadBuffer()
-        self._sending = asyncio.create_task(self._send(self._file, parts, is_last=is_last))
-        return self._sending
-
-    async def _send(self, file: Any, parts: UploadBuffer, *, is_last: bool) -> None:
-        for begin in range(0, parts.length, PART_BYTES):
-            await self._objects.limiter.send("PUT", min(PART_BYTES, parts.length - begin))
-        async with parts.loaded() as data:
-            await self._objects._call(file.write(data), self._key)
-            await self._objects._call(file.close() if is_last else file.write(b""), self._key)
-
-    async def close(self, *, condition: Condition | None = None) -> str | None:
-        if self._file is None and (condition is not None or self._buffer.length < PART_BYTES):
-            async with self._buffer.loaded() as data:
-                return await self._objects.put(self._key, data, condition=condition, attributes=self._attributes)
-        if condition is not None:
-            await (await self._begin_sending(is_last=False))
-            await self._objects._compare_instead(self._key, condition)
-        await (await self._begin_sending(is_last=True))
-        self._file = self._sending = None
-        return await self._objects.hash_of_upload(self._key, self._length_bytes, self._crc32c)
-
-    async def abort(self) -> None:
-        sending, self._sending, self._file = self._sending, None, None
-        self._buffer.discard()
-        if sending is not None:
-            sending.cancel()
-            await asyncio.gather(sending, return_exceptions=True)
 
 
 def stored(meta: Any) -> Stored:

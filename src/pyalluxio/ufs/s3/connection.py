@@ -27,6 +27,7 @@ import msgspec
 from pyalluxio.conf.masked import shown_address
 from pyalluxio.errors import StorageMisconfigured
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
+from pyalluxio.ufs.objects.parted_writer import PART_THREADS
 from pyalluxio.ufs.s3 import handlers
 from pyalluxio.ufs.s3.addresses import is_amazon_s3, is_path_style, region_in
 from pyalluxio.ufs.s3.direct_requests import DirectRequests
@@ -213,7 +214,7 @@ def _client(settings: S3Settings, region: str, network: Network) -> Any:
         signature_version=UNSIGNED if settings.is_anonymous else None if _has_sessions(settings) else "s3v4",
         connect_timeout=CONNECT_TIMEOUT_S,
         read_timeout=settings.read_timeout_s,
-        max_pool_connections=settings.threads,
+        max_pool_connections=settings.threads + PART_THREADS,
         retries={"total_max_attempts": settings.retries + 1, "mode": "standard"},
         s3=s3,
         proxies=dict(network.proxies),

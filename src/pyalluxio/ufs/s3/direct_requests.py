@@ -1,8 +1,8 @@
-"""A GET or HEAD of an object that shows all headers of its reply, for the request that brings a file into the cache.
+"""The two requests that every small file needs: the GET or HEAD that brings it into the cache, and its PUT.
 
-obstore hides `Expires` and whether an object has tags, and botocore takes eight times its processor time. So botocore
-only signs this request, and httptools parses the reply. It is one attempt: retries, redirects, proxies and the
-explanation of errors are left to obstore, which gets every request that does not simply succeed.
+obstore hides `Expires` and whether an object has tags, and botocore takes eight times its processor time. So these
+requests are made here, and httptools parses the reply. Each is one attempt: retries, redirects, proxies and the
+explanation of errors are left to those libraries, which get every request that does not simply succeed.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from pyalluxio.ufs.objects.obstore_objects import READ_BYTES
 from pyalluxio.ufs.objects.packed_objects import stored_length
 from pyalluxio.ufs.s3.encryption import shows_opaque_etag
 from pyalluxio.ufs.s3.settings import S3Settings
+from pyalluxio.ufs.s3.signing import signed
 
 log = logging.getLogger(__name__)
 
@@ -39,7 +40,11 @@ FAILURES_MAX, PAUSE_S = 3, 30.0
 
 
 class DirectFailed(Exception):
-    """A request has not simply succeeded, so obstore has to repeat it."""
+    """A request has not simply succeeded, so a library has to repeat it."""
+
+
+class NotSent(DirectFailed):
+    """It has failed before any of it was sent."""
 
 
 class DirectRequests:
@@ -66,41 +71,70 @@ class DirectRequests:
         Raises:   FileNotFoundError.  DirectFailed.
         """
         try:
-            request = await self._signed(key, span)
+            ranged = {"range": f"bytes={span.start}-{span.stop - 1}"} if span else {}
+            request = await self._head("GET" if span else "HEAD", key, {}, b"", ranged)
             exchange = (await self._link()).send(request, has_body=span is not None)
             reply = Reply(exchange, self._settings.read_timeout_s)
             is_found = await reply.receive_head(key, span)
         except Exception as error:
             log.debug("%s is requested again, without its attributes: %r", key, error)
-            self._failure_count += 1
-            self._failed_at_s = time.monotonic()
+            self._note_failure()
             raise DirectFailed from None
         self._failure_count = 0
         if is_found is False:
             raise FileNotFoundError(key)
         return reply if is_found else None
 
+    async def put(self, key: str, headers: dict[str, str], data: bytes) -> tuple[int, dict[str, str], bytes]:
+        """PUT an object; return the status, headers and body of the reply. Raises DirectFailed."""
+        try:
+            request = await self._head("PUT", key, headers, data, {"content-length": str(len(data))})
+            link = await self._link()
+        except Exception as error:
+            log.debug("%s cannot be sent directly: %r", key, error)
+            self._note_failure()
+            raise NotSent from None
+        exchange = link.send(request + data, has_body=True)
+        silence = asyncio.get_running_loop().call_later(self._settings.read_timeout_s, exchange.end)
+        try:
+            while exchange.link is not None and exchange.waiting_bytes < HEAD_BYTES_MAX:
+                exchange.has_news.clear()
+                await exchange.has_news.wait()
+        finally:
+            silence.cancel()
+            exchange.end()
+        if exchange.status < HTTPStatus.OK:
+            self._note_failure()
+            raise DirectFailed
+        if exchange.status == HTTPStatus.OK:
+            self._failure_count = 0
+        else:
+            link.transport.abort()  # the service may not have read the body
+        return exchange.status, exchange.headers, exchange.take_body()
+
+    def _note_failure(self) -> None:
+        self._failure_count += 1
+        self._failed_at_s = time.monotonic()
+
     def close(self) -> None:
         for link in list(self._idle):
             self._close_idle(link)
 
-    async def _signed(self, key: str, span: range | None) -> bytes:
-        from botocore.auth import S3SigV4Auth
-        from botocore.awsrequest import AWSRequest
-
-        url, path, credentials = self._url, f"{self._url.path}/{quote(key)}", self._credentials
-        request = AWSRequest("GET" if span else "HEAD", f"{url.scheme}://{url.netloc}{path}", {"Host": url.netloc})
+    async def _head(
+        self, method: str, key: str, headers: dict[str, str], body: bytes, unsigned: dict[str, str]
+    ) -> bytes:
+        """Return a signed request up to its body."""
+        path, credentials = f"{self._url.path}/{quote(key)}", self._credentials
+        headers = {"host": self._url.netloc, **headers}
         if self._settings.requester_pays:
-            request.headers["x-amz-request-payer"] = "requester"
+            headers["x-amz-request-payer"] = "requester"
         if credentials is not None:
             # A minute before botocore would request new ones, which blocks.
             may_block = hasattr(credentials, "refresh_needed") and credentials.refresh_needed(16 * 60)
             freeze = credentials.get_frozen_credentials
             keys = await asyncio.to_thread(freeze) if may_block else freeze()
-            S3SigV4Auth(keys, "s3", self._region).add_auth(request)
-        lines = [f"{request.method} {path} HTTP/1.1", *map(": ".join, request.headers.items()), "User-Agent: pyalluxio"]
-        if span:
-            lines.append(f"Range: bytes={span.start}-{span.stop - 1}")
+            headers = signed(method, path, headers, body, keys, self._region, time.time())
+        lines = [f"{method} {path} HTTP/1.1", *map(": ".join, (headers | unsigned).items()), "user-agent: pyalluxio"]
         return "\r\n".join((*lines, "", "")).encode("latin-1")
 
     async def _link(self) -> _Link:

@@ -18,7 +18,7 @@ from pyalluxio.ufs.s3.settings import EXPRESS, S3Settings
 
 HARMLESS_ATTEMPTS = "HarmlessAttempts"
 AS_STORED = "AsStored"  # an argument of reads: do not unpack the object, see `packed_objects.py`
-_HASHED_AT_ONCE_BYTES = 64 << 10
+_HASHED_AT_ONCE_BYTES = 256 << 10
 _PAUSES = RetryPolicy.endless(100, 5_000)
 # What may succeed after these is another request, such as a new upload.
 _LEFT_TO_CALLER = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE)
@@ -38,6 +38,7 @@ def register(events: Any, settings: S3Settings) -> None:
     events.register("provide-client-params.s3", _take_own_arguments)
     events.register("before-call.s3", _follow_no_redirect)
     events.register_first("request-created.s3.PutObject", _send_small_body_at_once)
+    events.register_first("request-created.s3.UploadPart", _send_body_at_once)  # its upload was accepted already
     events.register_last("request-created.s3", _accept_gzip)
     events.register_first("needs-retry.s3", _count_harmless_attempts)
     events.register_last("needs-retry.s3", partial(_repeat_by_table, settings))
@@ -83,9 +84,13 @@ def _count_harmless_attempts(response: Any, caught_exception: Any, request_dict:
     else:
         http, parsed = response
         parsed.setdefault("ResponseMetadata", {})[HARMLESS_ATTEMPTS] = count
-        is_slow_down = parsed.get("Error", {}).get("Code") == "SlowDown"
-        is_harmless = is_slow_down or http.status_code in (HTTPStatus.BAD_REQUEST, HTTPStatus.TOO_MANY_REQUESTS)
+        is_harmless = is_harmless_reply(http.status_code, parsed.get("Error", {}).get("Code"))
     context[HARMLESS_ATTEMPTS] = count + is_harmless
+
+
+def is_harmless_reply(status: int, code: str | None) -> bool:
+    """Return whether a reply shows that its request has done nothing."""
+    return code == "SlowDown" or status in (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN, HTTPStatus.TOO_MANY_REQUESTS)
 
 
 def _send_small_body_at_once(request: Any, **_: Any) -> None:
@@ -94,6 +99,10 @@ def _send_small_body_at_once(request: Any, **_: Any) -> None:
 
     if "Expect" in request.headers and (determine_content_length(request.data) or 0) <= SMALL_BYTES:
         del request.headers["Expect"]
+
+
+def _send_body_at_once(request: Any, **_: Any) -> None:
+    del request.headers["Expect"]
 
 
 def _replace_checksum_by_md5(request: Any, **_: Any) -> None:
@@ -105,7 +114,7 @@ def _replace_checksum_by_md5(request: Any, **_: Any) -> None:
 
 def _add_md5(request: Any, **_: Any) -> None:
     """Give a checksum to a body that has none. A bucket with a default retention stores nothing without one."""
-    if any(name.lower().startswith("x-amz-checksum-") for name in request.headers):
+    if any(name.lower().startswith(("x-amz-checksum-", "content-md5")) for name in request.headers):
         return
     body, digest = request.data, hashlib.md5(usedforsecurity=False)
     if hasattr(body, "read"):

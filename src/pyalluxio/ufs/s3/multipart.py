@@ -15,7 +15,7 @@ import functools
 import hashlib
 import logging
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -26,11 +26,11 @@ from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsEr
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest
-from pyalluxio.ufs.interface import Condition, ConditionFailed, UfsWriter
+from pyalluxio.ufs.interface import Condition, ConditionFailed
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import Stored
-from pyalluxio.ufs.objects.obstore_objects import PARTS_AT_ONCE
+from pyalluxio.ufs.objects.parted_writer import GROWING, PART_BYTES, Cut, PartedWriter
 from pyalluxio.ufs.objects.upload_buffer import SpareParts, UploadBuffer
 from pyalluxio.ufs.s3.encryption import KeptKeys
 
@@ -40,12 +40,12 @@ MIB = 1 << 20
 _COUNT = re.compile(r"-(\d+)$")
 _MD5 = re.compile(r"[0-9a-f]{32}")
 
-ABORT_WAIT_S = 10.0
-LARGE_PART_BYTES = 64 << 20  # larger ones are uploaded one at a time, which halves the memory
 PART_BYTES_MIN = 5 * MIB  # of all parts but the last
-CHOSEN_PART_BYTES_MAX = 128 * MIB  # a writer's own parts are buffered, too, and the last two delay its end
+CHOSEN_PART_BYTES_MAX = 128 * MIB  # a writer's own parts are buffered, too, and the last ones delay its end
 SPARE_BYTES_MAX = 64 * MIB  # a longer file does not keep its parts after they are sent
 UPLOADS_MAX = 3  # of a file whose completion meets a conflict each time
+
+_OLDER_PARTS = Cut(16 * MIB, grows_after=500)  # of the objects that releases up to 0.4 have stored
 
 COPIED_PARTS_AT_ONCE = 8
 # A copy of thousands of parts may take hours, and must not fail because the service is busy for a while.
@@ -54,37 +54,6 @@ PART_RETRIES = RetryPolicy.counted(4, 2_000, 32_000, growth=4)
 
 class UploadConflict(UfsError):
     """The service has answered a completion with 409. That upload cannot be completed any more; a new one can."""
-
-
-@dataclass(frozen=True, slots=True)
-class Cut:
-    """The sizes of a file's parts, of which the last may be smaller.
-
-    grows_after  after every this many parts, they grow by `first_bytes`; 0 if all are equal
-    """
-
-    first_bytes: int
-    grows_after: int = 0
-
-    def part_bytes(self, index: int) -> int:
-        """Return the size of a part, the first being 0."""
-        return self.first_bytes * (1 + (index // self.grows_after if self.grows_after else 0))
-
-    def ranges(self, length_bytes: int) -> Iterator[tuple[int, int]]:
-        """Yield (begin, end) of the parts of a file."""
-        begin = index = 0
-        while begin < length_bytes:
-            end = min(begin + self.part_bytes(index), length_bytes)
-            yield begin, end
-            begin, index = end, index + 1
-
-    def count(self, length_bytes: int) -> int:
-        """Return how many parts a file has."""
-        done = 0
-        while self.grows_after and length_bytes > (step := self.part_bytes(done) * self.grows_after):
-            length_bytes -= step
-            done += self.grows_after
-        return done + -(-length_bytes // self.part_bytes(done))
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,10 +68,10 @@ class PartLimits:
     copied_max_bytes     the largest object that one request can copy
     """
 
-    part_bytes: int = 16 * MIB
+    part_bytes: int = PART_BYTES
     parts_max: int = 10_000
     buffered_max_bytes: int = 512 * MIB
-    streamed: Cut = Cut(16 * MIB, grows_after=500)  # small files need little memory, and 1.7 TB fit into 10,000 parts
+    streamed: Cut = GROWING
     copied_bytes: int = 512 * MIB
     copied_max_bytes: int = 5 << 30
 
@@ -134,7 +103,8 @@ class PartLimits:
         return known or Cut(self._size(length_bytes, self.copied_bytes))
 
     def _known(self, length_bytes: int, count: int, first_bytes: int) -> Cut | None:
-        cuts = (Cut(first_bytes), Cut(self._size(length_bytes, self.part_bytes)), self.streamed)
+        cuts = [Cut(first_bytes), Cut(self._size(length_bytes, self.part_bytes)), self.streamed]
+        cuts += [Cut(self._size(length_bytes, _OLDER_PARTS.first_bytes)), _OLDER_PARTS]
         return next((cut for cut in cuts if count and cut.count(length_bytes) == count <= self.parts_max), None)
 
     def _size(self, length_bytes: int, least_bytes: int) -> int:
@@ -161,15 +131,17 @@ class PartSums:
     """The CRC32Cs of the parts of an upload and of its whole content, in base64."""
 
     def __init__(self) -> None:
-        self.of_parts: list[str] = []
-        self._part = self._whole = 0
+        self.of_parts: dict[int, str] = {}  # by number
+        self._whole = 0
 
     def add(self, data: memoryview) -> None:
-        self._part, self._whole = google_crc32c.extend(self._part, data), google_crc32c.extend(self._whole, data)
+        self._whole = google_crc32c.extend(self._whole, data)
 
-    def end_part(self) -> None:
-        self.of_parts.append(crc_in_base64(self._part))
-        self._part = 0
+    async def add_part(self, number: int, part: UploadBuffer) -> str:
+        checksum = google_crc32c.Checksum()
+        await part.add_to(checksum.update)
+        self.of_parts[number] = base64.b64encode(checksum.digest()).decode()
+        return self.of_parts[number]
 
     @property
     def of_whole(self) -> str:
@@ -189,7 +161,13 @@ class S3Requests(Protocol):
     async def ask(self, operation: str, key: str, **arguments: Any) -> Any: ...
     async def head(self, key: str) -> Stored | None: ...
     async def put(
-        self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
+        self,
+        key: str,
+        data: bytes,
+        *,
+        condition: Condition | None = None,
+        attributes: Attributes = NO_ATTRIBUTES,
+        md5: str = "",
     ) -> str | None: ...
     async def begin_upload(self, key: str, attributes: Attributes, source: Stored | None = None) -> str: ...
     async def begin_summed_upload(self, key: str, attributes: Attributes) -> str | None: ...
@@ -210,11 +188,10 @@ class S3Requests(Protocol):
     async def abort_upload(self, key: str, upload_id: str) -> None: ...
 
 
-class S3Writer(UfsWriter):
-    """Uploads a file as one object, or in parts if it is larger than a part.
+class S3Writer(PartedWriter):
+    """Uploads a file to S3.
 
-    It keeps the part that is being filled and those that are being uploaded, each in an `UploadBuffer`. After an
-    `UploadConflict` it starts again if it still has all parts; else its caller has to write the file again.
+    After an `UploadConflict` it starts again if it still has all parts; else its caller has to write the file again.
     """
 
     def __init__(
@@ -227,24 +204,20 @@ class S3Writer(UfsWriter):
         *,
         can_copy_parts: bool = False,
     ) -> None:
+        super().__init__(key, cut, parts_max)
         self._objects = objects
         self._key = key
         self._attributes = attributes
-        self._cut = cut
-        self._parts_max = parts_max
         self._can_copy_parts = can_copy_parts
-        self._buffer = UploadBuffer()
         self._upload_id: str | None = None
-        self._parts: list[asyncio.Future[str]] = []
         self._spare = SpareParts()
         self._length_bytes = 0
-        self._needs_parts = False
         self._sums: PartSums | None = PartSums()  # None once the service turns out not to store them
         self._appended: Digest | None = None  # of the written bytes, if the object extends another
 
     def use_parts(self, part_bytes: int) -> None:
         if part_bytes <= CHOSEN_PART_BYTES_MAX:
-            self._cut, self._needs_parts = Cut(max(part_bytes, PART_BYTES_MIN)), True
+            self._cut, self._whole_bytes_max = Cut(max(part_bytes, PART_BYTES_MIN)), 0
 
     async def keep_encryption(self, content_hash: str) -> None:
         self._attributes = replace(self._attributes, kms=await self._objects.kept_keys.of(self._key, content_hash))
@@ -271,18 +244,11 @@ class S3Writer(UfsWriter):
                 raise
             log.info("%s is uploaded as a whole, since its first bytes cannot be copied: %s", self._key, error)
             return 0
-        self._upload_id, self._cut, self._sums = upload_id, cut, None
+        self._upload_id, self._cut, self._sums, self._is_whole = upload_id, cut, None, False
         self._spare.discard()
-        for tag in tags:
-            self._parts.append(asyncio.get_running_loop().create_future())
-            self._parts[-1].set_result(tag)
+        self._tags = list(tags)
         self._appended = Digest(start=count * cut.first_bytes)
         return self._appended.start
-
-    @property
-    def _is_whole(self) -> bool:
-        """Whether one request stores all that was written."""
-        return self._upload_id is None and not (self._needs_parts and self._buffer.length)
 
     async def write(self, data: bytes | memoryview) -> None:
         view = memoryview(data)
@@ -291,60 +257,23 @@ class S3Writer(UfsWriter):
             await self._appended.write(view)
         if self._length_bytes > SPARE_BYTES_MAX:
             self._spare.discard()
-        while view:
-            size = self._cut.part_bytes(len(self._parts))
-            if self._buffer.length == size:  # only when more data follows: a file of one part needs one request
-                await self._send()
-                continue
-            taken = view[: size - self._buffer.length]
-            await self._buffer.write(taken)
-            if self._sums is not None:
-                self._sums.add(taken)
-            view = view[len(taken) :]
+        if self._sums is not None:
+            self._sums.add(view)
+        await super().write(view)
 
-    async def _send(self) -> None:
-        """Begin to upload the full part; wait first if enough uploads are running."""
-        if len(self._parts) == self._parts_max:
-            size = sum(self._cut.part_bytes(index) for index in range(self._parts_max))
-            raise InvalidArgument(
-                f"{self._key} is too large to be written through: its length was not known when it began, and the "
-                f"limit for such files is {size} bytes. Write it as ASYNC_THROUGH, or as several files."
-            )
+    async def _begin_upload(self) -> None:
         if self._upload_id is None:
             self._upload_id = await self._objects.begin_summed_upload(self._key, self._attributes)
         if self._upload_id is None:
             self._upload_id, self._sums = await self._objects.begin_upload(self._key, self._attributes), None
-        at_once = 1 if self._buffer.length >= LARGE_PART_BYTES else PARTS_AT_ONCE
-        if len(self._parts) >= at_once:
-            await self._parts[-at_once]
-        data, self._buffer = self._buffer, UploadBuffer()
-        if self._sums is not None:
-            self._sums.end_part()
-        self._parts.append(asyncio.create_task(self._upload(len(self._parts) + 1, data)))
 
-    async def _upload(self, number: int, data: UploadBuffer) -> str:
-        summed = {} if self._sums is None else {"ChecksumCRC32C": self._sums.of_parts[number - 1]}
-        try:
-            # botocore sends a file in pieces, each with its own timeout, but other data as a whole.
-            part = await self._objects.ask(
-                "upload_part",
-                self._key,
-                Key=self._key,
-                UploadId=self._upload_id,
-                PartNumber=number,
-                Body=data.rewound(),
-                **summed,
-            )
-            self._spare.keep(number, data)
-        finally:
-            data.discard()
-        return str(part["ETag"])
-
-    async def _all_parts(self) -> list[str]:
-        """Upload the last part, and return the ETags of all."""
-        if self._buffer.length:
-            await self._send()
-        return [await part for part in self._parts]
+    async def _send_part(self, number: int, part: UploadBuffer) -> str:
+        summed = {} if self._sums is None else {"ChecksumCRC32C": await self._sums.add_part(number, part)}
+        # botocore sends a file in pieces, each with its own timeout, but other data as a whole.
+        arguments = {"Key": self._key, "UploadId": self._upload_id, "PartNumber": number, "Body": part.rewound()}
+        reply = await self._objects.ask("upload_part", self._key, **arguments, **summed)
+        self._spare.keep(number, part)
+        return str(reply["ETag"])
 
     async def expected_hash(self) -> str | None:
         """Return Amazon's ETag for this content; it is wrong in a bucket that encrypts with KMS."""
@@ -358,8 +287,11 @@ class S3Writer(UfsWriter):
 
     async def _store(self, condition: Condition | None) -> str | None:
         if self._is_whole:
+            md5 = await self._buffer.md5()
             async with self._buffer.loaded() as data:
-                return await self._objects.put(self._key, data, condition=condition, attributes=self._attributes)
+                return await self._objects.put(
+                    self._key, data, condition=condition, attributes=self._attributes, md5=md5
+                )
         for uploads_left in reversed(range(UPLOADS_MAX)):
             tags = await self._all_parts()
             assert self._upload_id is not None, "the first part has begun it"
@@ -377,26 +309,21 @@ class S3Writer(UfsWriter):
         await self._objects.tag_upload(self._key, self._attributes)
         return content_hash
 
-    async def _start_again(self, parts: dict[int, bytes]) -> None:
+    async def _start_again(self, parts: dict[int, list[bytearray | memoryview]]) -> None:
         log.info("%s is uploaded again, since another request has interfered with its completion.", self._key)
         await self.abort()
-        self._parts, self._spare, self._sums, self._length_bytes = [], SpareParts(), PartSums(), 0
+        self._spare, self._sums, self._length_bytes = SpareParts(), PartSums(), 0
         self._appended = self._appended and Digest()
         for number in sorted(parts):
-            await self.write(parts.pop(number))
+            for chunk in parts.pop(number):
+                await self.write(memoryview(chunk))
 
     async def abort(self) -> None:
-        self._buffer.discard()
         self._spare.discard()
-        if self._upload_id is None:
-            return
-        upload_id, self._upload_id = self._upload_id, None
-        # A part that arrives after the end would stay, and be billed.
-        await asyncio.wait(self._parts, timeout=ABORT_WAIT_S)
-        for part in self._parts:
-            part.cancel()
-        await asyncio.gather(*self._parts, return_exceptions=True)
-        await self._objects.abort_upload(self._key, upload_id)
+        await super().abort()
+        if self._upload_id is not None:
+            upload_id, self._upload_id = self._upload_id, None
+            await self._objects.abort_upload(self._key, upload_id)
 
 
 async def copy_object(

@@ -40,8 +40,10 @@ from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, foreign_rep
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Page, Permissions, Stored, is_marker, is_unchanged
 from pyalluxio.ufs.objects.obstore_objects import ObjectReader, ObstoreObjects
 from pyalluxio.ufs.objects.packed_objects import stored_length
+from pyalluxio.ufs.objects.parted_writer import PART_THREADS
 from pyalluxio.ufs.objects.request_threads import in_thread
 from pyalluxio.ufs.objects.unusual_keys import is_path
+from pyalluxio.ufs.s3 import direct_put
 from pyalluxio.ufs.s3.attributes import arguments_of, copy_arguments_of, of_reply
 from pyalluxio.ufs.s3.conditions import ConditionalWrites, probe_key
 from pyalluxio.ufs.s3.connection import CORRECTABLE, Connection, connect, corrected, located
@@ -87,6 +89,7 @@ class S3Objects(ObstoreObjects):
         self._threads = FairThreads(settings.threads, thread_name_prefix="ufs-s3")
         # Separate threads: otherwise renaming a folder would block all other requests.
         self._slow_threads = FairThreads(settings.threads, thread_name_prefix="ufs-s3-copy")
+        self._part_threads = FairThreads(PART_THREADS, thread_name_prefix="ufs-s3-upload")
         self._asks_for_owner = settings.inherits_acl
         self._has_tags = settings.type_name == "s3"
         self._stores_crc32c: bool | None = None if settings.type_name == "s3" else False  # Google has its own
@@ -194,13 +197,15 @@ class S3Objects(ObstoreObjects):
         is_slow = operation in _SLOW
         client = connection.patient if is_slow else connection.client
         call = functools.partial(getattr(client, operation), Bucket=self._bucket, **arguments)
-        threads = self._slow_threads if is_slow else self._threads
+        threads = self._slow_threads if is_slow else self._part_threads if arguments.get("Body") else self._threads
         request = functools.partial(in_thread, threads, call)
         if operation == "head_object":
             return await self.hedged.send(hedged_requests.HEAD, request)
         if operation in ("list_objects", "list_objects_v2"):
             return await self.hedged.send(hedged_requests.listing(arguments.get("MaxKeys", 0)), request)
         await self.limiter.send(operation.partition("_")[0].upper(), _length_of(arguments.get("Body", b"")))
+        if operation == "put_object" and connection.direct is not None and self._settings.retries:
+            return await direct_put.send(connection.direct, arguments, request)
         return await request()
 
     async def _explained(self, error: Exception, key: str) -> Exception:
@@ -593,9 +598,18 @@ class S3Objects(ObstoreObjects):
     # --- bytes -----------------------------------------------------------------------------------------------------
 
     async def put(
-        self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
+        self,
+        key: str,
+        data: bytes,
+        *,
+        condition: Condition | None = None,
+        attributes: Attributes = NO_ATTRIBUTES,
+        md5: str = "",
     ) -> str | None:
+        """Store an object with one request; `md5` is that of `data` in hex, if the caller has it."""
         arguments = arguments_of(attributes, self.type_name) | dict(attributes.kms or self.encryption)
+        if md5 and not self._bucket.endswith(EXPRESS):
+            arguments["ContentMD5"] = base64.b64encode(bytes.fromhex(md5)).decode()
         find_own = functools.partial(self.hash_if_equal, key, data)
         if condition is not None:
             await self._store()  # the conditions depend on the service
@@ -718,8 +732,8 @@ class S3Objects(ObstoreObjects):
         parts = [{"ETag": tag, "PartNumber": number} for number, tag in enumerate(tags, start=1)]
         arguments: dict[str, Any] = {"UploadId": upload_id, "MultipartUpload": {"Parts": parts}}
         if sums is not None:
-            for part, crc in zip(parts, sums.of_parts, strict=True):
-                part["ChecksumCRC32C"] = crc
+            for number, part in enumerate(parts, start=1):
+                part["ChecksumCRC32C"] = sums.of_parts[number]
             arguments |= {"ChecksumCRC32C": sums.of_whole, "ChecksumType": _WHOLE_CRC32C["ChecksumType"]}
         content_hash = await self._writes.write("complete_multipart_upload", key, condition, find_own, **arguments)
         # Without a hash, the caller would take any object at the key for this one, also another program's.
@@ -745,7 +759,7 @@ class S3Objects(ObstoreObjects):
         self._listed_etags.close()
         if self._connection is not None and self._connection.direct is not None:
             self._connection.direct.close()
-        for threads in (self._threads, self._slow_threads):
+        for threads in (self._threads, self._slow_threads, self._part_threads):
             threads.shutdown(wait=False, cancel_futures=True)
 
 

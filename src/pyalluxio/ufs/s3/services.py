@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from pyalluxio.ufs.objects.parted_writer import Cut
 from pyalluxio.ufs.s3.addresses import host_of, is_amazon_s3
-from pyalluxio.ufs.s3.multipart import MIB, Cut, PartLimits
+from pyalluxio.ufs.s3.multipart import MIB, PartLimits
 
 
 @dataclass(frozen=True, slots=True)
