@@ -489,6 +489,7 @@ async def test_uploads_carry_an_md5_and_their_condition(
 ) -> None:
     """The service refuses a damaged body. A request whose reply was lost must not fail for its own blob."""
     monkeypatch.setattr(uploads, "PART_BYTES", 100_000)
+    monkeypatch.setattr(uploads, "WHOLE_BYTES_MAX", 0)
     root, data = f"abfs://{container}@{HOST}", random.Random(1).randbytes(length)
     store = ufs.open(root, azure.options_at(odd.endpoint))
 

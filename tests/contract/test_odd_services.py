@@ -200,7 +200,9 @@ async def test_copies_that_take_long(odd: OddService, s3: S3Server, bucket: str)
 
 async def test_a_copy_never_runs_out_of_parts(odd: OddService, s3: S3Server, bucket: str) -> None:
     """Objects may have 50 TB: a rename that needs a part too many fails after hours, with most of the bytes copied."""
-    limits = PartLimits(part_bytes=5 * MIB, parts_max=3, copied_bytes=5 * MIB, copied_max_bytes=6 * MIB)
+    limits = PartLimits(
+        whole_bytes_max=0, part_bytes=5 * MIB, parts_max=3, copied_bytes=5 * MIB, copied_max_bytes=6 * MIB
+    )
     data = bytes(range(256)) * (20 * MIB // 256)
     s3.put(bucket, "large", data)
     odd.answer(lambda request: int(request.query.get("partNumber", 0)) > 3, s3_error(400, "InvalidArgument"))
@@ -273,7 +275,9 @@ async def test_a_service_that_wants_equal_parts(
     data = bytes(range(256)) * (18 * MIB // 256)
     # Parts as of such a large file, each a third as large as usual.
     grows_after = 0 if is_length_known else service_at("https://0.r2.cloudflarestorage.com").limits.streamed.grows_after
-    limits = PartLimits(part_bytes=5 * MIB, streamed=Cut(5 * MIB, grows_after=1 if is_length_known else grows_after))
+    limits = PartLimits(
+        whole_bytes_max=0, part_bytes=5 * MIB, streamed=Cut(5 * MIB, grows_after=1 if is_length_known else grows_after)
+    )
     async with opened(bucket, s3, odd, Service(limits)) as store:
         writer = await store.create("/f", CreateOptions(length_bytes=len(data) if is_length_known else None))
         await writer.write(data)
@@ -339,7 +343,7 @@ async def test_a_service_that_ignores_conditions(
 
 async def test_amazon_gets_the_condition_with_every_kind_of_write(odd: OddService, s3: S3Server, bucket: str) -> None:
     """A comparison before the request has a gap. A 409 only means that another write was under way."""
-    limits = PartLimits(streamed=Cut(5 * MIB))
+    limits = PartLimits(whole_bytes_max=0, streamed=Cut(5 * MIB))
     async with opened(bucket, s3, odd, Service(limits, decides_conditions=True)) as store:
         odd.answer(has_condition, s3_error(409, "ConditionalRequestConflict"), times=1)
         small = await store.write("/small", b"x", condition=ABSENT)

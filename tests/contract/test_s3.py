@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 import pytest
 from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
 from tests.support.storage.s3_server import SECRET, S3Server
+from tests.support.waiting import until
 
 from pyalluxio import ufs
 from pyalluxio.errors import (
@@ -27,7 +28,7 @@ from pyalluxio.ufs.objects import key_tree
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.s3.s3 import S3Objects
 
-PART = 16 << 20
+PART = 8 << 20
 
 
 @pytest.fixture
@@ -134,7 +135,7 @@ async def test_an_upload_that_is_given_up_leaves_nothing(store: Ufs, s3: S3Serve
     """Parts of a cancelled upload are invisible, and paid for until they are found."""
     writer = await store.create("/f")
     await writer.write(bytes(2 * PART + 1))
-    assert s3.unfinished_uploads(bucket) == ["f"]
+    await until(lambda: s3.unfinished_uploads(bucket) == ["f"])
     await writer.abort()
     assert s3.unfinished_uploads(bucket) == s3.keys(bucket) == []
 

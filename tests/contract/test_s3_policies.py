@@ -53,7 +53,9 @@ async def mount(s3: S3Server, odd: OddService, bucket: str) -> AsyncIterator[Mou
 
     def opened(more: dict[str, str] | None = None, folder: str = "", **changes: Any) -> ObjectUfs:
         settings = of_s3(bucket, Configuration().with_mount_options(options(s3, odd) | (more or {})))
-        limits = PartLimits(5 * MIB, streamed=Cut(5 * MIB), copied_bytes=5 * MIB, copied_max_bytes=5 * MIB)
+        limits = PartLimits(
+            5 * MIB, streamed=Cut(5 * MIB), copied_bytes=5 * MIB, copied_max_bytes=5 * MIB, whole_bytes_max=0
+        )
         objects = S3Objects(replace(settings, service=Service(limits), **changes))
         stores.append(ObjectUfs(f"s3://{bucket}/{folder}", objects))
         return stores[-1]

@@ -11,6 +11,7 @@ import socket
 import stat
 import tempfile
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -33,7 +34,7 @@ from pyalluxio.errors import (
     UfsFileChanged,
     UfsFileDoesNotExist,
 )
-from pyalluxio.ufs import ABSENT, CreateOptions, MkdirOptions, Ufs
+from pyalluxio.ufs import ABSENT, CreateOptions, MkdirOptions, Ufs, UfsWriter
 from pyalluxio.ufs.local import listing, thread_pool
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.objects import obstore_objects
@@ -140,8 +141,25 @@ class TestHdfsUfs(UfsContract):
         assert "\n" not in str(told.value) and "org.apache" not in str(told.value)
 
 
+class WholeUpload(UfsWriter):
+    def __init__(self, put):
+        self.put, self.data = put, bytearray()
+
+    async def write(self, data):
+        self.data += data
+
+    async def close(self, *, condition=None):
+        return await self.put(bytes(self.data), condition=condition)
+
+    async def abort(self):
+        self.data.clear()
+
+
 class MemoryObjects(ObstoreObjects):
     """obstore's own memory, which only obstore can list."""
+
+    async def create(self, key, length_bytes, attributes):
+        return WholeUpload(partial(self.put, key, attributes=attributes))
 
     async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
         store = await self._store()

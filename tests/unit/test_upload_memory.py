@@ -20,7 +20,7 @@ from pyalluxio.ufs import registry
 from pyalluxio.ufs.gcs import uploads as gcs_uploads
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.ufs.objects.upload_buffer import UploadMemory
-from pyalluxio.ufs.s3.multipart import Cut, S3Writer
+from pyalluxio.ufs.s3.multipart import Cut, PartLimits, S3Writer
 from pyalluxio.ufs.s3.settings import ANONYMOUS
 from tests.support.waiting import until
 
@@ -117,7 +117,7 @@ async def create(request: pytest.FixtureRequest, bucket: Bucket) -> AsyncIterato
 
     async def begin(key: str) -> Any:
         if request.param == "s3":
-            return S3Writer(objects, key, Cut(PART_BYTES), 10_000)
+            return S3Writer(objects, key, None, PartLimits(streamed=Cut(PART_BYTES), whole_bytes_max=2 * PART_BYTES))
         return await objects.create(key)
 
     yield begin

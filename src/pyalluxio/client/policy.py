@@ -18,20 +18,24 @@ from __future__ import annotations
 
 import random
 from abc import ABC, abstractmethod
+from bisect import bisect_right
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
+from itertools import accumulate
 from typing import TYPE_CHECKING, ClassVar
 
 from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress, WorkerInfo
 from pyalluxio.client.official_hashes import by_capacity_hash, by_hash
-from pyalluxio.client.ownership import owner
+from pyalluxio.client.ownership import owner, ranked, slot_of
 from pyalluxio.errors import BlockHasNoCopy, Status, Unavailable
+from pyalluxio.ids import sequence_number
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
 
 READ_POLICY = "alluxio.user.ufs.block.read.location.policy"
+FILE_SHARE_OF_WORKER = 1 / 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,10 +85,39 @@ class LocalFirst(Policy):
     random: random.Random = field(default_factory=random.Random)
 
     def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:
+        return candidates[0] if len(candidates) == 1 else self.random.choice(_nearest(candidates, locality))
+
+
+@dataclass(slots=True)
+class PathOwner(Policy):
+    """LocalFirst for the blocks of one file: among the nearest workers, the one that readers ask for its path.
+
+    So one worker receives, stores and serves the whole file. A file that would take more than `FILE_SHARE_OF_WORKER`
+    of its cache goes on at the next worker in that order.
+    """
+
+    needs_usage = False
+    path: str
+
+    def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:
+        return self.pick_for(None, 0, candidates, locality)
+
+    def pick_for(
+        self, block_id: int | None, length_bytes: int, candidates: Sequence[WorkerInfo], locality: Locality
+    ) -> WorkerInfo:
         if len(candidates) == 1:
             return candidates[0]
-        nearest = min(locality.distance(worker.address) for worker in candidates)
-        return self.random.choice([one for one in candidates if locality.distance(one.address) == nearest])
+        workers = ranked(slot_of(self.path.encode()), _nearest(candidates, locality))
+        if block_id is None or not (number := sequence_number(block_id)):
+            return workers[0]
+        counts = (max(1, int(one.capacity_bytes * FILE_SHARE_OF_WORKER) // max(1, length_bytes)) for one in workers)
+        ends = list(accumulate(counts))
+        return workers[bisect_right(ends, number % ends[-1])]
+
+
+def _nearest(workers: Sequence[WorkerInfo], locality: Locality) -> list[WorkerInfo]:
+    distance = min(locality.distance(worker.address) for worker in workers)
+    return [worker for worker in workers if locality.distance(worker.address) == distance]
 
 
 @dataclass(slots=True)

@@ -267,18 +267,19 @@ class Master:
         self.watched_paths = WatchedPaths(self.file_system, self.metadata, conf)
         self.overflowed = OverflowedBlocks(self.file_system)
         self.lost_files = LostFileWatch(store, self.block_master, self.overflowed, conf)
-        self._copier = BlockCopier(
+        self.copier = BlockCopier(
             self.file_system.under_storages, self._holder_addresses, options, stored_at=self.overflowed.path
         )
         fetches = BlockFetches(options)
         self.persistence = Persistence(
             self.file_system,
             self.block_master.registry.blocks.workers_of,
-            self._copier.write,
+            self.copier.write,
             conf.duration_ms("alluxio.master.persistence.max.total.wait.time"),
             self._registration_count,
             self.overflowed.__contains__,
             conf.duration_ms("alluxio.master.persistence.append.wait.time"),
+            self._is_python_worker,
         )
         self._held_files = HeldFiles(
             self.persistence,
@@ -590,7 +591,7 @@ class Master:
         for block_id in {frozenset(blocks.workers_of(block_id)): block_id for block_id in cached}.values():
             silent_ms = began_ms - self._heard_ms(block_id)
             if 0 < silent_ms <= OVERDUE_HEARTBEATS * interval_ms:
-                if await self._copier.can_read(block_id):
+                if await self.copier.can_read(block_id):
                     continue
                 await asyncio.sleep(interval_ms / 1000)  # a firewall may let workers call masters, but not the reverse
             if self._heard_ms(block_id) < began_ms:
@@ -607,6 +608,10 @@ class Master:
 
     def _holder_addresses(self, block_id: int) -> list[Any]:
         return [location.workerAddress for location in self.block_master.locations(block_id)]
+
+    def _is_python_worker(self, worker_id: int) -> bool:
+        worker = self.block_master.registry.worker(worker_id)
+        return worker is not None and "." in worker.revision  # an official worker has the id of a commit
 
     def _registration_count(self, worker_id: int) -> int:
         worker = self.block_master.registry.worker(worker_id)

@@ -191,6 +191,12 @@ METRICS = (
     Metric("Master.FilesReverted", COUNTER, MASTER, "lost files that got their older, stored version back"),
     Metric("Master.AsyncPersistSuccess", COUNTER, MASTER, "the same as `Master.FilesPersisted`"),
     Metric("Master.AsyncPersistFileCount", COUNTER, MASTER, "the same as `Master.FilesPersisted`"),
+    Metric(
+        "Master.AsyncPersistBytesCopied",
+        COUNTER,
+        MASTER,
+        "bytes that the leader has persisted itself, for official or older workers",
+    ),
     Metric("Master.AsyncPersistFail", COUNTER, MASTER, "attempts to persist a file that failed; each is repeated"),
     Metric("Master.JobLoadSuccess", COUNTER, MASTER, "loads into the cache that succeeded"),
     Metric("Master.JobLoadFail", COUNTER, MASTER, "loads into the cache that failed, partly or completely"),

@@ -10,19 +10,23 @@ import asyncio
 import ctypes
 import gc
 import logging
+import mmap
 import os
 import pickle
 import signal
 import socket
 import sys
+from functools import partial
 from typing import NoReturn
 
 import uvloop
 
 from pyalluxio import __version__
+from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.processes.worker import worker_port
+from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.wire.server import own_user
 from pyalluxio.wire.server.options import group_mapping
 from pyalluxio.worker.leases.table import LeaseTable
@@ -30,6 +34,7 @@ from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.hit_sharing import BorrowedHits
 from pyalluxio.worker.serving.link import Link
 from pyalluxio.worker.serving.logins import LinkedLogins
+from pyalluxio.worker.serving.transfers import HostedTransfers
 from pyalluxio.worker.serving.upkeep import Reporter
 
 log = logging.getLogger("pyalluxio.processes.serving_process")
@@ -71,7 +76,11 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     leases = LeaseTable()
     if settings.leases is not None:
         leases.attach(settings.leases)
-    borrower = Borrower(link, conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes"))
+    upload_buffer.OF_THIS_PROCESS.configure(conf.size_bytes(upload_buffer.PROPERTY), conf.items(upload_buffer.FOLDERS))
+    upload_buffer.OF_THIS_PROCESS.share(memoryview(mmap.mmap(settings.upload_counters, 0)).cast("q"), settings.number)
+    transfers = HostedTransfers(link, conf, partial(channel_options, conf, streaming=True))
+    await transfers.begin()
+    borrower = Borrower(link, conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes"), transfers)
     handlers = borrower.handlers(settings.calls)
     hits = BorrowedHits(link)
     replies = await hits.replies(leases, borrower, borrower.disks)
@@ -95,12 +104,14 @@ async def _serve(link: Link, reporter: Reporter) -> None:
             disk.give_up(why)
 
     parts = [asyncio.create_task(part) for part in (reporter.run(borrower.disks), give_back_when_quiet(), stop.wait())]
+    parts.append(asyncio.create_task(transfers.run(borrower.open_lent)))
     if (read_port := server.serve_reads(replies.answer)) is not None:
         parts.append(asyncio.create_task(hits.take_links(read_port)))
     for ended in (await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED))[0]:
         ended.result()
     with worker_port.giving_up(give_up_disks):
         await server.stop(worker_port.STOP_GRACE_S)
+    await transfers.close()
     reporter.report()
 
 

@@ -23,13 +23,13 @@ class Digest(UfsWriter):
     def __init__(self, writer: UfsWriter | None = None, *, start: int = 0) -> None:
         self._writer = writer
         self.start = self.end = start
-        self._crc, self._adler = 0, 1
+        self.crc32c, self._adler = 0, 1
 
     def __str__(self) -> str:
-        return f"{self._crc:08x}{self._adler:08x}" + (f"@{self.start}" if self.start else "")
+        return f"{self.crc32c:08x}{self._adler:08x}" + (f"@{self.start}" if self.start else "")
 
     async def write(self, data: bytes | memoryview) -> None:
-        self._crc, self._adler = google_crc32c.extend(self._crc, data), zlib.adler32(data, self._adler)
+        self.crc32c, self._adler = google_crc32c.extend(self.crc32c, data), zlib.adler32(data, self._adler)
         self.end += len(data)
         if self._writer is not None:
             await self._writer.write(data)

@@ -24,7 +24,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import LeaseTable
-from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.metrics import BYTES_WRITTEN_PER_UFS, WorkerMetrics
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
 from pyalluxio.worker.rpc.extending import Extending
 from pyalluxio.worker.rpc.read_stream import ReadStreams
@@ -36,10 +36,12 @@ from pyalluxio.worker.serving.hit_sharing import BorrowedHits, SharedHits
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.logins import LinkedLogins
+from pyalluxio.worker.serving.transfers import HostedTransfers, TransferHosts
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
 from pyalluxio.worker.ufs.known_files import KnownFile, KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
+from pyalluxio.worker.uploads.upload import Uploader
 
 MOUNT_ID = 1
 TASKS_MAX = 2  # blocks that are cached at the same time
@@ -203,11 +205,13 @@ async def running_worker(
         for block in made:
             await commit(block)
 
+    hosts = TransferHosts(mount_info, None, partial(metrics.add, BYTES_WRITTEN_PER_UFS))
+    uploader = Uploader(blocks, mounts, metrics, ChannelOptions(user="tester"), hosts.anywhere)
     service = BlockWorkerService(
         blocks,
         metrics,
         reads,
-        WriteStreams(blocks, mounts, commit, commit_in_ufs, metrics),
+        WriteStreams(uploader, commit, commit_in_ufs, metrics),
         ShortCircuit(blocks, commit, metrics),
         caching,
         Extending(blocks, commit_all, may_grow, metrics),
@@ -218,11 +222,14 @@ async def running_worker(
     hits = SharedHits(blocks, reads, metrics, leases, guard, Renewals(leases, None))
     replies, counting = hits.replies, asyncio.create_task(hits.counter.run())
     if is_lent:
-        lender = Lender(handlers, reads, service.writes, mistakes.append, guard=guard, hits=hits)
+        lender = Lender(handlers, reads, service.writes, mistakes.append, guard=guard, hits=hits, hosts=hosts)
         ends = socket.socketpair()
         links = [Link(ends[0], partial(lender.answer, no_upkeep)), Link(ends[1])]
         calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
-        borrower = Borrower(links[1], reads.chunk_bytes_max)
+        transfers = HostedTransfers(links[1], None, ChannelOptions)
+        await transfers.begin()
+        borrower = Borrower(links[1], reads.chunk_bytes_max, transfers)
+        transferring = asyncio.create_task(transfers.run(borrower.open_lent))
         replies = await BorrowedHits(links[1]).replies(leases, borrower, borrower.disks)
         handlers, borrower.replies = borrower.handlers(calls), replies
     server = Server("127.0.0.1", 0, handlers, engine=ASYNCIO, options=options, direct_port=0 if has_links else None)
@@ -240,6 +247,9 @@ async def running_worker(
         await caching.close()
         await server.stop(0.2)
         await reads.fetches.close()
+        if is_lent:
+            await transfers.close()
+            transferring.cancel()
         for link in links:
             link.close()
             await link.until_answered(30)

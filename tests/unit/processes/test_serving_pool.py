@@ -23,6 +23,7 @@ from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.serving import upkeep
 from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.lending import Lender
+from pyalluxio.worker.serving.transfers import TransferHosts
 from tests.support.configuration import conf_of
 from tests.support.ports import free_port
 from tests.support.waiting import until
@@ -40,7 +41,13 @@ async def hits(tmp_path: Path) -> AsyncIterator[SharedHits]:
 def pool_of_one(hits: SharedHits | None = None) -> ServingPool:
     conf = Configuration(role="worker").with_overrides({"alluxio.worker.bind.host": "127.0.0.1"})
     settings = Settings(conf, Port(free_port(), True, None), [], (700, 10, 10))
-    return ServingPool(1, settings, Lender([], NO_STREAMS, NO_STREAMS, pytest.fail, hits=hits), CallTimes(), dict)  # type: ignore[arg-type]
+    return ServingPool(
+        1,
+        settings,
+        Lender([], NO_STREAMS, NO_STREAMS, pytest.fail, hits=hits, hosts=TransferHosts(None, None, None)),
+        CallTimes(),
+        dict,
+    )  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(("cpus", "count"), [(1, 1), (2, 2), (96, 4)])

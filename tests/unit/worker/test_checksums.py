@@ -51,9 +51,10 @@ from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.mending import Mender
 from pyalluxio.worker.store import DirectorySpec
-from pyalluxio.worker.ufs.head_starts import append_block
 from pyalluxio.worker.ufs.known_files import KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
+from pyalluxio.worker.uploads.transfer import LocalTransfer
+from pyalluxio.worker.uploads.upload import Upload
 from tests.support import archives
 from tests.support.waiting import until
 from tests.support.worker.damage import flip
@@ -177,8 +178,10 @@ async def test_damage_without_a_good_copy_is_an_error_and_the_block_stays(worker
         flip(worker.folder / str(A), SPAN_BYTES)
     with pytest.raises(DataLoss, match=f"Block {A} of /file is damaged: the piece at byte {SPAN_BYTES} "):
         await one.read_block(A, 0, len(CONTENT))
+    transfer = LocalTransfer(None, None, None)
+    transfer.write = lambda data: pytest.fail("damaged bytes would be stored")
     with pytest.raises(DataLoss):
-        await append_block(one.blocks, A, lambda data: pytest.fail("damaged bytes would be stored"))
+        await Upload(one.blocks, None, transfer).append_block(A)
     with pytest.raises(DataLoss):
         request = pb.CacheRequest(block_id=A, length=len(CONTENT), source_host="127.0.0.1", source_port=one.server.port)
         await empty.unary("Cache", request)

@@ -16,7 +16,7 @@ from pyalluxio.ids import BlockId
 from pyalluxio.wire.gen import block_link_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.rpc.service import BLOCK_LINKS
-from pyalluxio.worker.ufs import head_starts
+from pyalluxio.worker.uploads import head_starts
 from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 

@@ -19,8 +19,9 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.ufs.publishing import Publisher
-from pyalluxio.worker.ufs.ufs_file import UfsFile
 from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
+from pyalluxio.worker.uploads.transfer import LocalTransfer
+from pyalluxio.worker.uploads.upload import Uploader
 
 FILE_ID = 33554431
 
@@ -68,7 +69,7 @@ async def write(master: Master, data: bytes = b"12345") -> None:
 
     mounts = UfsMounts(mount_info)
     blocks: LocalBlocks = Mock(spec=["waiting_writers"])
-    streams = WriteStreams(blocks, mounts, unused, unused, WorkerMetrics(), master.ask)
+    streams = WriteStreams(Uploader(blocks, mounts, WorkerMetrics(), None), unused, unused, WorkerMetrics(), master.ask)
     assert [reply async for reply in streams.write_block(requests(), None)] == []
 
 
@@ -101,15 +102,15 @@ async def test_a_refused_file_leaves_nothing(tmp_path: Path, step: int) -> None:
 
 async def test_a_file_is_reported_although_its_client_dies(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The storage completes a request that was sent. Unknown to the master, the object would outlive its file."""
-    master, publish = Master(tmp_path), UfsFile._publish
+    master, publish = Master(tmp_path), LocalTransfer.close
 
-    async def publish_for_a_dead_client(file: UfsFile, published: Any) -> str | None:
-        content_hash = await publish(file, published)
+    async def publish_for_a_dead_client(file: LocalTransfer, condition: Any) -> str | None:
+        content_hash = await publish(file, condition=condition)
         writing.cancel()
         await asyncio.sleep(0)  # the storage's reply is on its way
         return content_hash
 
-    monkeypatch.setattr(UfsFile, "_publish", publish_for_a_dead_client)
+    monkeypatch.setattr(LocalTransfer, "close", publish_for_a_dead_client)
     writing = asyncio.create_task(write(master))
     with pytest.raises(asyncio.CancelledError):
         await writing

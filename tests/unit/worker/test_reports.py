@@ -23,7 +23,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters import heartbeat as heartbeat_module
 from pyalluxio.worker.masters.heartbeat import ReportSettings
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
-from pyalluxio.worker.masters.persist import TASKS_MAX, Persister
+from pyalluxio.worker.masters.persist import LARGE_TASKS_MAX, Persister
 from pyalluxio.worker.masters.pins import PinList
 from pyalluxio.worker.masters.reporting import BURST_BLOCKS, REREGISTER_WAIT_S, Reporting
 from pyalluxio.worker.masters.writers_pins import ASK_AFTER_S, ASK_AGAIN_S, UNFINISHED_S_MAX
@@ -31,6 +31,7 @@ from pyalluxio.worker.metrics import BYTES_READ_REMOTE, BYTES_WRITTEN_PER_UFS, W
 from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.ufs.shared_folder import SharedFolder
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+from pyalluxio.worker.uploads.upload import Uploader
 from tests.support.configuration import conf_of
 from tests.support.waiting import until
 from tests.support.worker.fake_master import FakeMaster, running_master
@@ -366,7 +367,15 @@ async def persisting(tmp_path: Path) -> AsyncIterator[tuple[FakeMaster, LocalBlo
     async with reporting(tmp_path) as (master, link, blocks, _):
         master.ufs = str(ufs)
         mounts = UfsMounts(link.mount_info)
-        persister = Persister(link, lambda: 77, blocks, mounts, WorkerMetrics(), interval_s=0.01, timeout_s=5)
+        persister = Persister(
+            link,
+            lambda: 77,
+            Uploader(blocks, mounts, WorkerMetrics(), None),
+            None,
+            WorkerMetrics(),
+            interval_s=0.01,
+            timeout_s=5,
+        )
         persister.start()
         yield master, blocks, persister, ufs
         await persister.close()
@@ -395,7 +404,7 @@ def unpublished(ufs: Path) -> Path:
 def either_size(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Small and large files are written in different ways."""
     if request.param == "in parts":
-        monkeypatch.setattr("pyalluxio.worker.masters.persist._COPY_BYTES", 4)
+        monkeypatch.setattr("pyalluxio.worker.masters.persist.SMALL_BYTES_MAX", 4)
 
 
 @pytest.mark.usefixtures("either_size")
@@ -498,7 +507,7 @@ async def test_an_unexpected_error_costs_one_file_an_attempt(tmp_path: Path, mon
     async with persisting(tmp_path) as (master, blocks, persister, ufs):
         await put(blocks, A, b"data")
         ordered = order(master, ufs, [A], 4)
-        errors = [KeyError("Contents")] * TASKS_MAX
+        errors = [KeyError("Contents")] * LARGE_TASKS_MAX
         persist = persister.persist
 
         async def persist_with_errors(order: PersistOrder) -> str | None:
@@ -507,7 +516,7 @@ async def test_an_unexpected_error_costs_one_file_an_attempt(tmp_path: Path, mon
             return await persist(order)
 
         monkeypatch.setattr(persister, "persist", persist_with_errors)
-        monkeypatch.setattr("pyalluxio.worker.masters.persist.RETRY", RetryPolicy.counted(TASKS_MAX + 1, 0, 0))
+        monkeypatch.setattr("pyalluxio.worker.masters.persist.RETRY", RetryPolicy.counted(LARGE_TASKS_MAX + 1, 0, 0))
         async with in_background(persister.run()):
             await until(lambda: master.persisted)
         assert not errors and unpublished(ufs).read_bytes() == b"data"

@@ -34,8 +34,6 @@ if TYPE_CHECKING:
 RESERVE_BYTES_MIN, RESERVE_MORE_BYTES_MAX = 1 << 20, 8 << 20
 # Another program may take the space that the worker has freed on a full disk.
 FULL_DISK_ATTEMPTS_MAX = 4
-# Commands to copy are too small for flow control, so the writer waits for the worker after this many bytes.
-COPY_AHEAD_BYTES_MAX = 16 << 20
 
 
 class WriteLimits(NamedTuple):
@@ -53,11 +51,13 @@ class Space(NamedTuple):
     planned_bytes  its length if `file_bytes` is known, else what it probably will not exceed
     file_bytes     the length of its file, if that is known
     full_bytes     the block size of its file
+    uploads_early  it is the first one of a file that its worker should upload while it is being written
     """
 
     planned_bytes: int
     file_bytes: int | None = None
     full_bytes: int = sys.maxsize
+    uploads_early: bool = False
 
 
 class BlockWriter(Protocol):
@@ -83,8 +83,8 @@ class RemoteWriter:
         self._limits = limits
         self.position = 0
         self.content_hash: str | None = None
-        self._source_id: int | None = None  # the block that the worker has open
-        self._confirmed = 0
+        self.carries_blocks = False  # see `worker/rpc/receiving.py`
+        self.block_error = ""  # of the latest carried block, as of the latest `confirm`
         self._crc = 0  # of all chunks
         self._is_compared = False  # official and older workers ignore it
 
@@ -111,7 +111,7 @@ class RemoteWriter:
 
     async def write(self, data: memoryview) -> None:
         """Send bytes; returns once flow control has taken them."""
-        size, self._source_id = self._limits.chunk_bytes, None
+        size = self._limits.chunk_bytes
         async with self._sending():
             for start in range(0, len(data), size):
                 part = data[start : start + size]
@@ -120,37 +120,12 @@ class RemoteWriter:
                 await self._stream.write(frames.write_request_header(len(part)), part)
                 self.position += len(part)
 
-    async def copy(self, data: memoryview, block_id: int, offset: int) -> None:
-        """Append bytes that are also at `offset` in an unfinished block of this worker, which reads them from there.
-
-        The first call for each block waits until the worker has opened it; if it cannot, the bytes are sent.
-        """
-        end = self.position + len(data)
-        waits = block_id != self._source_id or end - self._confirmed > COPY_AHEAD_BYTES_MAX
-        command = block_worker_pb2.WriteRequestCommand(
-            type=self._command.type,
-            id=self._command.id,
-            offset=self.position,
-            flush=waits,
-            fromBlock=block_worker_pb2.Block(
-                block_id=block_id, offset_in_file=offset, length=len(data), crc32c=crc32c(data)
-            ),
-        )
-        async with self._sending():
-            await self._stream.write(block_worker_pb2.WriteRequest(command=command))
-            if waits:
-                self._confirmed = await self._written_to()
-        if waits and self._confirmed != end:
-            await self.write(data)
-        else:
-            self._source_id, self.position = block_id, end
-
     async def copy_stored(self, file_id: int, length_bytes: int) -> int:
         """Begin with as much of the file that this one extends as the storage can copy; return how much that is."""
         whole = block_worker_pb2.Block(block_id=file_id, length=length_bytes)
         async with self._sending():
             await self._stream.write(self._repeated_command(offset=0, flush=True, fromBlock=whole))
-            self.position = self._confirmed = await self._written_to()
+            self.position = await self._written_to()
         return self.position
 
     @asynccontextmanager
@@ -172,6 +147,7 @@ class RemoteWriter:
         if reply is None:
             raise Unavailable(f"The worker ended the stream at byte {self.position}, before it was closed.")
         self._is_compared = reply.comparesChecksums
+        self.carries_blocks, self.block_error = reply.carriesBlocks, reply.blockError
         return int(reply.offset)
 
     def _repeated_command(self, **changes: Any) -> Any:
@@ -185,11 +161,11 @@ class RemoteWriter:
         if self.position:
             await self.confirm(self._limits.flush_timeout_s)
 
-    async def confirm(self, timeout_s: float) -> None:
-        """Flush, and wait for the worker's answer also if nothing was sent."""
+    async def confirm(self, timeout_s: float, **fields: Any) -> None:
+        """Flush, and wait for the worker's answer also if nothing was sent. `fields` go into that command."""
         try:
             async with RunningTimeout(timeout_s):
-                await self._stream.write(self._repeated_command(offset=self.position, flush=True))
+                await self._stream.write(self._repeated_command(offset=self.position, flush=True, **fields))
                 while await self._written_to() != self.position:
                     pass
         except AlluxioError as error:
@@ -278,6 +254,7 @@ def block_command(block_id: int, *, tier: int, medium: str, pin: bool, space: Sp
         pin_on_create=pin,
         space_to_reserve=space.planned_bytes,
         fileBytes=space.file_bytes,
+        uploadsEarly=space.uploads_early or None,
     )
 
 
@@ -323,7 +300,6 @@ class LocalBlockWriter:
         self._limits = limits
         self._count = count
         self.position = 0
-        self.is_source = False  # for `RemoteWriter.copy`
         self.is_refused = False  # the worker has no more space and has dropped the block; see `pass_to`
         self._checksums: Checksums | None = None  # official and older workers take none
 
@@ -350,6 +326,7 @@ class LocalBlockWriter:
             space_to_reserve=space.planned_bytes if space.file_bytes else min(space.planned_bytes, RESERVE_BYTES_MIN),
             plannedBytes=space.planned_bytes,
             fileBytes=space.file_bytes,
+            uploadsEarly=space.uploads_early or None,
             medium_type=medium,
             pin_on_create=pin,
         )
@@ -373,7 +350,7 @@ class LocalBlockWriter:
             stream.cancel()
             raise
         writer = cls(stream, request, descriptor, limits, count)
-        writer.is_source, writer._full_bytes = reply.isSource, space.full_bytes
+        writer._full_bytes = space.full_bytes
         writer._checksums = Checksums() if reply.takesChecksums else None
         return writer
 

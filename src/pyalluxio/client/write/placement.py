@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
-from pyalluxio.client.policy import Policy, worker_for_block
+from pyalluxio.client.policy import LocalFirst, PathOwner, Policy, worker_for_block
 from pyalluxio.errors import AlluxioError, Status, from_status
 from pyalluxio.retry import RESTARTING, TRANSIENT, Retry, RetryPolicy, is_retryable
 
@@ -51,7 +51,7 @@ class Placement:
     def __init__(
         self, context: Context, settings: Settings, path: str, policy: Policy, avoid: Collection[WorkerAddress]
     ) -> None:
-        self.policy = policy
+        self.policy = PathOwner(path) if type(policy) is LocalFirst else policy
         self.failed = set(avoid)
         self.can_start_over = False
         self._context = context

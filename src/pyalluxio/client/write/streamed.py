@@ -6,8 +6,10 @@
 
 Each replica of a block has its own stream, or on the worker's host its own file. A full block is flushed at once and
 committed when the file is closed: committed earlier, it could be evicted before the file is complete. Only the oldest
-of very many blocks are committed earlier, since each holds a stream open. If the worker that stores the file has the
-block in memory on this host, it reads the bytes from there, and they are not sent a second time.
+of very many blocks are committed earlier, since each holds a stream open.
+
+A replica on the worker that stores the file needs neither: the file's stream carries it along. By default that is
+every block, so each byte travels once. Official workers and those before 0.5 get the bytes twice.
 
 A full worker lets the writer wait until other files are persisted. If that cannot help, a block of an ASYNC_THROUGH
 file is sent as a stream, and the worker puts it into the under storage.
@@ -20,10 +22,10 @@ import logging
 from collections.abc import Awaitable, Sequence
 from enum import Enum
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pyalluxio.client.write.block_writer import BlockWriter, LocalBlockWriter, RemoteWriter, Space, block_command
-from pyalluxio.errors import AlluxioError, ResourceExhausted, Unimplemented
+from pyalluxio.errors import AlluxioError, ResourceExhausted, Unavailable, Unimplemented
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress
@@ -53,7 +55,6 @@ class StreamedWrite:
         self._current: list[_Replica] = []  # of the block that is being filled
         self._filled: list[list[_Replica]] = []  # of the full blocks that are not committed yet
         self._storage: StorageStream | None = None
-        self._source_id: int | None = None  # the latest block, if the worker that stores the file can read it
 
     @property
     def may_be_stored(self) -> bool:
@@ -69,14 +70,14 @@ class StreamedWrite:
         """Append bytes."""
         storage, block_size = await self.open_storage(), self._attempt.block_size_bytes
         while data:
-            part, offset = data, self.position % block_size
+            offset = self.position % block_size
+            part = data[: block_size - offset]
             if self.state is State.CACHING:
-                part = data[: block_size - offset]
-                await self._caching(self._write_to_block(part))
-            if storage is not None and self._source_id is not None:
-                await storage.copy(part, self._source_id, offset)
-            elif storage is not None:
+                await self._caching(self._write_to_block(part, offset))
+            if storage is not None:
                 await storage.write(part)
+                if offset + len(part) == block_size:
+                    await self._caching(storage.end_block())
             self.position += len(part)
             data = data[len(part) :]
 
@@ -93,6 +94,7 @@ class StreamedWrite:
         storage = await self.open_storage()
         if storage is None:
             return None
+        await self._caching(storage.end_block())
         await storage.prepare()
         self.state = State.PUBLISHING
         return await storage.publish()
@@ -107,18 +109,18 @@ class StreamedWrite:
         try:
             await step
         except AlluxioError as error:
-            if not self._attempt.options.is_through:
+            if not self._attempt.options.is_through or (self._storage is not None and self._storage.has_failed):
                 raise
             path = self._attempt.file.path
             log.warning("%s is written to the under storage only, caching it failed: %s", path, error)
             self.state = State.UNCACHED
             self._cancel_blocks()
 
-    async def _write_to_block(self, part: memoryview) -> None:
-        if not self._current:
+    async def _write_to_block(self, part: memoryview, offset: int) -> None:
+        if not offset:
             await self._open_block()
         await _all([replica.write(part) for replica in self._current])
-        if (self.position + len(part)) % self._attempt.block_size_bytes == 0:
+        if offset + len(part) == self._attempt.block_size_bytes:
             await _all([replica.flush() for replica in self._current])
             self._filled.append(self._current)
             self._current = []
@@ -130,17 +132,24 @@ class StreamedWrite:
         attempt, options = self._attempt, self._attempt.options
         number = self.position // attempt.block_size_bytes
         block_id = await attempt.block_id(number, may_begin_again=number == 0 and self._storage is None)
-        space, self._source_id = self._space(), None
-        while len(self._current) < options.replicas:
-            is_first = not self._current
+        space, storage, used = self._space(), self._storage, list["WorkerAddress"]()
+
+        async def open_on(address: WorkerAddress) -> _Replica | StorageStream:
+            # The file's stream is not asked here, where a silent worker is left: that would end the file.
+            if storage is not None and storage.carries_blocks_to(address):
+                return storage
+            return await _Replica.open(attempt, block_id, space, address)
+
+        while len(used) < options.replicas:
+            is_first = not used
             overflow = partial(_Replica.overflowing, attempt, block_id, space)
             try:
                 replica = await attempt.workers.open(
-                    partial(_Replica.open, attempt, block_id, space),
+                    open_on,
                     attempt.block_size_bytes,
                     least_bytes=1 if space.file_bytes is None else space.file_bytes - self.position,
                     block_id=block_id,
-                    used=[replica.address for replica in self._current],
+                    used=used,
                     is_needed=is_first and not options.is_through,
                     survives_restart=number == 0 and not attempt.workers.can_start_over,
                     when_full=overflow if is_first and options.may_overflow else None,
@@ -148,25 +157,35 @@ class StreamedWrite:
             except AlluxioError as error:
                 if is_first:
                     raise
-                log.warning("Block %d has %d of %d copies: %s", block_id, len(self._current), options.replicas, error)
+                log.warning("Block %d has %d of %d copies: %s", block_id, len(used), options.replicas, error)
                 return
-            self._current.append(replica)
-            if self._storage is not None and self._storage.address == replica.address and replica.is_source:
-                self._source_id = block_id
+            if isinstance(replica, _Replica):
+                self._current.append(replica)
+            elif refusal := await replica.begin_block(_command_of(attempt, block_id, space)):
+                attempt.workers.failed.add(replica.address)
+                if is_first and not await attempt.workers.has_other_workers():
+                    raise ResourceExhausted(refusal)
+                continue
+            used.append(replica.address)
 
     def _space(self) -> Space:
         """Return the space for the block that begins at the position."""
         attempt, expected_bytes = self._attempt, self._attempt.expected_bytes
         planned_bytes = min(attempt.block_size_bytes, attempt.settings.reserve_bytes)
         if expected_bytes is None or expected_bytes <= self.position:
-            return Space(planned_bytes, None, attempt.block_size_bytes)
-        return Space(min(planned_bytes, expected_bytes - self.position), expected_bytes, attempt.block_size_bytes)
+            expected_bytes = None
+        else:
+            planned_bytes = min(planned_bytes, expected_bytes - self.position)
+        options = attempt.options
+        # With several replicas it is not known yet which worker is going to persist the file.
+        is_early = options.may_overflow and not options.persistence_wait_ms and options.replicas == 1
+        return Space(planned_bytes, expected_bytes, attempt.block_size_bytes, is_early and not self.position)
 
     def _cancel_blocks(self) -> None:
         for block in (*self._filled, self._current):
             for replica in block:
                 replica.cancel()
-        self._filled, self._current, self._source_id = [], [], None
+        self._filled, self._current = [], []
 
 
 class _Replica:
@@ -212,11 +231,6 @@ class _Replica:
         attempt.check_may_overflow()
         return cls(attempt, block_id, space, address, await _block_stream(attempt, block_id, space, address))
 
-    @property
-    def is_source(self) -> bool:
-        """Whether its worker can read the bytes from the unfinished block."""
-        return isinstance(self._writer, LocalBlockWriter) and self._writer.is_source
-
     async def write(self, data: memoryview) -> None:
         attempt, writer = self._attempt, self._writer
         with attempt.workers.step(self.address, attempt.limits.data_timeout_s):
@@ -246,9 +260,14 @@ class _Replica:
 
 
 async def _block_stream(attempt: Attempt, block_id: int, space: Space, address: WorkerAddress) -> RemoteWriter:
+    return await RemoteWriter.open(
+        attempt.context.channel(address), _command_of(attempt, block_id, space), attempt.limits
+    )
+
+
+def _command_of(attempt: Attempt, block_id: int, space: Space) -> Any:
     tier, medium = attempt.settings.defaults.write_tier, attempt.settings.target_media
-    command = block_command(block_id, tier=tier, medium=medium, pin=attempt.options.may_overflow, space=space)
-    return await RemoteWriter.open(attempt.context.channel(address), command, attempt.limits)
+    return block_command(block_id, tier=tier, medium=medium, pin=attempt.options.may_overflow, space=space)
 
 
 class StorageStream:
@@ -258,7 +277,9 @@ class StorageStream:
         self._workers = attempt.workers
         self._limits = attempt.limits
         self.address = address
+        self.has_failed = False  # itself, while it began or ended a block
         self._writer = writer
+        self._has_block = False
 
     @classmethod
     async def open(cls, attempt: Attempt) -> StorageStream:
@@ -273,10 +294,27 @@ class StorageStream:
         with self._workers.step(self.address, self._limits.data_timeout_s):
             await self._writer.write(data)
 
-    async def copy(self, data: memoryview, block_id: int, offset: int) -> None:
-        """Append bytes that the worker has at `offset` in an unfinished block."""
-        with self._workers.step(self.address, self._limits.data_timeout_s):
-            await self._writer.copy(data, block_id, offset)
+    def carries_blocks_to(self, address: WorkerAddress) -> bool:
+        return address == self.address and self._writer.carries_blocks
+
+    async def begin_block(self, command: Any) -> str:
+        """Let the worker cache the following bytes as a block, too; return its reason if it cannot."""
+        refusal = await self._ask(beginsBlock=command)
+        self._has_block = not refusal
+        return refusal
+
+    async def end_block(self) -> None:
+        """Commit the block that was begun, if any. Raises Unavailable if it has failed; the file can go on then."""
+        had_block, self._has_block = self._has_block, False
+        if had_block and (reason := await self._ask(endsBlock=True)):
+            raise Unavailable(reason)
+
+    async def _ask(self, **fields: Any) -> str:
+        self.has_failed = True
+        with self._workers.step(self.address, self._limits.flush_timeout_s):
+            await self._writer.confirm(self._limits.flush_timeout_s, **fields)
+        self.has_failed = False
+        return self._writer.block_error
 
     async def flush(self) -> None:
         with self._workers.step(self.address, self._limits.flush_timeout_s):

@@ -2,9 +2,11 @@
 
 A Python worker asks for work with every heartbeat of its own service, writes a file under a temporary name that is
 derived from its id, and reports it. The master then gives the file its final name, under a lock on the path, and
-records that. So a concurrent rename or delete never leaves a file under its old name. Official workers cannot persist:
-the master itself reads files from them whose blocks only they have, a few at a time, and also files with blocks that no
-worker had space for.
+records that. So a concurrent rename or delete never leaves a file under its old name.
+
+The worker with all blocks gets the file. If they are scattered, the worker of the first reads the others from its
+peers. Official workers cannot persist, and those before 0.5 cannot do that, so in such a cluster the master itself
+copies these files, a few at a time. It also writes empty files.
 
 In a bucket a rename is a copy, so there the worker stores the file under its own key, with the leader's permission
 (`publications.py`). Only workers of release 0.2 use the temporary name there. Either way the storage decides the
@@ -28,8 +30,9 @@ from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, ReadOnly
 from pyalluxio.journal.entries import TO_BE_PERSISTED, PublicationEntry
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import append, conflicts, older_version, persist_done, write_through
+from pyalluxio.master.ops import append, checks, conflicts, older_version, persist_done, write_through
 from pyalluxio.master.ops.changes import Operation, Planned
+from pyalluxio.master.ops.complete_file import TEMPORARY_FOLDER
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Kind, Publication
@@ -110,6 +113,7 @@ class Order(Struct, frozen=True):
     """A file that a worker should write to `temp_ufs_path`: its blocks, in order.
 
     ufs_path  its key in a bucket, where a worker that is able to stores it instead; "" elsewhere
+    is_scattered  the worker lacks some blocks; those in `overflowed_ids` are in the under storage
     """
 
     file_id: int
@@ -118,6 +122,8 @@ class Order(Struct, frozen=True):
     mount_id: int
     inode: Inode
     ufs_path: str = ""
+    is_scattered: bool = False
+    overflowed_ids: tuple[int, ...] = ()
 
 
 class OwnTask(Struct, frozen=True):
@@ -152,6 +158,7 @@ class Persistence:
         registration_count: Callable[[int], int] = lambda worker_id: 1,
         is_stored: Callable[[int], bool] = lambda block_id: False,
         append_wait_ms: int = 0,
+        is_python: Callable[[int], bool] = lambda worker_id: False,
     ) -> None:
         """
         holders  the live workers that have a block
@@ -159,7 +166,10 @@ class Persistence:
                             have restarted, and then it knows no assignments
         is_stored  whether a block is stored separately in the under storage, because no worker had space for it
         append_wait_ms  how long appended bytes wait for further ones
+        is_python  whether a worker is going to ask for work, if it has not yet
         """
+        self._is_python = is_python
+        self._reading_peers: set[int] = set()
         self._append_wait_ms = append_wait_ms
         self._master = master
         self._holders = holders
@@ -450,6 +460,7 @@ class Persistence:
         failed: Mapping[int, str] = _NO_FAILURES,
         *,
         keeps_encryption: bool = True,
+        reads_peers: bool = False,
     ) -> list[Order]:
         """Record the files that a worker has written or failed to write; return those to write next."""
         for file_id, why in failed.items():
@@ -465,6 +476,7 @@ class Persistence:
         now_ms = self._now_ms()
         self._asked_ms[worker_id] = now_ms
         (self._dropping_keys.discard if keeps_encryption else self._dropping_keys.add)(worker_id)
+        (self._reading_peers.add if reads_peers else self._reading_peers.discard)(worker_id)
         registrations = self._registration_count(worker_id)
         if self._registrations.get(worker_id) != registrations:
             self._registrations[worker_id] = registrations
@@ -480,13 +492,17 @@ class Persistence:
                 inode = self._waiting(context.tx.get(INODES, file_id), file_id)
                 if inode is None or not inode.block_ids or not self._is_able(worker_id, inode):
                     return None
-                if any(worker_id not in self._holders(block_id) for block_id in inode.block_ids):
-                    able = (one for one in self._holders(inode.block_ids[0]) if self._is_able(one, inode))
-                    if (other := next(able, worker_id)) != worker_id:
-                        self._queue.offer(file_id, other)
+                uploaders = self._uploaders_of(inode) or set()
+                if worker_id not in uploaders:
+                    if uploaders:
+                        self._queue.offer(file_id, min(uploaders))
                     return None
                 mount_id, temp_path, ufs_path = self._places_of(context, inode)
-                orders[file_id] = Order(file_id, inode.block_ids, temp_path, mount_id, inode, ufs_path)
+                lacking = [block_id for block_id in inode.block_ids if worker_id not in self._holders(block_id)]
+                overflowed = tuple(filter(self._is_stored, lacking))
+                orders[file_id] = Order(
+                    file_id, inode.block_ids, temp_path, mount_id, inode, ufs_path, bool(lacking), overflowed
+                )
                 return inode.length_bytes
 
             return [orders[file_id] for file_id in self._queue.take(now_ms, ORDERS_MAX, wants, worker_id)]
@@ -495,12 +511,27 @@ class Persistence:
         """Return a file's mount, its temporary path, and its key if it can be stored there directly, else ""."""
         ufs_path, mount = context.mounts.resolve(inode_tree.path_of(context.tx, inode))
         temp_path = persist_path(mount.ufs_uri, persist_done.cluster_id(context), inode.id)
+        return mount.mount_id, temp_path, ufs_path if self._is_direct(context, mount.mount_id) else ""
+
+    def _is_direct(self, context: ReadContext, mount_id: int) -> bool:
         try:
-            is_bucket = isinstance(self._master.under_storages.of_mount(mount.mount_id), ObjectUfs)
+            is_bucket = isinstance(self._master.under_storages.of_mount(mount_id), ObjectUfs)
         except AlluxioError:
             is_bucket = False  # the attempt reports why it cannot be opened
-        is_direct = is_bucket and features.is_on(context.tx, features.Feature.DIRECT_PERSISTENCE)
-        return mount.mount_id, temp_path, ufs_path if is_direct else ""
+        return is_bucket and features.is_on(context.tx, features.Feature.DIRECT_PERSISTENCE)
+
+    def early_place(self, context: ReadContext, path: str) -> str | None:
+        """Return the key of an incomplete file if its upload may begin: not if a name says that it will be renamed.
+
+        Raises:   the refusal of a storage that may not be written.
+        """
+        path = paths.without_mark(path)
+        if TEMPORARY_FOLDER.search(path) or any(part in path for part in context.settings.persistence_blacklist):
+            return None
+        checks.check_writable_mount(context, path)
+        checks.check_ufs_mode(context, path, "Writing")
+        ufs_path, mount = context.mounts.resolve(path)
+        return ufs_path if self._is_direct(context, mount.mount_id) else None
 
     def _task_of(self, context: ReadContext, inode: Inode) -> OwnTask:
         mount_id, temp_path, ufs_path = self._places_of(context, inode)
@@ -570,7 +601,7 @@ class Persistence:
     # --- the master's own ------------------------------------------------------------------------------------------
 
     def _start_own(self) -> None:
-        """Start writing files that no worker can: those of official workers, of several workers, and empty ones."""
+        """Start writing files that no worker can."""
         free = OWN_TASKS_MAX - len(self._own)
         if free <= 0:
             return
@@ -578,6 +609,7 @@ class Persistence:
         for worker_id in [one for one, asked_ms in self._asked_ms.items() if now_ms - asked_ms > ASKED_WITHIN_MS]:
             del self._asked_ms[worker_id]
             self._dropping_keys.discard(worker_id)
+            self._reading_peers.discard(worker_id)
             self._registrations.pop(worker_id, None)
             # Other workers may have the same blocks; a file that is written twice is published once.
             self._queue.release(worker_id)
@@ -586,7 +618,7 @@ class Persistence:
 
             def wants(file_id: int) -> int | None:
                 inode = self._waiting(context.tx.get(INODES, file_id), file_id)
-                if inode is None or self._has_able_worker(inode):
+                if inode is None or self._is_left_to_workers(inode):
                     return None
                 tasks[file_id] = self._task_of(context, inode)
                 return inode.length_bytes
@@ -604,16 +636,27 @@ class Persistence:
         self._has_room.set()
         _log_mistake(task)
 
-    def _has_able_worker(self, inode: Inode) -> bool:
-        """Return whether one worker that can persist has every block, or a block cannot be read now."""
-        common: set[int] | None = None
-        for block_id in inode.block_ids:
-            holders = set(self._holders(block_id))
-            if not holders and not self._is_stored(block_id):
+    def _is_left_to_workers(self, inode: Inode) -> bool:
+        if not inode.block_ids:
+            return False
+        if (uploaders := self._uploaders_of(inode)) is None or uploaders:
+            return True
+        holders = {one for block_id in inode.block_ids for one in self._holders(block_id)}
+        return any(one not in self._asked_ms and self._is_python(one) for one in holders)
+
+    def _uploaders_of(self, inode: Inode) -> set[int] | None:
+        """Return the workers that suit a file best; None if it waits for a block that cannot be read now."""
+        holders = [self._holders(block_id) for block_id in inode.block_ids]
+        for block_id, of_block in zip(inode.block_ids, holders, strict=True):
+            if not of_block and not self._is_stored(block_id):
                 self._report_missing(inode, block_id)
-                return True  # the master could not read it either: wait until the worker returns
-            common = holders if common is None else common & holders
-        return common is not None and any(self._is_able(one, inode) for one in common)
+                return None
+        with_all = set(holders[0]).intersection(*holders)
+        if able := {one for one in with_all if self._is_able(one, inode)}:
+            return able
+        if with_all and all(one not in self._asked_ms and self._is_python(one) for one in with_all):
+            return set()  # one of them is about to ask; if they are silent, no peer could read them either
+        return next(filter(None, map(self._reading_peers.intersection, holders)), self._reading_peers)
 
     def _is_able(self, worker_id: int, inode: Inode) -> bool:
         may_drop_key = worker_id in self._dropping_keys and append.extended_object(inode) is not None

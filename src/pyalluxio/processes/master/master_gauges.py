@@ -201,6 +201,7 @@ def own_counters(master: Master) -> dict[str, float]:
         **job_counters(master.jobs.totals),
         "Master.AbsentCacheHits": syncs.absent_hits,
         "Master.AbsentCacheMisses": syncs.absent_misses,
+        "Master.AsyncPersistBytesCopied": master.copier.copied_bytes,
         "Master.AsyncPersistFail": master.persistence.failure_count,
         "Master.AsyncPersistFileCount": master.persistence.persisted_count,
         "Master.AsyncPersistSuccess": master.persistence.persisted_count,
@@ -235,7 +236,7 @@ def clear_counters(master: Master) -> None:
     """Set the counters of this master and of the cluster back to 0."""
     master.metrics.clear(master.clock.now_ms())
     master.call_times.clear()
-    master.persistence.persisted_count = master.persistence.failure_count = 0
+    master.persistence.persisted_count = master.persistence.failure_count = master.copier.copied_bytes = 0
     master.file_system.reverted_count = master.forgetting.forgotten_count = 0
     master.loads.clear_totals()
     master.recalls.counts = LeaseCounts()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import mmap
 import os
 import pickle
 import signal
@@ -18,12 +19,13 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 
-from pyalluxio import __version__
+from pyalluxio import __version__, system_calls
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local import handover, ready
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Settings
 from pyalluxio.retry import Retry, RetryPolicy
+from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.serving.lending import Lender
@@ -82,7 +84,14 @@ class ServingPool:
         return [process.pid for process in list(self._running)]
 
     def start(self) -> None:
-        self._tasks = [asyncio.create_task(self._keep_one(), name="serving-process") for _ in range(self._count)]
+        if not self._count:
+            return
+        descriptor = system_calls.memfd_create("upload-memory")
+        os.ftruncate(descriptor, 8 * (1 + self._count))
+        self._upload_bytes = memoryview(mmap.mmap(descriptor, 0)).cast("q")
+        upload_buffer.OF_THIS_PROCESS.share(self._upload_bytes, 0)
+        self._settings = self._settings._replace(upload_counters=descriptor)
+        self._tasks = [asyncio.create_task(self._keep_one(1 + n), name="serving-process") for n in range(self._count)]
 
     async def watch(self) -> None:
         """Raise the error of a task here; never returns."""
@@ -103,11 +112,12 @@ class ServingPool:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    async def _keep_one(self) -> None:
+    async def _keep_one(self, number: int) -> None:
         retry = Retry(RESTART)
         while not self._stopping.is_set():
             began_s = time.monotonic()
-            outcome = await self._run_one()
+            outcome = await self._run_one(self._settings._replace(number=number))
+            self._upload_bytes[number] = 0
             if self._stopping.is_set():
                 return
             self.ended_count += 1
@@ -125,14 +135,14 @@ class ServingPool:
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._stopping.wait(), pause_s)
 
-    async def _run_one(self) -> str:
+    async def _run_one(self, settings: Settings) -> str:
         """Run a process, and return how it ended. By then its locks are released."""
         try:
-            process, connection = _spawn(self._settings.leases or ())
+            process, connection = _spawn((*(settings.leases or ()), settings.upload_counters))
         except OSError as error:
             return f"A serving process could not be started: {error.strerror}"
         log.info("Started serving process %d", process.pid)
-        keeper = self._running[process] = Keeper(pickle.dumps(self._settings), self._times, self._given_up)
+        keeper = self._running[process] = Keeper(pickle.dumps(settings), self._times, self._given_up)
         link = Link(connection, partial(self._lender.answer, keeper.answer))
         closed, silent = asyncio.create_task(link.closed.wait()), asyncio.create_task(keeper.silence.until_too_long())
         try:

@@ -14,7 +14,7 @@ import gc
 import logging
 import signal
 import time
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from functools import partial
 from typing import Any
@@ -80,7 +80,7 @@ from pyalluxio.worker.masters.pins import PinList
 from pyalluxio.worker.masters.reporting import Reporting
 from pyalluxio.worker.masters.shares import ShareSync
 from pyalluxio.worker.masters.spare_replicas import SpareReplicas
-from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.metrics import BYTES_WRITTEN_PER_UFS, WorkerMetrics
 from pyalluxio.worker.rpc import copy_service
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
 from pyalluxio.worker.rpc.copy_service import CopyService
@@ -94,11 +94,13 @@ from pyalluxio.worker.rpc.short_circuit import ShortCircuit
 from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.lending import Lender
+from pyalluxio.worker.serving.transfers import TransferHosts
 from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 from pyalluxio.worker.ufs.known_files import KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+from pyalluxio.worker.uploads.upload import Uploader
 
 log = logging.getLogger(__name__)
 
@@ -222,8 +224,12 @@ async def _serve(conf: Configuration) -> None:
         on_exit.push_async_callback(peers.close)
         spares = SpareReplicas(blocks.store, peers, conf.size_bytes("alluxio.worker.block.hot.read.rate"))
         attributes = FetchedAttributes(link.report_attributes)
+        hosts = TransferHosts(link.mount_info, link.take_allowance, partial(metrics.add, BYTES_WRITTEN_PER_UFS))
+        uploader = Uploader(blocks, mounts, metrics, channel_options(conf, streaming=True), hosts.anywhere)
+        timeout_s = _timeout_s(conf, PERSIST_TIMEOUT_S)
+        persister = Persister(link, lambda: reporting.worker_id, uploader, peers.holders, metrics, timeout_s=timeout_s)
         service, cache_requests = _service(
-            conf, link, blocks, mounts, reporting, metrics, address, peers, spares, attributes
+            conf, link, uploader, persister.early.follow, reporting, metrics, address, peers, spares, attributes
         )
         on_exit.push_async_callback(service.writes.head_starts.close)
         on_exit.push_async_callback(service.reads.fetches.close)
@@ -294,6 +300,7 @@ async def _serve(conf: Configuration) -> None:
             access.guard if access else None,
             server.shares,
             hits,
+            hosts,
         )
         pool = ServingPool(process_count - 1, settings._replace(leases=renewals.shared), lender, times, blocks.given_up)
         # Once the last stream has ended: until then writers commit their blocks.
@@ -304,9 +311,6 @@ async def _serve(conf: Configuration) -> None:
 
         await _until_it_works(reporting.register, "register", pages)
         pages.status = WorkerStatus(conf, blocks, metrics, reporting, f"{address.host}:{server.port}", times)
-        persister = Persister(
-            link, lambda: reporting.worker_id, blocks, mounts, metrics, timeout_s=_timeout_s(conf, PERSIST_TIMEOUT_S)
-        )
         persister.start()
         on_exit.push_async_callback(persister.close)
         ready.announce(rpc=f"{address.host}:{server.port}", web=f"{address.host}:{web_port}")
@@ -431,8 +435,8 @@ def _open_blocks(conf: Configuration) -> LocalBlocks:
 def _service(
     conf: Configuration,
     link: MasterLink,
-    blocks: LocalBlocks,
-    mounts: UfsMounts,
+    uploader: Uploader,
+    upload_early: Callable[[int], None],
     reporting: Reporting,
     metrics: WorkerMetrics,
     address: Any,
@@ -443,6 +447,7 @@ def _service(
     async def report_changes() -> None:
         await asyncio.gather(attributes.report(), reporting.report_changes())
 
+    blocks, mounts = uploader.blocks, uploader.mounts
     ufs_blocks = UfsBlocks(mounts, KnownFiles(link), attributes)
     blocks.mend = Mender(
         blocks,
@@ -481,15 +486,15 @@ def _service(
         metrics,
         reads,
         WriteStreams(
-            blocks,
-            mounts,
+            uploader,
             reporting.commit,
             link.commit_block_in_ufs,
             metrics,
             link.ask_of_mount,
             reporting.commit_small,
+            upload_early,
         ),
-        ShortCircuit(blocks, reporting.commit, metrics),
+        ShortCircuit(blocks, reporting.commit, metrics, upload_early),
         cache_requests,
         Extending(blocks, reporting.commit_all, reporting.may_grow_files, metrics),
     )

@@ -45,6 +45,7 @@ class Settings(NamedTuple):
 
     calls  (service, name, whether it needs a channel)
     offer  the direct port of the main process, which answers unary calls anyway
+    upload_counters  the descriptor of the counters for `UploadMemory.share`, of which it has that with its `number`
     """
 
     conf: Configuration
@@ -53,6 +54,8 @@ class Settings(NamedTuple):
     gc_threshold: tuple[int, int, int]
     offer: Offer | None = None
     leases: Shared | None = None
+    upload_counters: int = -1
+    number: int = 0
 
 
 def verifier_if_secure(conf: Configuration) -> Verifier | None:

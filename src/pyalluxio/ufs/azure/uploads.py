@@ -22,7 +22,7 @@ from pyalluxio.retry import Retry
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.interface import ABSENT, Condition
 from pyalluxio.ufs.objects.obstore_objects import CONDITIONAL_RETRIES
-from pyalluxio.ufs.objects.parted_writer import PART_BYTES, Cut, PartedWriter
+from pyalluxio.ufs.objects.parted_writer import PART_BYTES, WHOLE_BYTES_MAX, Cut, PartedWriter
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 BLOCKS_MAX = 50_000
@@ -45,7 +45,7 @@ class BlobWriter(PartedWriter):
     def __init__(
         self, name: str, attributes: Attributes, put: Put, look: Callable[[], Awaitable[Headers | None]]
     ) -> None:
-        super().__init__(name, Cut(PART_BYTES, BLOCKS_GROW_AFTER), BLOCKS_MAX)
+        super().__init__(name, Cut(PART_BYTES, BLOCKS_GROW_AFTER), BLOCKS_MAX, WHOLE_BYTES_MAX)
         self._attributes = attributes
         self._put = put
         self._look = look

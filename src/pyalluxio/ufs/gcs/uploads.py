@@ -45,8 +45,7 @@ class GcsWriter(PartedWriter):
     """Uploads a file. The service decides no condition for parts, so one request takes a larger file than elsewhere."""
 
     def __init__(self, bucket: Bucket, requests: GcsRequests, key: str, attributes: Attributes) -> None:
-        super().__init__(key, GROWING, PARTS_MAX)
-        self._whole_bytes_max = UPLOADED_BYTES - 1
+        super().__init__(key, GROWING, PARTS_MAX, UPLOADED_BYTES - 1)
         self._bucket = bucket
         self._requests = requests
         self._key = key

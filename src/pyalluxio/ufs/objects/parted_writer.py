@@ -18,8 +18,8 @@ from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 PART_BYTES = 8 << 20
-# A file of up to so many parts takes one request instead: every service decides its condition, and its ETag is its MD5.
-WHOLE_PARTS_MAX = 2
+# A file of up to this length takes one request: every service decides its condition, and its ETag is its MD5.
+WHOLE_BYTES_MAX = 16 << 20
 PARTS_AT_ONCE_MAX = 16
 # A file may always send two parts at a time, unless they are this large.
 LARGE_PART_BYTES = 64 << 20
@@ -70,12 +70,12 @@ class PartedWriter(UfsWriter):
     Its `close` sends `_buffer` if `_is_whole`, else lists `_all_parts`.
     """
 
-    def __init__(self, name: str, cut: Cut, parts_max: int) -> None:
+    def __init__(self, name: str, cut: Cut, parts_max: int, whole_bytes_max: int) -> None:
         """name  of the object, for messages"""
         self._name = name
         self._cut = cut
         self._parts_max = parts_max
-        self._whole_bytes_max = max(cut.first_bytes, WHOLE_PARTS_MAX * min(cut.first_bytes, PART_BYTES))
+        self._whole_bytes_max = max(cut.first_bytes, whole_bytes_max)
         self._is_whole = True
         self._buffer = UploadBuffer()
         self._tags: list[str] = []  # of all parts that were begun; "" until one has arrived

@@ -30,7 +30,7 @@ from pyalluxio.ufs.interface import Condition, ConditionFailed
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import Stored
-from pyalluxio.ufs.objects.parted_writer import GROWING, PART_BYTES, Cut, PartedWriter
+from pyalluxio.ufs.objects.parted_writer import GROWING, PART_BYTES, WHOLE_BYTES_MAX, Cut, PartedWriter
 from pyalluxio.ufs.objects.upload_buffer import SpareParts, UploadBuffer
 from pyalluxio.ufs.s3.encryption import KeptKeys
 
@@ -66,6 +66,7 @@ class PartLimits:
     streamed             the parts of a file whose length is unknown at the beginning
     copied_bytes         for copies that cannot keep their hash, unless the file needs larger ones
     copied_max_bytes     the largest object that one request can copy
+    whole_bytes_max      the largest file that is uploaded with one request, unless its parts are larger
     """
 
     part_bytes: int = PART_BYTES
@@ -74,6 +75,7 @@ class PartLimits:
     streamed: Cut = GROWING
     copied_bytes: int = 512 * MIB
     copied_max_bytes: int = 5 << 30
+    whole_bytes_max: int = WHOLE_BYTES_MAX
 
     def of_upload(self, length_bytes: int | None) -> Cut:
         """Return the parts of a new file: equal ones if its length is known, as some services require.
@@ -138,7 +140,7 @@ class PartSums:
         self._whole = google_crc32c.extend(self._whole, data)
 
     async def add_part(self, number: int, part: UploadBuffer) -> str:
-        checksum = google_crc32c.Checksum()
+        checksum: Any = google_crc32c.Checksum()  # type: ignore[no-untyped-call]
         await part.add_to(checksum.update)
         self.of_parts[number] = base64.b64encode(checksum.digest()).decode()
         return self.of_parts[number]
@@ -198,13 +200,13 @@ class S3Writer(PartedWriter):
         self,
         objects: S3Requests,
         key: str,
-        cut: Cut,
-        parts_max: int,
+        length_bytes: int | None,
+        limits: PartLimits,
         attributes: Attributes = NO_ATTRIBUTES,
         *,
         can_copy_parts: bool = False,
     ) -> None:
-        super().__init__(key, cut, parts_max)
+        super().__init__(key, limits.of_upload(length_bytes), limits.parts_max, limits.whole_bytes_max)
         self._objects = objects
         self._key = key
         self._attributes = attributes

@@ -622,15 +622,8 @@ class S3Objects(ObstoreObjects):
         self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
     ) -> UfsWriter:
         await self._store()  # the parts depend on the service
-        limits = self._service.limits
-        return S3Writer(
-            self,
-            key,
-            limits.of_upload(length_bytes),
-            limits.parts_max,
-            attributes,
-            can_copy_parts=self._service.copies_parts,
-        )
+        service = self._service
+        return S3Writer(self, key, length_bytes, service.limits, attributes, can_copy_parts=service.copies_parts)
 
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         await self._store()

@@ -86,7 +86,7 @@ class ReadResponse(_message.Message):
     def __init__(self, chunk: _Optional[_Union[Chunk, _Mapping]] = ..., crc32c: _Optional[int] = ..., chunkChecksum: _Optional[int] = ...) -> None: ...
 
 class WriteRequestCommand(_message.Message):
-    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock", "fileBytes", "crc32c")
+    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock", "fileBytes", "crc32c", "beginsBlock", "endsBlock", "isCarried", "uploadsEarly")
     TYPE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -100,6 +100,10 @@ class WriteRequestCommand(_message.Message):
     FROMBLOCK_FIELD_NUMBER: _ClassVar[int]
     FILEBYTES_FIELD_NUMBER: _ClassVar[int]
     CRC32C_FIELD_NUMBER: _ClassVar[int]
+    BEGINSBLOCK_FIELD_NUMBER: _ClassVar[int]
+    ENDSBLOCK_FIELD_NUMBER: _ClassVar[int]
+    ISCARRIED_FIELD_NUMBER: _ClassVar[int]
+    UPLOADSEARLY_FIELD_NUMBER: _ClassVar[int]
     type: RequestType
     id: int
     offset: int
@@ -113,7 +117,11 @@ class WriteRequestCommand(_message.Message):
     fromBlock: Block
     fileBytes: int
     crc32c: int
-    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ..., fileBytes: _Optional[int] = ..., crc32c: _Optional[int] = ...) -> None: ...
+    beginsBlock: WriteRequestCommand
+    endsBlock: bool
+    isCarried: bool
+    uploadsEarly: bool
+    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ..., fileBytes: _Optional[int] = ..., crc32c: _Optional[int] = ..., beginsBlock: _Optional[_Union[WriteRequestCommand, _Mapping]] = ..., endsBlock: _Optional[bool] = ..., isCarried: _Optional[bool] = ..., uploadsEarly: _Optional[bool] = ...) -> None: ...
 
 class WriteRequest(_message.Message):
     __slots__ = ("command", "chunk")
@@ -124,16 +132,20 @@ class WriteRequest(_message.Message):
     def __init__(self, command: _Optional[_Union[WriteRequestCommand, _Mapping]] = ..., chunk: _Optional[_Union[Chunk, _Mapping]] = ...) -> None: ...
 
 class WriteResponse(_message.Message):
-    __slots__ = ("offset", "contentHash", "comparesChecksums", "isCached")
+    __slots__ = ("offset", "contentHash", "comparesChecksums", "isCached", "carriesBlocks", "blockError")
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
     COMPARESCHECKSUMS_FIELD_NUMBER: _ClassVar[int]
     ISCACHED_FIELD_NUMBER: _ClassVar[int]
+    CARRIESBLOCKS_FIELD_NUMBER: _ClassVar[int]
+    BLOCKERROR_FIELD_NUMBER: _ClassVar[int]
     offset: int
     contentHash: str
     comparesChecksums: bool
     isCached: bool
-    def __init__(self, offset: _Optional[int] = ..., contentHash: _Optional[str] = ..., comparesChecksums: _Optional[bool] = ..., isCached: _Optional[bool] = ...) -> None: ...
+    carriesBlocks: bool
+    blockError: str
+    def __init__(self, offset: _Optional[int] = ..., contentHash: _Optional[str] = ..., comparesChecksums: _Optional[bool] = ..., isCached: _Optional[bool] = ..., carriesBlocks: _Optional[bool] = ..., blockError: _Optional[str] = ...) -> None: ...
 
 class AsyncCacheRequest(_message.Message):
     __slots__ = ("block_id", "source_host", "source_port", "open_ufs_block_options", "length")
@@ -299,7 +311,7 @@ class OpenLocalBlockResponse(_message.Message):
     def __init__(self, path: _Optional[str] = ..., mayOpenOthers: _Optional[bool] = ..., takesReadBytes: _Optional[bool] = ..., socketName: _Optional[str] = ..., socketUserId: _Optional[int] = ..., ticket: _Optional[bytes] = ...) -> None: ...
 
 class CreateLocalBlockRequest(_message.Message):
-    __slots__ = ("block_id", "tier", "space_to_reserve", "only_reserve_space", "cleanup_on_failure", "medium_type", "pin_on_create", "plannedBytes", "fileBytes", "refusedBytes", "checksums")
+    __slots__ = ("block_id", "tier", "space_to_reserve", "only_reserve_space", "cleanup_on_failure", "medium_type", "pin_on_create", "plannedBytes", "fileBytes", "refusedBytes", "checksums", "uploadsEarly")
     BLOCK_ID_FIELD_NUMBER: _ClassVar[int]
     TIER_FIELD_NUMBER: _ClassVar[int]
     SPACE_TO_RESERVE_FIELD_NUMBER: _ClassVar[int]
@@ -311,6 +323,7 @@ class CreateLocalBlockRequest(_message.Message):
     FILEBYTES_FIELD_NUMBER: _ClassVar[int]
     REFUSEDBYTES_FIELD_NUMBER: _ClassVar[int]
     CHECKSUMS_FIELD_NUMBER: _ClassVar[int]
+    UPLOADSEARLY_FIELD_NUMBER: _ClassVar[int]
     block_id: int
     tier: int
     space_to_reserve: int
@@ -322,17 +335,16 @@ class CreateLocalBlockRequest(_message.Message):
     fileBytes: int
     refusedBytes: int
     checksums: bytes
-    def __init__(self, block_id: _Optional[int] = ..., tier: _Optional[int] = ..., space_to_reserve: _Optional[int] = ..., only_reserve_space: _Optional[bool] = ..., cleanup_on_failure: _Optional[bool] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., plannedBytes: _Optional[int] = ..., fileBytes: _Optional[int] = ..., refusedBytes: _Optional[int] = ..., checksums: _Optional[bytes] = ...) -> None: ...
+    uploadsEarly: bool
+    def __init__(self, block_id: _Optional[int] = ..., tier: _Optional[int] = ..., space_to_reserve: _Optional[int] = ..., only_reserve_space: _Optional[bool] = ..., cleanup_on_failure: _Optional[bool] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., plannedBytes: _Optional[int] = ..., fileBytes: _Optional[int] = ..., refusedBytes: _Optional[int] = ..., checksums: _Optional[bytes] = ..., uploadsEarly: _Optional[bool] = ...) -> None: ...
 
 class CreateLocalBlockResponse(_message.Message):
-    __slots__ = ("path", "isSource", "takesChecksums")
+    __slots__ = ("path", "takesChecksums")
     PATH_FIELD_NUMBER: _ClassVar[int]
-    ISSOURCE_FIELD_NUMBER: _ClassVar[int]
     TAKESCHECKSUMS_FIELD_NUMBER: _ClassVar[int]
     path: str
-    isSource: bool
     takesChecksums: bool
-    def __init__(self, path: _Optional[str] = ..., isSource: _Optional[bool] = ..., takesChecksums: _Optional[bool] = ...) -> None: ...
+    def __init__(self, path: _Optional[str] = ..., takesChecksums: _Optional[bool] = ...) -> None: ...
 
 class RemoveBlockRequest(_message.Message):
     __slots__ = ("block_id",)

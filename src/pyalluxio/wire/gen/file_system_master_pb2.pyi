@@ -886,16 +886,20 @@ class PersistCommandOptions(_message.Message):
     def __init__(self, persistFiles: _Optional[_Iterable[_Union[PersistFile, _Mapping]]] = ...) -> None: ...
 
 class PersistFile(_message.Message):
-    __slots__ = ("fileId", "blockIds", "tempUfsPath", "fileInfo")
+    __slots__ = ("fileId", "blockIds", "tempUfsPath", "fileInfo", "isScattered", "overflowedBlockIds")
     FILEID_FIELD_NUMBER: _ClassVar[int]
     BLOCKIDS_FIELD_NUMBER: _ClassVar[int]
     TEMPUFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEINFO_FIELD_NUMBER: _ClassVar[int]
+    ISSCATTERED_FIELD_NUMBER: _ClassVar[int]
+    OVERFLOWEDBLOCKIDS_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     blockIds: _containers.RepeatedScalarFieldContainer[int]
     tempUfsPath: str
     fileInfo: FileInfo
-    def __init__(self, fileId: _Optional[int] = ..., blockIds: _Optional[_Iterable[int]] = ..., tempUfsPath: _Optional[str] = ..., fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ...) -> None: ...
+    isScattered: bool
+    overflowedBlockIds: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, fileId: _Optional[int] = ..., blockIds: _Optional[_Iterable[int]] = ..., tempUfsPath: _Optional[str] = ..., fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., isScattered: _Optional[bool] = ..., overflowedBlockIds: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class FileSystemCommand(_message.Message):
     __slots__ = ("commandType", "commandOptions")
@@ -1354,16 +1358,18 @@ class FileSystemHeartbeatPResponse(_message.Message):
     def __init__(self, command: _Optional[_Union[FileSystemCommand, _Mapping]] = ...) -> None: ...
 
 class FileSystemHeartbeatPOptions(_message.Message):
-    __slots__ = ("persistedFileFingerprints", "failedFiles", "failures", "keepsEncryption")
+    __slots__ = ("persistedFileFingerprints", "failedFiles", "failures", "keepsEncryption", "readsPeers")
     PERSISTEDFILEFINGERPRINTS_FIELD_NUMBER: _ClassVar[int]
     FAILEDFILES_FIELD_NUMBER: _ClassVar[int]
     FAILURES_FIELD_NUMBER: _ClassVar[int]
     KEEPSENCRYPTION_FIELD_NUMBER: _ClassVar[int]
+    READSPEERS_FIELD_NUMBER: _ClassVar[int]
     persistedFileFingerprints: _containers.RepeatedScalarFieldContainer[str]
     failedFiles: _containers.RepeatedScalarFieldContainer[int]
     failures: _containers.RepeatedScalarFieldContainer[str]
     keepsEncryption: bool
-    def __init__(self, persistedFileFingerprints: _Optional[_Iterable[str]] = ..., failedFiles: _Optional[_Iterable[int]] = ..., failures: _Optional[_Iterable[str]] = ..., keepsEncryption: _Optional[bool] = ...) -> None: ...
+    readsPeers: bool
+    def __init__(self, persistedFileFingerprints: _Optional[_Iterable[str]] = ..., failedFiles: _Optional[_Iterable[int]] = ..., failures: _Optional[_Iterable[str]] = ..., keepsEncryption: _Optional[bool] = ..., readsPeers: _Optional[bool] = ...) -> None: ...
 
 class FileSystemHeartbeatPRequest(_message.Message):
     __slots__ = ("workerId", "persistedFiles", "options")
@@ -1376,22 +1382,26 @@ class FileSystemHeartbeatPRequest(_message.Message):
     def __init__(self, workerId: _Optional[int] = ..., persistedFiles: _Optional[_Iterable[int]] = ..., options: _Optional[_Union[FileSystemHeartbeatPOptions, _Mapping]] = ...) -> None: ...
 
 class GetFileInfoPResponse(_message.Message):
-    __slots__ = ("fileInfo",)
+    __slots__ = ("fileInfo", "earlyUfsPath")
     FILEINFO_FIELD_NUMBER: _ClassVar[int]
+    EARLYUFSPATH_FIELD_NUMBER: _ClassVar[int]
     fileInfo: FileInfo
-    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ...) -> None: ...
+    earlyUfsPath: str
+    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., earlyUfsPath: _Optional[str] = ...) -> None: ...
 
 class GetFileInfoPOptions(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class GetFileInfoPRequest(_message.Message):
-    __slots__ = ("fileId", "options")
+    __slots__ = ("fileId", "options", "wantsEarlyUfsPath")
     FILEID_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    WANTSEARLYUFSPATH_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     options: GetFileInfoPOptions
-    def __init__(self, fileId: _Optional[int] = ..., options: _Optional[_Union[GetFileInfoPOptions, _Mapping]] = ...) -> None: ...
+    wantsEarlyUfsPath: bool
+    def __init__(self, fileId: _Optional[int] = ..., options: _Optional[_Union[GetFileInfoPOptions, _Mapping]] = ..., wantsEarlyUfsPath: _Optional[bool] = ...) -> None: ...
 
 class GetPinnedFileIdsPResponse(_message.Message):
     __slots__ = ("pinnedFileIds", "listId", "version", "nextFileId", "changesSince", "changes", "evictableFileIds", "unfinishedFileIds", "isPersisting", "hasShares")

@@ -39,7 +39,7 @@ from pyalluxio.wire.gen.grant_pb2 import Question as Kinds
 from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.access.rights import Question, Rights
 from pyalluxio.worker.rpc.batched_reads import small_ranges
-from pyalluxio.worker.rpc.receiving import first_command
+from pyalluxio.worker.rpc.receiving import first_command, parse_request
 from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
 
 Function = Callable[[Any, Call], Any]
@@ -229,7 +229,7 @@ class Guard:
             command.create_ufs_block_options.mount_id = grant.mountId
             command.create_ufs_block_options.bytes_in_block_store = 0  # only a short circuit leaves any
         elif not grant.mayOverflow:
-            command.pin_on_create = False
+            command.pin_on_create = command.uploadsEarly = False
 
     async def _block_grant(self, block_id: int, identity: Identity) -> Any:
         check_block_id(block_id, "The request")
@@ -245,6 +245,18 @@ class Guard:
 
     def _write_block(self, function: Function, requests: AsyncIterator[bytes], call: Call) -> Any:
         commands: list[Any] = []
+        carried: list[Any] = []  # the command of the block that a file's stream has begun
+
+        async def check(payload: bytes) -> bytes:
+            if not commands:
+                return await check_first(payload)
+            if (command := parse_request(payload)[0]) is not None:
+                if command.endsBlock and carried:
+                    await self.check_write(carried.pop(), call.identity)
+                if command.HasField("beginsBlock"):
+                    carried[:] = [command.beginsBlock]
+                    await self.check_write(command.beginsBlock, call.identity)
+            return payload
 
         async def check_first(payload: bytes) -> bytes:
             commands.append(command := first_command(payload))
@@ -255,7 +267,7 @@ class Guard:
             for command in commands:
                 await self.check_write(command, call.identity)
 
-        return function(_Checked(requests, check_first, check_end), call)
+        return function(_Checked(requests, check, check_end, checks_all=True), call)
 
     async def _create_local_block(
         self, function: Function, requests: AsyncIterator[Any], call: Call

@@ -32,7 +32,7 @@ from pyalluxio.obs.request_id import current_user
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.disk.block_index import WrittenIndex
-from pyalluxio.worker.disk.block_io import checksums_of, despite_full_disk
+from pyalluxio.worker.disk.block_io import ReadFile, checksums_of, despite_full_disk
 from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, BlockUnreadable, FoundBlock, OpenBlock, unwritten
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.open_blocks import GROW_BYTES_MIN, BlockReader, BlockWriter, copy_block
@@ -431,20 +431,15 @@ class LocalBlocks:
         path = self.files.temporary_path(block.location, session_id, block_id)
         return BlockWriter(self, block, self._disks[block.location], path)
 
-    def is_unfinished_in_memory(self, block_id: BlockId) -> bool:
-        """Return whether a block is being written, and its directory is in memory."""
-        block = self.store.temporary(block_id)
-        return block is not None and self._disks[block.location].is_in_memory
-
-    def open_unfinished(self, block_id: BlockId) -> int | None:
-        """Open an unfinished block in memory for reading; the caller closes it. Return None if it is missing."""
-        block = self.store.temporary(block_id)
-        if block is None or not self.is_unfinished_in_memory(block_id):
+    async def open_unfinished(self, block_id: BlockId) -> ReadFile | None:
+        """Open a block that is being written, for reads without checksums; None if its file is missing."""
+        if (block := self.store.temporary(block_id)) is None:
             return None
-        path = self.files.temporary_path(block.location, block.session_id, block_id)
+        disk, path = self._disks[block.location], self.files.temporary_path(block.location, block.session_id, block_id)
+        flags = os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK
         try:
-            return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        except OSError:
+            return ReadFile(disk, await disk.transfer(os.open, path, flags, unclaimed=os.close), path)
+        except FileNotFoundError:
             return None
 
     def keep_open(self, block: TemporaryBlock, descriptor: int) -> None:

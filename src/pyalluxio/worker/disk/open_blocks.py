@@ -70,6 +70,7 @@ class BlockWriter:
         self.session_id = block.session_id
         self.block_id = block.block_id
         self.position = 0
+        self.may_wait = True  # for space, until other files are persisted
         self.checksums = Checksums()  # for `LocalBlocks.commit`
 
     async def write(self, data: bytes | memoryview) -> None:
@@ -104,7 +105,7 @@ class BlockWriter:
             return
         step = min(reserved, GROW_BYTES_MAX, planned - reserved) if planned > reserved else GROW_BYTES_MIN
         try:
-            await self._blocks.grow(self.session_id, self.block_id, max(missing, step))
+            await self._blocks.grow(self.session_id, self.block_id, max(missing, step), may_wait=self.may_wait)
         except AlluxioError:
             if missing >= step:
                 raise

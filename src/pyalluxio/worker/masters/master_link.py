@@ -50,12 +50,15 @@ class PersistOrder(Struct, frozen=True):
 
     info  its FileInfo message at the time of the order; None: it must be requested. If it has a `ufsPath`, the master
           lets the worker publish the file there instead
+    is_scattered  some of its blocks are on other workers, or among `overflowed_ids`
     """
 
     file_id: int
     block_ids: tuple[int, ...]
     temp_ufs_path: str
     info: Any = None
+    is_scattered: bool = False
+    overflowed_ids: frozenset[int] = frozenset()
 
 
 class MasterLink(ReportCalls):
@@ -268,6 +271,13 @@ class MasterLink(ReportCalls):
         reply = await self.call(method(FILES, "GetFileInfo"), files_pb.GetFileInfoPRequest(fileId=file_id))
         return reply.fileInfo
 
+    async def expected_place(self, file_id: int) -> files_pb.FileInfo | None:
+        """Return the status of an incomplete file with the key that it will get; None if its upload should wait."""
+        request = files_pb.GetFileInfoPRequest(fileId=file_id, wantsEarlyUfsPath=True)
+        reply: files_pb.GetFileInfoPResponse = await self.call(method(FILES, "GetFileInfo"), request)
+        reply.fileInfo.ufsPath = reply.earlyUfsPath
+        return reply.fileInfo if reply.earlyUfsPath else None
+
     async def known_file(self, file_id: int) -> KnownFile:
         """Return a file's path and version. Raises NotFound: it was deleted or replaced."""
         info = await self.file_info(file_id)
@@ -309,6 +319,7 @@ class MasterLink(ReportCalls):
                 failedFiles=list(failed),
                 failures=list(failed.values()),
                 keepsEncryption=True,
+                readsPeers=True,
             ),
         )
         reply = await self.once(method(FILES, "FileSystemHeartbeat"), request, timeout_s)
@@ -321,6 +332,8 @@ class MasterLink(ReportCalls):
                 tuple(item.blockIds),
                 item.tempUfsPath,
                 item.fileInfo if item.HasField("fileInfo") else None,
+                item.isScattered,
+                frozenset(item.overflowedBlockIds),
             )
             for item in files
         ]

@@ -5,6 +5,8 @@ in the under storage and reports that with its next heartbeat. The master then g
 have changed meanwhile. A file that fails is tried again a few times, after pauses that double; then it waits until the
 master assigns it again.
 
+Blocks that are not here come from their workers, or from the storage if they have overflowed.
+
 In a bucket, the master also sends the file's key. The worker then stores it there with the master's permission, like a
 file that is written through, and the end of that publication is its report.
 """
@@ -13,17 +15,20 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Callable
-from contextlib import aclosing, suppress
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 from msgspec.structs import replace
 
+from pyalluxio.client.file_info import WorkerAddress
+from pyalluxio.client.read.server_reads import BlockPlaces
 from pyalluxio.errors import (
     REFUSALS,
     AlluxioError,
     BlockDoesNotExist,
     DataLoss,
+    InvalidArgument,
     InvariantViolated,
     NotFound,
     UfsError,
@@ -33,20 +38,21 @@ from pyalluxio.errors import (
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for
 from pyalluxio.retry import RetryPolicy, is_retryable
-from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes, fingerprint
-from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs import ConditionFailed, CreateOptions, attributes, fingerprint
 from pyalluxio.wire.appends import stored_part_of
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.parallel_tasks import ParallelTasks
 from pyalluxio.worker.ufs.publishing import Publication
-from pyalluxio.worker.ufs.ufs_mounts import Mount, UfsMounts
+from pyalluxio.worker.uploads.early_uploads import EarlyUploads
+from pyalluxio.worker.uploads.transfer import Destination
+from pyalluxio.worker.uploads.upload import SMALL_BYTES_MAX, Upload, Uploader, require_block
 
 log = logging.getLogger(__name__)
 
-TASKS_MAX = 4
+# Files at a time. A small one waits for the storage most of the time; a large one has many connections.
+SMALL_TASKS_MAX, LARGE_TASKS_MAX = 32, 8
 FILES_MAX = 1024  # further ones wait at the master
 # Together less than the time after which the master assigns the file again, perhaps to another worker.
 RETRY = RetryPolicy.counted(6, 1_000, 16_000)
@@ -57,7 +63,6 @@ GATHER_S = 0.05
 STEADY_GATHER_S = 0.2
 # With fewer new files than this, the master has no backlog, and the next ones are fetched together.
 BACKLOG_FILES = 32
-_COPY_BYTES = 4 << 20
 
 
 class Persister:
@@ -67,34 +72,37 @@ class Persister:
         self,
         link: MasterLink,
         worker_id: Callable[[], int],
-        blocks: LocalBlocks,
-        mounts: UfsMounts,
+        uploader: Uploader,
+        holders_of: Callable[[int], Awaitable[Sequence[WorkerAddress]]],
         metrics: WorkerMetrics,
         interval_s: float = 1.0,
         timeout_s: float = 300.0,
     ) -> None:
         self._link = link
         self._worker_id = worker_id
-        self._blocks = blocks
-        self._mounts = mounts
+        self._uploader = uploader
+        self._holders_of = holders_of
         self._metrics = metrics
         self._interval_s = interval_s
         self._timeout_s = timeout_s
-        self._queue: asyncio.Queue[PersistOrder] = asyncio.Queue()
+        self._small: asyncio.Queue[PersistOrder] = asyncio.Queue()
+        self._large: asyncio.Queue[PersistOrder] = asyncio.Queue()
         self._busy: set[int] = set()
         self._later: dict[int, PersistOrder] = {}  # orders for busy files, perhaps with a new key
         self._done: dict[int, str] = {}  # file id -> fingerprint, until the master has recorded it
         self._failures: dict[int, int] = {}  # busy file id -> failed attempts
         self._reasons: dict[int, str] = {}  # why files were not written, for the next report
-        self._tasks = ParallelTasks("persist", TASKS_MAX, self._work)
+        queues = [self._small] * SMALL_TASKS_MAX + [self._large] * LARGE_TASKS_MAX
+        self._tasks = ParallelTasks("persist", len(queues), lambda: self._work(queues.pop()))
         self._something_is_done = asyncio.Event()
         self._is_idle = asyncio.Event()
+        self.early = EarlyUploads(uploader, link.expected_place, self._something_is_done.set)
 
     def start(self) -> None:
         self._tasks.start()
 
     async def close(self) -> None:
-        await self._tasks.close()
+        await asyncio.gather(self._tasks.close(), self.early.close())
 
     async def watch(self) -> None:
         """Wait indefinitely; raise the error of a task that ended, since the other tasks would soon fail, too."""
@@ -149,11 +157,14 @@ class Persister:
             self._later[order.file_id] = order
         elif order.file_id not in self._done and len(self._busy) < FILES_MAX:
             self._busy.add(order.file_id)
-            self._queue.put_nowait(order)
+            self._queue(order)
 
-    async def _work(self) -> None:
+    def _queue(self, order: PersistOrder) -> None:
+        (self._small if _is_small(order) else self._large).put_nowait(order)
+
+    async def _work(self, queue: asyncio.Queue[PersistOrder]) -> None:
         while True:
-            order = await self._queue.get()
+            order = await queue.get()
             try:
                 text = await self.persist(order)
                 if text:
@@ -185,7 +196,7 @@ class Persister:
         self._failures[file_id] = failures
         pause_s = RETRY.pause_s(failures)
         log.warning("File %d was not persisted, next attempt in %.1f s: %s", file_id, pause_s, error)
-        asyncio.get_running_loop().call_later(pause_s, self._queue.put_nowait, order)
+        asyncio.get_running_loop().call_later(pause_s, self._queue, order)
 
     def _leave(self, file_id: int) -> None:
         self._busy.discard(file_id)
@@ -200,7 +211,7 @@ class Persister:
         None if the order is outdated: the file was deleted or renamed, or another object has its key.
         """
         # A further attempt may have another mount, and a large file is worth the question whether it still exists.
-        is_known = order.info is not None and order.info.length <= _COPY_BYTES and order.file_id not in self._failures
+        is_known = _is_small(order) and order.file_id not in self._failures
         info = order.info if is_known else await self._file(order.file_id)
         if info is None:
             return None
@@ -215,21 +226,10 @@ class Persister:
     async def _write(self, order: PersistOrder, info: Any) -> str | None:
         if order.info is not None and order.info.ufsPath:
             return await self._publish(order, order.info)
-        path, mount = order.temp_ufs_path, await self._mounts.get(info.mountId)
+        path, mount = order.temp_ufs_path, await self._uploader.mounts.get(info.mountId)
         options = replace(_options_of(info), is_provisional=True)
-        if info.length <= _COPY_BYTES:
-            async with aclosing(self._content(order, info)) as parts:
-                status = await mount.ufs.write(path, b"".join([part async for part in parts]), options)
-            self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, info.length, mount.uri)
-        else:
-            writer = await mount.ufs.create(path, options)
-            try:
-                await self._fill(writer, order, info, mount)
-                await writer.close()
-            except BaseException:
-                await writer.abort()
-                raise
-            status = await mount.ufs.status(path)
+        await self._upload(order, info, Destination(info.mountId, path, options), None)
+        status = await mount.ufs.status(path)
         if status is None or status.length_bytes != info.length:
             raise UfsError(f"{path} does not have {info.length} bytes after it was written.")
         log.debug("Wrote file %d to %s for the master to publish", order.file_id, path)
@@ -237,25 +237,15 @@ class Persister:
 
     async def _publish(self, order: PersistOrder, info: Any) -> str | None:
         """Store a file under its key in a bucket; return as `persist`."""
-        mount = await self._mounts.get(info.mountId)
         publication = Publication(self._ask_master, info.mountId, info.ufsPath, order.file_id, "")
         stored = stored_part_of(info.xattr, order.file_id)
         options = replace(_options_of(info), extended_hash=None if stored is None else stored.content_hash)
-        writer = await mount.ufs.create(info.ufsPath, options)
-        digest = Digest()
         try:
-            await self._fill(writer, order, info, mount, digest)
-            async with publication.agreed(info.length, await writer.expected_hash(), digest) as published:
-                published.content_hash = await writer.close(condition=published.condition)
-                published.length_bytes = info.length
+            await self._upload(order, info, Destination(info.mountId, info.ufsPath, options), publication)
         except (ConditionFailed, NotFound) as error:
-            await writer.abort()
             if isinstance(error, (BlockDoesNotExist, UfsFileDoesNotExist)):
                 raise
             return None
-        except BaseException:
-            await writer.abort()
-            raise
         return ""
 
     async def _ask_master(self, request: Any) -> Any:
@@ -268,39 +258,45 @@ class Persister:
         except NotFound:
             return None
 
-    async def _fill(
-        self, writer: UfsWriter, order: PersistOrder, info: Any, mount: Mount, digest: Digest | None = None
+    async def _upload(
+        self, order: PersistOrder, info: Any, destination: Destination, publication: Publication | None
     ) -> None:
-        """Write the content of a file. What the storage has of one that has grown is copied there, if it can be."""
-        stored, copied_bytes = None if order.info is None else stored_part_of(order.info.xattr, order.file_id), 0
-        if stored is not None and info.ufsPath:
-            copied_bytes = await writer.copy_start(*stored, info.ufsPath)
-        async with aclosing(self._content(order, info)) as parts:
-            async for part in parts:
-                if digest is not None:
-                    await digest.write(part)
-                rest, copied_bytes = part[copied_bytes:], max(0, copied_bytes - len(part))
-                await (writer.write(rest) if rest else asyncio.sleep(0))
-                self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(rest), mount.uri)
+        """Store a file. What the storage has of one that has grown is copied there, if it can be."""
+        block_ids = order.block_ids or tuple(info.blockIds)
+        upload, done_count = await self.early.take(order.file_id, destination, block_ids)
+        upload = upload or await self._uploader.open(destination)
+        try:
+            stored = None if order.info is None else stored_part_of(order.info.xattr, order.file_id)
+            if stored is not None and info.ufsPath:
+                await upload.transfer.copy_start(*stored, info.ufsPath)
+                await upload.transfer.rewind()
+            for block_id in block_ids[done_count:]:
+                await self._append(upload, order, BlockId(block_id))
+            if (length_bytes := upload.transfer.position) != info.length:
+                raise Unavailable(f"File {order.file_id} has {info.length} bytes; its blocks here have {length_bytes}.")
+            await upload.publish(publication)
+        finally:
+            await upload.discard()
 
-    async def _content(self, order: PersistOrder, info: Any) -> AsyncGenerator[bytes, None]:
-        """Yield the bytes of a file in parts. Raises BlockDoesNotExist; Unavailable: they are not its length."""
-        length_bytes = 0
-        for block_id in order.block_ids or info.blockIds:
-            reader = await self._blocks.open_reader(BlockId(block_id))
-            reader = reader or await self._blocks.open_outgrown(BlockId(block_id))
-            if reader is None:
-                raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
-            try:
-                length_bytes += reader.length_bytes
-                if length_bytes > info.length:
-                    break
-                for position in range(0, reader.length_bytes, _COPY_BYTES):
-                    yield await reader.read(position, min(_COPY_BYTES, reader.length_bytes - position))
-            finally:
-                reader.close()
-        if length_bytes != info.length:
-            raise Unavailable(f"File {order.file_id} has {info.length} bytes; its blocks here have {length_bytes}.")
+    async def _append(self, upload: Upload, order: PersistOrder, block_id: BlockId) -> None:
+        """Append a block from wherever it is. Raises BlockDoesNotExist."""
+        blocks, info = self._uploader.blocks, order.info
+        reader = await blocks.open_reader(block_id) or await blocks.open_outgrown(block_id)
+        if reader is not None or not order.is_scattered:
+            await upload.append(require_block(block_id, reader))
+            return
+        mount = await self._uploader.mounts.get(info.mountId)
+        stored_at = mount.block_path(block_id) if block_id in order.overflowed_ids else None
+        length_bytes = min(info.blockSizeBytes, info.length - upload.transfer.position)
+        try:
+            places = BlockPlaces(block_id, length_bytes, await self._holders_of(block_id), stored_at)
+            await upload.transfer.append_foreign(places)
+        except (NotFound, InvalidArgument) as error:  # its worker may be restarting, or its file be deleted
+            raise Unavailable(f"Block {block_id} cannot be read from another place: {error}") from error
+
+
+def _is_small(order: PersistOrder) -> bool:
+    return order.info is not None and bool(order.info.length <= SMALL_BYTES_MAX)
 
 
 def _options_of(info: Any) -> CreateOptions:

@@ -3,15 +3,20 @@
     command{type, id, …}   chunk   chunk   command{offset, flush}   chunk   …   half-close = commit
 
 After any other end the data is discarded. Backpressure: the next message is read from the stream after the last one was
-written, so HTTP/2 flow control slows the sender. In the stream of a file, a command may stand for bytes of a block
-(`block_source`). The commands of Python clients carry the checksum of all chunks so far, and one follows the last
-chunk.
+written, so HTTP/2 flow control slows the sender. The commands of Python clients carry the checksum of all chunks so
+far, and one follows the last chunk.
+
+A file that is written through would travel twice, as a file and as blocks. So its stream can carry the blocks along:
+
+    command{UFS_FILE}   command{beginsBlock}   chunk   chunk   command{endsBlock}   command{beginsBlock}   …
+
+Such a file does not need the cache. If a block fails, the stream goes on, and its next response has the reason.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, aclosing
 from typing import Any, Protocol, runtime_checkable
 
 from google.protobuf.message import DecodeError
@@ -40,10 +45,10 @@ class Target(Protocol):
 
 @runtime_checkable
 class FileTarget(Protocol):
-    """A target that can get its bytes from a block, too."""
+    """A file of the under storage."""
 
-    async def copy(self, part: Any) -> None:
-        """Append a part of a block that is being written; do nothing if the block is not here."""
+    async def copy_stored(self, file_id: int, length_bytes: int) -> None:
+        """Begin with as much of the file that this one extends as the storage can copy."""
 
 
 @runtime_checkable
@@ -71,6 +76,47 @@ class _StreamChecksum:
         return self._of_target.of_block() if self._crc is None else self._crc
 
 
+class _CarriedBlock:
+    """The block that the chunks of a file also go to, if any; `error` is why the latest one has failed."""
+
+    def __init__(self, opened: Callable[[Any], AbstractAsyncContextManager[Target]]) -> None:
+        self.error: str | None = None
+        self._opened = opened
+        self._target: Target | None = None
+        self._stack = AsyncExitStack()
+
+    async def follow(self, command: pb.WriteRequestCommand) -> None:
+        """End or begin a block, if a command says so."""
+        if command.endsBlock and self._target is not None:
+            await self._attempt(self._target.commit())
+            await self.aclose()
+        if command.HasField("beginsBlock"):
+            if command.beginsBlock.type != pb.ALLUXIO_BLOCK or command.beginsBlock.pin_on_create:
+                raise InvalidArgument("The stream of a file can only carry an ALLUXIO_BLOCK without pin_on_create.")
+            await self.aclose()
+            self.error, command.beginsBlock.isCarried = None, True
+            await self._attempt(self._begin(command.beginsBlock))
+
+    async def write(self, data: memoryview) -> None:
+        if self._target is not None:
+            await self._attempt(self._target.write(data))
+
+    async def aclose(self) -> None:
+        """Discard the block, unless it is committed."""
+        self._target = None
+        await self._stack.aclose()
+
+    async def _begin(self, command: pb.WriteRequestCommand) -> None:
+        self._target = await self._stack.enter_async_context(self._opened(command))
+
+    async def _attempt(self, step: Awaitable[object]) -> None:
+        try:
+            await step
+        except AlluxioError as error:
+            self.error = str(error)
+            await self.aclose()
+
+
 async def receive_block(
     requests: AsyncIterator[bytes],
     opened: Callable[[Any], AbstractAsyncContextManager[Target]],
@@ -78,7 +124,7 @@ async def receive_block(
 ) -> AsyncIterator[Any]:
     """Yield the responses to a stream of serialized WriteRequest messages.
 
-    opened  gives the target for the first command
+    opened  gives the target for the first command, and for each carried block
     count   is called with the length of each chunk that was written
     """
     try:
@@ -87,13 +133,15 @@ async def receive_block(
             return
         opened_by = first_command(first)
         is_summed = opened_by.HasField("crc32c")
-        async with opened(opened_by) as target:
+        async with opened(opened_by) as target, aclosing(_CarriedBlock(opened)) as carried:
             checksum = _StreamChecksum(target)
+            file = target if isinstance(target, FileTarget) else None
             async for payload in requests:
-                command, data = _parse(payload)
+                command, data = parse_request(payload)
                 if command is None:
                     if not data:
                         raise InvalidArgument("WriteBlock got an empty chunk.")
+                    await carried.write(data)
                     await target.write(data)
                     if is_summed:
                         checksum.add(data)
@@ -103,11 +151,18 @@ async def receive_block(
                     _check_position(command, target.position)
                     if is_summed and command.HasField("crc32c"):
                         require_sent(command.crc32c, checksum.value(), "a WriteBlock stream")
-                    if command.HasField("fromBlock") and isinstance(target, FileTarget):
-                        await target.copy(command.fromBlock)
+                    if file is not None:
+                        await carried.follow(command)
+                        if command.HasField("fromBlock") and not target.position:
+                            await file.copy_stored(command.fromBlock.block_id, command.fromBlock.length)
                     if command.flush:
                         await target.flush()
-                        yield pb.WriteResponse(offset=target.position, comparesChecksums=is_summed or None)
+                        yield pb.WriteResponse(
+                            offset=target.position,
+                            comparesChecksums=is_summed or None,
+                            carriesBlocks=(is_summed and file is not None) or None,
+                            blockError=carried.error,
+                        )
                 del payload, data  # a stream that waits for its client holds no chunk
             content_hash = await target.commit()
             if content_hash:
@@ -118,13 +173,13 @@ async def receive_block(
 
 def first_command(payload: bytes) -> Any:
     """Return the command in the first message of a stream. Raises InvalidArgument: it has none."""
-    command, _ = _parse(payload)
+    command, _ = parse_request(payload)
     if command is None:
         raise InvalidArgument("WriteBlock got data before the command that names the block or file.")
     return command
 
 
-def _parse(payload: bytes) -> tuple[Any | None, memoryview]:
+def parse_request(payload: bytes) -> tuple[Any | None, memoryview]:
     """Return (command, nothing) or (None, data) of a message in any valid form."""
     data = data_of_write_request(payload)
     if data is not None:

@@ -7,7 +7,7 @@ half-close ends it successfully, which commits a new block; after any other end 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvalidArgument, ResourceExhausted
@@ -32,7 +32,14 @@ COUNTED_BYTES_MAX = 1 << 44  # far more than a client reads of one block between
 class ShortCircuit:
     """Handles both calls."""
 
-    def __init__(self, blocks: LocalBlocks, commit: Commit, metrics: WorkerMetrics) -> None:
+    def __init__(
+        self,
+        blocks: LocalBlocks,
+        commit: Commit,
+        metrics: WorkerMetrics,
+        upload_early: Callable[[int], None] | None = None,
+    ) -> None:
+        self._upload_early = upload_early
         self._blocks = blocks
         self._commit = commit
         self._metrics = metrics
@@ -119,8 +126,9 @@ class ShortCircuit:
                     block_id = BlockId(request.block_id)
                     keeps_failed = _keeps_failed(request)
                     path = await self._create(session, block_id, request)
-                    is_source = self._blocks.is_unfinished_in_memory(block_id)
-                    yield pb.CreateLocalBlockResponse(path=path, isSource=is_source or None, takesChecksums=True)
+                    if request.uploadsEarly and self._upload_early is not None:
+                        self._upload_early(block_id)
+                    yield pb.CreateLocalBlockResponse(path=path, takesChecksums=True)
                 elif request.checksums and request.block_id == block_id:
                     if (checksums := Checksums.of_record(request.checksums)) is None:
                         raise InvalidArgument(f"The checksums of block {block_id} are damaged. Write the file again.")

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from functools import partial
 from typing import Any
 
@@ -22,7 +22,6 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.block_link_pb2 import LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.block_source import BlockSource
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.disk.open_blocks import BlockWriter
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -30,10 +29,11 @@ from pyalluxio.worker.rpc.overflow import CommitInUfs, OverflowedBlock, share_ex
 from pyalluxio.worker.rpc.read_stream import Commit
 from pyalluxio.worker.rpc.receiving import Target, receive_block
 from pyalluxio.worker.rpc.stream_calls import check_block_id
-from pyalluxio.worker.ufs.head_starts import HeadStarts, append_block, part_bytes_of
 from pyalluxio.worker.ufs.publishing import AskMaster, Publisher, target_of
-from pyalluxio.worker.ufs.ufs_file import UfsFile
-from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+from pyalluxio.worker.uploads.head_starts import HeadStarts, part_bytes_of
+from pyalluxio.worker.uploads.transfer import Transfer
+from pyalluxio.worker.uploads.ufs_file import UfsFile
+from pyalluxio.worker.uploads.upload import Uploader
 
 log = logging.getLogger(__name__)
 
@@ -46,39 +46,46 @@ class WriteStreams:
 
     def __init__(
         self,
-        blocks: LocalBlocks,
-        mounts: UfsMounts,
+        uploader: Uploader,
         commit: Commit,
         commit_in_ufs: CommitInUfs,
         metrics: WorkerMetrics,
         ask_master: AskMaster | None = None,
         commit_small: Commit | None = None,
+        upload_early: Callable[[int], None] | None = None,
     ) -> None:
         """
         ask_master    calls the master that permits the publication; None publishes without one
         commit_small  is used instead of `commit` for PutBlock
+        upload_early  gets the first block of a file that is to be persisted at once
         """
         self._publisher = None if ask_master is None else Publisher(ask_master)
-        self._blocks = blocks
-        self._mounts = mounts
+        self._uploader = uploader
+        self._upload_early = upload_early
+        self._blocks = uploader.blocks
+        self._mounts = uploader.mounts
         self._commit = commit
         self._commit_small = commit_small or commit
         self._commit_in_ufs = commit_in_ufs
         self._metrics = metrics
-        self.paused = blocks.waiting_writers.paused
-        self.head_starts = HeadStarts(blocks, mounts, metrics, self._publisher)
+        self.paused = uploader.blocks.waiting_writers.paused
+        self.head_starts = HeadStarts(uploader, self._publisher)
 
     def write_block(self, requests: AsyncIterator[bytes], call: Any) -> AsyncIterator[Any]:
         """`requests` are serialized WriteRequest messages."""
         return receive_block(requests, self.opened, self.count_received)
 
-    @asynccontextmanager
-    async def opened(self, command: Any) -> AsyncIterator[Target]:
+    def opened(self, command: Any) -> AbstractAsyncContextManager[Target]:
         """Give the target of a stream's first command; what it has not committed is discarded afterwards."""
+        return self.opened_with(command, self._uploader.local_transfer() if command.type == pb.UFS_FILE else None)
+
+    @asynccontextmanager
+    async def opened_with(self, command: Any, transfer: Transfer | None) -> AsyncIterator[Target]:
+        """Like `opened`; `transfer` as in `UfsFile`."""
         self._metrics.active_writes += 1
         end_stream = self.paused.begin_stream(has_block=command.type != pb.UFS_FILE)
         try:
-            target = await self._open(command)
+            target = await self._open(command, transfer)
             try:
                 yield target
             finally:
@@ -158,18 +165,18 @@ class WriteStreams:
         """Write and publish a file of the under storage that consists of blocks of this worker."""
         if request.command.type != pb.UFS_FILE:
             raise InvalidArgument("StoreBlocks needs the command of a file in the under storage.")
-        async with self.opened(request.command) as target:
+        async with self.opened_with(request.command, None) as target:
             assert isinstance(target, UfsFile)
             target.length_bytes = request.length
             target.part_bytes = part_bytes_of(self._blocks, request.blockIds)
             stored_count = await self.head_starts.hand_over(request.headStart, request.blockIds, target)
             for block_id in request.blockIds[stored_count:]:
-                await append_block(self._blocks, block_id, target.write)
+                await (await target.upload()).append_block(block_id)
             if target.position != request.length:
                 raise InvalidArgument(f"StoreBlocks names {request.length} bytes; its blocks have {target.position}.")
             return pb.WriteResponse(offset=target.position, contentHash=await target.commit())
 
-    async def _open(self, command: Any) -> NewBlock | UfsFile:
+    async def _open(self, command: Any, transfer: Transfer | None) -> NewBlock | UfsFile:
         if command.type == pb.UFS_FILE:
             options = command.create_ufs_file_options
             mount = await self._mounts.get(options.mount_id)
@@ -178,11 +185,14 @@ class WriteStreams:
             publication = None
             if self._publisher is not None:
                 publication = await self._publisher.begin(options.mount_id, path, file_id, target_of(options, mount))
-            return UfsFile(mount, path, options, self._metrics, publication, BlockSource(self._blocks))
+            return UfsFile(self._uploader, mount, path, options, publication, transfer)
         if not command.HasField("id"):
             raise InvalidArgument("WriteBlock has no block; set the command's id.")
         check_block_id(command.id, "WriteBlock")
-        return await self._open_block(command, self._commit)
+        block = await self._open_block(command, self._commit, may_wait=not command.isCarried)
+        if command.uploadsEarly and self._upload_early is not None:
+            self._upload_early(command.id)
+        return block
 
     async def _open_block(self, command: Any, commit: Commit, *, may_wait: bool = True) -> NewBlock:
         block_id = BlockId(command.id)
@@ -217,6 +227,7 @@ class WriteStreams:
                 await target.overflow(refusal)
             else:
                 target.writer = self._blocks.open_writer(session, block_id)
+                target.writer.may_wait = may_wait
         except BaseException:
             await target.discard()
             raise

@@ -1,7 +1,7 @@
 """The handlers of a serving process: they read and write the files of blocks, and pass all other calls on.
 
-The bytes of a cached block do not enter the main process, unless there are very few. Those of the under storage do: it
-has the connections there, and the fetches that readers share.
+The bytes of a cached block do not enter the main process, unless there are very few. Nor do those of a file that is
+stored. Those that are read from the under storage do: it has the fetches that readers share.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import Method, method
@@ -28,6 +29,8 @@ from pyalluxio.worker.rpc.stream_calls import SERVICE, for_stream
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link, Message
 from pyalluxio.worker.serving.messages import LentFile, Progress, opening, packed, unpacked
+from pyalluxio.worker.serving.transfers import COUNTED_BYTES, HostedTransfers
+from pyalluxio.worker.uploads.transfer import Transfer
 
 _READ_BLOCK, _WRITE_BLOCK = method(SERVICE, "ReadBlock"), method(SERVICE, "WriteBlock")
 
@@ -37,7 +40,8 @@ class Borrower:
 
     replies: Replies  # its owner sets them before the first read
 
-    def __init__(self, link: Link, chunk_bytes_max: int) -> None:
+    def __init__(self, link: Link, chunk_bytes_max: int, transfers: HostedTransfers) -> None:
+        self._transfers = transfers
         self.disks: dict[str, Disk] = {}  # by directory
         self._link = link
         self._chunk_bytes_max = chunk_bytes_max
@@ -101,11 +105,11 @@ class Borrower:
         if first is None:
             return
         try:
-            is_block = first_command(first).type == pb.ALLUXIO_BLOCK
+            is_written_here = first_command(first).type != pb.UFS_FALLBACK_BLOCK
         except AlluxioError as error:
             raise for_stream(error) from error
         requests = _after(first, requests)
-        if is_block:
+        if is_written_here:
             responses: Any = receive_block(requests, partial(self._target, call), _counted_elsewhere)
         else:
             responses = self._pass_streams(_WRITE_BLOCK.path, requests, call)
@@ -115,12 +119,23 @@ class Borrower:
 
     @asynccontextmanager
     async def _target(self, call: Call, command: Any) -> AsyncIterator[Target]:
+        if command.type == pb.UFS_FILE:
+            with closing(self._link.begin(opening(messages.STORE, call))) as exchange:
+                number = await _reply_to(exchange, os.getpid(), command.SerializeToString())
+                yield _StoredFile(exchange, self._transfers[number])
+            return
         with closing(self._link.begin(opening(messages.WRITE, call))) as exchange:
             exchange.post(command.SerializeToString())
             first = await exchange.receive()
             assert first is not None, "the main process replies or fails"
             with closing(_LentBlock(exchange, None if first.descriptor is None else self._lent(first))) as target:
                 yield target
+
+    def open_lent(self, message: Message, block_id: int) -> ReadFile:
+        """Return the file of a block that the main process has lent for an upload."""
+        lent, disk, descriptor = self._lent(message)
+        mend = partial(self.mend, Call(ANONYMOUS), block_id)
+        return ReadFile(disk, descriptor, lent.path, Checksums.of_record(lent.checksums), mend)
 
     def _lent(self, message: Message) -> tuple[LentFile, Disk, int]:
         lent = LentFile(*unpacked(message.payload))
@@ -255,6 +270,43 @@ class _LentBlock:
         reply = await self._exchange.receive()
         self._is_asking = False
         return reply
+
+
+class _StoredFile:
+    """A target in the under storage. This process writes its bytes, and the main one publishes or discards it."""
+
+    def __init__(self, exchange: Exchange, transfer: Transfer) -> None:
+        self._exchange = exchange
+        self._transfer = transfer
+        self._uncounted_bytes = 0
+
+    @property
+    def position(self) -> int:
+        return self._transfer.position
+
+    async def write(self, data: memoryview) -> None:
+        await self._transfer.write(data)
+        self._uncounted_bytes += len(data)
+        if self._uncounted_bytes >= COUNTED_BYTES:
+            await self.flush()
+
+    async def copy_stored(self, file_id: int, length_bytes: int) -> None:
+        await _reply_to(self._exchange, messages.COPY, 0, file_id, length_bytes)
+
+    async def flush(self) -> None:
+        """Wait for the main process, too: a client takes the answer for a sign that the file can be published."""
+        received_bytes, self._uncounted_bytes = self._uncounted_bytes, 0
+        await _reply_to(self._exchange, messages.COUNT, received_bytes)
+
+    async def commit(self) -> str | None:
+        return await _reply_to(self._exchange, messages.COMMIT, self._uncounted_bytes) or None
+
+
+async def _reply_to(exchange: Exchange, *request: object) -> Any:
+    exchange.post(packed(request))
+    reply = await exchange.receive()
+    assert reply is not None, "the main process replies or fails"
+    return unpacked(reply.payload)[0]
 
 
 async def _pass_requests(requests: AsyncIterator[bytes], exchange: Exchange) -> None:

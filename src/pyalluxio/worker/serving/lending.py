@@ -27,6 +27,10 @@ from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.link import Exchange
 from pyalluxio.worker.serving.logins import AllLogins
 from pyalluxio.worker.serving.messages import LentFile, Progress, packed, unpacked
+from pyalluxio.worker.serving.transfers import TransferHosts
+from pyalluxio.worker.uploads.ufs_file import UfsFile
+
+_OF_USERS = (messages.READ, messages.PART, messages.PATH, messages.WRITE, messages.STORE, messages.MEND, messages.RIGHT)
 
 
 class Lender:
@@ -42,6 +46,7 @@ class Lender:
         guard: Guard | None = None,
         shares: CallShares | None = None,
         hits: SharedHits | None = None,
+        hosts: TransferHosts | None = None,
     ) -> None:
         """
         registry  the channels of the main process's server
@@ -50,6 +55,7 @@ class Lender:
         """
         self._guard = guard
         self._hits = hits
+        self._hosts = hosts
         self._logins = AllLogins(ChannelRegistry() if registry is None else registry)
         # Its times are not reported: the serving processes count their calls themselves.
         self._dispatcher = Dispatcher(handlers, on_fatal=on_fatal, shares=shares)
@@ -65,7 +71,7 @@ class Lender:
         else:
             current_request.set(None if subject == messages.UPKEEP else call)
             work: Awaitable[None] = self._carry_out(subject, call, exchange, upkeep)
-            if subject in (messages.READ, messages.PART, messages.PATH, messages.WRITE, messages.MEND, messages.RIGHT):
+            if subject in _OF_USERS:
                 work = self._dispatcher.in_turns(subject, call, work)
             await self._dispatcher.run(subject, subject, work, stream.end)
 
@@ -83,6 +89,12 @@ class Lender:
             await self._hits.share(exchange)
         elif subject == messages.WRITE:
             await self._write(exchange, call)
+        elif subject == messages.STORE and self._hosts is not None:
+            await self._store(exchange, call, self._hosts)
+        elif subject == messages.TRANSFERS and self._hosts is not None:
+            await self._hosts.keep(exchange, *unpacked(await _next(exchange)))
+        elif subject == messages.LEADER and self._hosts is not None:
+            exchange.post(await self._hosts.answer(await _next(exchange)))
         elif subject == messages.MEND:
             await self._reads.mend(*unpacked(await _next(exchange)))
         elif subject == messages.LOGIN:
@@ -122,8 +134,7 @@ class Lender:
 
     async def _write(self, exchange: Exchange, call: Call) -> None:
         command = pb.WriteRequestCommand.FromString(await _next(exchange))
-        if self._guard is not None:
-            await self._guard.check_write(command, call.identity)
+        await self._check_write(command, call)
         async with self._writes.opened(command) as target:
             assert isinstance(target, NewBlock), "other targets are written by the main process"
             if (writer := target.writer) is None:
@@ -133,7 +144,7 @@ class Lender:
             while True:
                 progress = Progress(*unpacked(await _next(exchange)))
                 if (writer := target.writer) is not None:
-                    self._writes.count_received(progress.written_bytes - writer.position)
+                    self._writes.count_received(0 if command.isCarried else progress.written_bytes - writer.position)
                     writer.position = progress.written_bytes
                     writer.checksums = Checksums.of_record(progress.checksums) or writer.checksums
                 if progress.verb == messages.CHUNK:
@@ -146,9 +157,37 @@ class Lender:
                     break
                 exchange.post(packed((None if target.writer is None else target.writer.reserved_bytes,)))
             if progress.verb == messages.COMMIT:
-                if self._guard is not None:
-                    await self._guard.check_write(command, call.identity)
+                await self._check_write(command, call)
                 await target.commit()
+
+    async def _store(self, exchange: Exchange, call: Call, hosts: TransferHosts) -> None:
+        """Open and publish a file of the under storage whose bytes the serving process writes."""
+        pid, serialized = unpacked(await _next(exchange))
+        command = pb.WriteRequestCommand.FromString(serialized)
+        await self._check_write(command, call)
+        transfer = hosts.at(pid)
+        try:
+            async with self._writes.opened_with(command, transfer) as file:
+                assert isinstance(file, UfsFile), "a block is lent"
+                await file.upload()
+                exchange.post(packed((transfer.number,)))
+                verb = ""
+                while verb != messages.COMMIT:
+                    verb, received_bytes, *copied = unpacked(await _next(exchange))
+                    self._writes.count_received(received_bytes)
+                    if verb == messages.COPY:
+                        await file.copy_stored(*copied)
+                    if verb != messages.COMMIT:
+                        exchange.post(packed((None,)))
+                await self._check_write(command, call)
+                content_hash = await file.commit()
+        finally:
+            await transfer.abort()
+        exchange.post(packed((content_hash,)))
+
+    async def _check_write(self, command: pb.WriteRequestCommand, call: Call) -> None:
+        if self._guard is not None:
+            await self._guard.check_write(command, call.identity)
 
 
 def _lend(

@@ -98,12 +98,13 @@ class FileSystemMasterWorkerService:
     def get_file_info(self, request: Any, call: Call) -> Any:
         with self._master.view(call.user) as context:
             info = get_status.by_id(context, self._persistence.latest_of(request.fileId))
+            early = self._persistence.early_place(context, info.path) if request.wantsEarlyUfsPath else None
         message = file_info_message(info)
         message.mode = info.acl.masked_mode  # the worker stores the file with it
         if (length_bytes := self._persistence.outgrown_bytes(request.fileId)) is not None:
             message.fileId, message.length = request.fileId, length_bytes  # its order has its blocks
             del message.blockIds[:], message.fileBlockInfos[:]
-        return messages.GetFileInfoPResponse(fileInfo=message)
+        return messages.GetFileInfoPResponse(fileInfo=message, earlyUfsPath=early)
 
     async def get_ufs_info(self, request: Any, call: Call) -> Any:
         """Return the URI of a mount and its credentials; the reply for an unknown id is empty, as in 2.9."""
@@ -160,7 +161,11 @@ class FileSystemMasterWorkerService:
         persisted = dict(zip(request.persistedFiles, fingerprints, strict=True))
         failed = dict(zip(request.options.failedFiles, request.options.failures, strict=False))
         orders = await self._persistence.heartbeat(
-            request.workerId, persisted, failed, keeps_encryption=request.options.keepsEncryption
+            request.workerId,
+            persisted,
+            failed,
+            keeps_encryption=request.options.keepsEncryption,
+            reads_peers=request.options.readsPeers,
         )
         files = [_persist_file(order) for order in orders]
         return messages.FileSystemHeartbeatPResponse(
@@ -178,6 +183,7 @@ def _persist_file(order: Order) -> Any:
     info = messages.FileInfo(
         mountId=order.mount_id,
         length=inode.length_bytes,
+        blockSizeBytes=inode.block_size_bytes,
         owner=inode.owner,
         group=inode.group,
         mode=inode.acl.masked_mode,
@@ -188,7 +194,12 @@ def _persist_file(order: Order) -> Any:
     if order.ufs_path:
         info.ufsPath = order.ufs_path
     return messages.PersistFile(
-        fileId=order.file_id, blockIds=order.block_ids, tempUfsPath=order.temp_ufs_path, fileInfo=info
+        fileId=order.file_id,
+        blockIds=order.block_ids,
+        tempUfsPath=order.temp_ufs_path,
+        fileInfo=info,
+        isScattered=order.is_scattered or None,
+        overflowedBlockIds=order.overflowed_ids,
     )
 
 

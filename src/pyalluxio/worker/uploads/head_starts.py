@@ -9,44 +9,30 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, BlockDoesNotExist, FailedPrecondition
+from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.ids import BlockId
-from pyalluxio.ufs import CreateOptions, UfsWriter
-from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs import CreateOptions
 from pyalluxio.wire.gen.block_link_pb2 import HeadStartResponse
-from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
-from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.ufs.publishing import Publisher
-from pyalluxio.worker.ufs.ufs_file import UfsFile
-from pyalluxio.worker.ufs.ufs_mounts import Mount, UfsMounts
+from pyalluxio.worker.ufs.ufs_mounts import Mount
+from pyalluxio.worker.uploads.transfer import Destination
+from pyalluxio.worker.uploads.ufs_file import UfsFile
+from pyalluxio.worker.uploads.upload import Upload, Uploader
 
 log = logging.getLogger(__name__)
 
 UPLOADS_MAX = 256
-WRITERS_MAX = 16  # one for a bucket keeps up to three of its parts in memory
+WRITERS_MAX = 16
 WAITING_BLOCKS_MAX = 2000
 IDLE_S = 300.0
 # A part is answered when it is written, so that the client does not run away from the storage; but no later than this.
 ANSWER_WITHIN_S = 5.0
 CLOSE_WITHIN_S = 3.0
-_PIECE_BYTES = 2 << 20
-
-
-async def append_block(blocks: LocalBlocks, block_id: int, write: Callable[[memoryview], Awaitable[None]]) -> None:
-    """Pass the content of a block to `write`. Raises BlockDoesNotExist."""
-    reader = await blocks.open_reader(BlockId(block_id))
-    if reader is None:
-        raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
-    try:
-        for position in range(0, reader.length_bytes, _PIECE_BYTES):
-            await write(memoryview(await reader.read(position, min(_PIECE_BYTES, reader.length_bytes - position))))
-    finally:
-        reader.close()
 
 
 def part_bytes_of(blocks: LocalBlocks, block_ids: Sequence[int]) -> int | None:
@@ -59,7 +45,7 @@ def part_bytes_of(blocks: LocalBlocks, block_ids: Sequence[int]) -> int | None:
 
 
 class _HeadStart:
-    """One upload. Its task owns the writer, and aborts it unless it was handed over."""
+    """One upload. Its task owns the `Upload`, and discards it unless it was handed over."""
 
     def __init__(self, mount_id: int, mount: Mount, path: str, xattr: Mapping[str, bytes]) -> None:
         self.mount_id = mount_id
@@ -70,9 +56,7 @@ class _HeadStart:
         self.waiting_count = 0
         self.begun = 0  # the number of the latest part that was begun
         self.block_ids: list[int] = []  # written
-        self.position = 0
-        self.digest = Digest() if mount.ufs.is_object_store else None
-        self.writer: UfsWriter | None = None
+        self.upload: Upload | None = None
         self.is_resting = True  # it has nothing to write
         self.has_ended = False
         self.is_wanted = False  # by StoreBlocks: no further part is begun
@@ -114,23 +98,20 @@ class _HeadStart:
 class HeadStarts:
     """Handles StoreAhead and DropHeadStart; call `close` at the end."""
 
-    def __init__(
-        self, blocks: LocalBlocks, mounts: UfsMounts, metrics: WorkerMetrics, publisher: Publisher | None
-    ) -> None:
-        self._blocks = blocks
-        self._mounts = mounts
-        self._metrics = metrics
+    def __init__(self, uploader: Uploader, publisher: Publisher | None) -> None:
+        self._uploader = uploader
         self._publisher = publisher
         self._by_id: dict[int, _HeadStart] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._writers = 0
 
     async def store_ahead(self, request: Any, call: Any) -> Any:
-        mount = await self._mounts.get(request.mountId)
+        mount = await self._uploader.mounts.get(request.mountId)
         path, upload_id = mount.path_below(request.ufsPath), request.headStart
         found = self._by_id.get(upload_id)
         if found is None:
-            is_useless = request.replacesFile and mount.ufs.is_object_store  # an upload cannot get another key
+            # Without the leader's part, a replacement gets a temporary key first, and an upload cannot change its key.
+            is_useless = request.replacesFile and mount.ufs.is_object_store and self._publisher is None
             if is_useless or len(self._tasks) >= UPLOADS_MAX:
                 return HeadStartResponse()
             found = self._begin(upload_id, _HeadStart(request.mountId, mount, path, dict(request.xattr)))
@@ -155,16 +136,16 @@ class HeadStarts:
         try:
             found.is_wanted = True
             await found.until_past(float("inf"))
-            count, writer = len(found.block_ids), found.writer
-            if found.has_ended or writer is None or found.block_ids != list(block_ids[:count]):
+            count, upload = len(found.block_ids), found.upload
+            if found.has_ended or upload is None or found.block_ids != list(block_ids[:count]):
                 return 0
-            found.writer = None
+            found.upload = None
             is_taken = False
             try:
-                is_taken = await file.continue_from(writer, found.mount, found.path, found.position, found.digest)
+                is_taken = not upload.transfer.is_lost and await file.continue_from(upload)
             finally:
                 if not is_taken:
-                    await _abort(writer, found.path)
+                    await upload.discard()
             return count if is_taken else 0
         finally:
             found.end()
@@ -193,12 +174,14 @@ class HeadStarts:
                 async with asyncio.timeout(IDLE_S):
                     await start.has_news.wait()
                 start.has_news.clear()
-                # An upload that finds no turn catches up with a later part.
+                # If all WRITERS_MAX slots are busy, try again when the next part arrives.
                 if not has_turn and 1 in start.waiting and self._writers < WRITERS_MAX:
                     has_turn, self._writers = True, self._writers + 1
-                    start.writer = await self._create(upload_id, start)
-                while has_turn and (block_ids := start.next_part()) is not None:
-                    await self._write(start, block_ids)
+                    start.upload = await self._create(upload_id, start)
+                while start.upload is not None and (block_ids := start.next_part()) is not None:
+                    for block_id in block_ids:
+                        await start.upload.append_block(block_id)
+                        start.block_ids.append(block_id)
                 start.is_resting = True
                 start.moved()
         except (AlluxioError, TimeoutError) as error:
@@ -209,12 +192,12 @@ class HeadStarts:
             if self._by_id.get(upload_id) is start:
                 del self._by_id[upload_id]
             try:
-                if start.writer is not None:
-                    await _abort(start.writer, start.path)
+                if start.upload is not None:
+                    await start.upload.discard()
             finally:
                 self._writers -= has_turn
 
-    async def _create(self, upload_id: int, start: _HeadStart) -> UfsWriter:
+    async def _create(self, upload_id: int, start: _HeadStart) -> Upload:
         """Create the file for the worker's user alone; directories are created by the master, when it is needed."""
         mount, unfinished = start.mount, ""
         if self._publisher is not None:
@@ -222,30 +205,9 @@ class HeadStarts:
         options = CreateOptions(
             mode=0o600, create_parents=mount.ufs.is_object_store, unfinished_path=unfinished, xattr=start.xattr
         )
-        writer = await mount.ufs.create(start.path, options)
-        if unfinished and writer.is_beside:
-            await _abort(writer, start.path)
+        part_bytes = part_bytes_of(self._uploader.blocks, start.waiting[1])
+        upload = await self._uploader.open(Destination(start.mount_id, start.path, options, part_bytes))
+        if unfinished and upload.is_beside:
+            await upload.discard()
             raise FailedPrecondition("It would wait in its own folder, where no one removes it after a crash.")
-        if (part_bytes := part_bytes_of(self._blocks, start.waiting[1])) is not None:
-            writer.use_parts(part_bytes)
-        return writer
-
-    async def _write(self, start: _HeadStart, block_ids: Sequence[int]) -> None:
-        async def write(data: memoryview) -> None:
-            assert start.writer is not None
-            await start.writer.write(data)
-            if start.digest is not None:
-                await start.digest.write(data)
-            start.position += len(data)
-            self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), start.mount.uri)
-
-        for block_id in block_ids:
-            await append_block(self._blocks, block_id, write)
-            start.block_ids.append(block_id)
-
-
-async def _abort(writer: UfsWriter, path: str) -> None:
-    try:
-        await writer.abort()
-    except AlluxioError as error:
-        log.warning("The unfinished content of %s stays in the under storage: %s", path, error)
+        return upload

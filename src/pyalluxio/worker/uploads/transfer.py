@@ -1,0 +1,136 @@
+"""The part of an upload that touches its bytes: it reads them, sums them, and writes them to the under storage.
+
+That is nearly all the work of a large file, and needs nothing of the block store but open files. So it can run in a
+serving process (`serving/transfers.py`), while the main one decides what is stored, and talks to the leader.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from abc import abstractmethod
+from collections.abc import Callable
+from typing import TYPE_CHECKING, NamedTuple
+
+from pyalluxio.ufs import Condition, CreateOptions, Ufs, UfsWriter
+from pyalluxio.ufs.digest import Digest
+from pyalluxio.worker.disk.block_io import ReadFile
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+
+if TYPE_CHECKING:
+    from pyalluxio.client.read.server_reads import BlockPlaces, ServerReads
+    from pyalluxio.wire.client.channel import ChannelOptions
+
+READ_BYTES = 1 << 20
+
+# Gets a number of bytes that were written, and the URI of their mount.
+CountSent = Callable[[int, str], None]
+
+
+class Destination(NamedTuple):
+    """Where a file goes; `part_bytes` is the size of its client's parts, if it has sent any."""
+
+    mount_id: int
+    path: str
+    options: CreateOptions
+    part_bytes: int | None = None
+
+
+class Transfer(UfsWriter):
+    """A writer that also takes blocks. Call `open` first, one method at a time, and `abort` in any case.
+
+    position  the length of the file so far
+    digest    of its content, in a bucket
+    is_lost   its process has ended
+    """
+
+    position = 0
+    is_lost = False
+    digest: Digest | None = None
+
+    @abstractmethod
+    async def open(self, destination: Destination) -> bool:
+        """Create the unpublished file; return whether it `is_beside` its final place."""
+
+    @abstractmethod
+    async def append_file(self, file: ReadFile, block_id: int, begin: int, end: int) -> None:
+        """Append a range of a block of this worker. Raises as `ReadFile.read`."""
+
+    @abstractmethod
+    async def append_foreign(self, block: BlockPlaces) -> None:
+        """Append a block that is elsewhere."""
+
+    @abstractmethod
+    async def rewind(self) -> None:
+        """After `copy_start`, expect the copied bytes once more: they are not sent, but the digest covers them."""
+
+
+class LocalTransfer(Transfer):
+    """A transfer in this process."""
+
+    _writer: UfsWriter
+    _ufs: Ufs
+
+    def __init__(self, mounts: UfsMounts, peer_options: Callable[[], ChannelOptions], count_sent: CountSent) -> None:
+        self._mounts = mounts
+        self._peer_options = peer_options
+        self._count_sent = count_sent
+        self._peers: ServerReads | None = None
+        self._uri = ""
+        self._is_open = False
+        self._copied_bytes = 0
+
+    async def open(self, destination: Destination) -> bool:
+        mount = await self._mounts.get(destination.mount_id)
+        self._writer = await mount.ufs.create(destination.path, destination.options)
+        self._ufs, self._uri, self._is_open = mount.ufs, mount.uri, True
+        self.digest = Digest() if mount.ufs.is_object_store else None
+        if destination.part_bytes is not None:
+            self._writer.use_parts(destination.part_bytes)
+        return self._writer.is_beside
+
+    async def write(self, data: bytes | memoryview) -> None:
+        if self.digest is not None:
+            await self.digest.write(data)
+        if sent := memoryview(data)[max(0, self._copied_bytes - self.position) :]:
+            await self._writer.write(sent)
+            self._count_sent(len(sent), self._uri)
+        self.position += len(data)
+
+    async def append_file(self, file: ReadFile, block_id: int, begin: int, end: int) -> None:
+        for offset in range(begin, end, READ_BYTES):
+            await self.write(await file.read(offset, min(READ_BYTES, end - offset)))
+            await asyncio.sleep(0)  # neither reading from memory nor filling a part lets other calls run
+
+    async def append_foreign(self, block: BlockPlaces) -> None:
+        from pyalluxio.client.read.server_reads import ServerReads  # late: most serving processes never need a client
+
+        self._peers = self._peers or ServerReads(self._peer_options())
+        await self._peers.copy(block, self._ufs, self)
+
+    async def copy_start(self, length_bytes: int, content_hash: str, path: str) -> int:
+        self.position = self._copied_bytes = await self._writer.copy_start(length_bytes, content_hash, path)
+        self.digest = self.digest and Digest(start=self.position)
+        return self.position
+
+    async def rewind(self) -> None:
+        self.position, self.digest = 0, self.digest and Digest()
+
+    async def redirect(self, path: str, options: CreateOptions) -> bool:
+        return await self._writer.redirect(path, options)
+
+    async def expected_hash(self) -> str | None:
+        return await self._writer.expected_hash()
+
+    async def close(self, *, condition: Condition | None = None) -> str | None:
+        content_hash = await self._writer.close(condition=condition)
+        self._is_open = False
+        return content_hash
+
+    async def abort(self) -> None:
+        was_open, self._is_open, peers, self._peers = self._is_open, False, self._peers, None
+        try:
+            if was_open:
+                await self._writer.abort()
+        finally:
+            if peers is not None:
+                await peers.close()

@@ -1,0 +1,109 @@
+"""A file that a worker writes through to the under storage for a client."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pyalluxio.errors import AlreadyExists
+from pyalluxio.ufs import ConditionFailed, CreateOptions
+from pyalluxio.worker.ufs.publishing import Publication
+from pyalluxio.worker.ufs.ufs_mounts import Mount, is_same_path
+from pyalluxio.worker.uploads.transfer import Destination, Transfer
+from pyalluxio.worker.uploads.upload import Upload, Uploader
+
+
+class UfsFile:
+    """A file of the under storage, created by the first write, flush or commit."""
+
+    def __init__(
+        self,
+        uploader: Uploader,
+        mount: Mount,
+        path: str,
+        options: Any,
+        publication: Publication | None,
+        transfer: Transfer | None,
+    ) -> None:
+        """
+        publication  the publication at the master; None if the master leaves it to the worker
+        transfer     in the process that receives the bytes; None for a file that is made of blocks
+        """
+        self._uploader = uploader
+        self._mount = mount
+        self._path = path if publication is None else publication.stored_path
+        self._options = options
+        self._publication = publication
+        self._transfer = transfer
+        self._upload: Upload | None = None
+        self.length_bytes: int | None = None  # of the whole file, if that is known before its first byte
+        self.part_bytes: int | None = None  # of the client's upload, if the file is made of one
+
+    @property
+    def position(self) -> int:
+        return 0 if self._upload is None else self._upload.transfer.position
+
+    async def upload(self) -> Upload:
+        """Return the upload, which the first call begins."""
+        if self._upload is None:
+            destination = Destination(self._options.mount_id, self._path, self._wanted(), self.part_bytes)
+            self._upload = await self._uploader.open(destination, self._transfer)
+        return self._upload
+
+    async def write(self, data: memoryview) -> None:
+        await (await self.upload()).transfer.write(data)
+
+    async def copy_stored(self, file_id: int, length_bytes: int) -> None:
+        options = self._options
+        if options.extended_hash and file_id == options.if_file_id:
+            old_path = self._mount.path_below(options.target_ufs_path)
+            await (await self.upload()).transfer.copy_start(length_bytes, options.extended_hash, old_path)
+
+    def _wanted(self) -> CreateOptions:
+        options = self._options
+        mode = options.mode & 0o777 if options.HasField("mode") else 0o644
+        unfinished = "" if self._publication is None else self._publication.unfinished_path
+        return CreateOptions(
+            options.owner,
+            options.group,
+            mode,
+            unfinished_path=unfinished,
+            length_bytes=self.length_bytes,
+            xattr=dict(options.xattr),
+            extended_hash=options.extended_hash if options.HasField("extended_hash") else None,
+        )
+
+    async def continue_from(self, upload: Upload) -> bool:
+        """Take over an upload that has the first bytes of this file; return whether that is possible."""
+        if upload.destination.mount_id != self._options.mount_id:
+            return False
+        # The key of an upload is fixed when it begins, and an object has no owner.
+        is_ready = self._mount.ufs.is_object_store and is_same_path(upload.destination.path, self._path)
+        if not (is_ready or await upload.transfer.redirect(self._path, self._wanted())):
+            return False
+        self._upload = upload
+        return True
+
+    async def flush(self) -> None:
+        """Open the file if no byte has done that yet, so that a client learns of EMFILE before it sends any.
+
+        Nothing is synced: the file is only published when it is complete.
+        """
+        await self.upload()
+
+    async def commit(self, *, is_completed_at_once: bool = False) -> str | None:
+        """Publish the file; see `Publication.is_completed_at_once`."""
+        upload = await self.upload()
+        if self._publication is not None:
+            self._publication.is_completed_at_once = is_completed_at_once
+        try:
+            content_hash = await upload.publish(self._publication, outlives_caller=True)
+        except ConditionFailed as error:
+            raise AlreadyExists(
+                f"{self._path} already exists: another program has stored it, and it is not replaced. Choose another "
+                "name, or write with `overwrite`."
+            ) from error
+        return content_hash if self._mount.ufs.is_object_store else None
+
+    async def discard(self) -> None:
+        if self._upload is not None:
+            await self._upload.discard()
