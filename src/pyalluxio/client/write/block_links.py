@@ -3,7 +3,7 @@
     LINKING -- LinkBlock --> LINKED -- StoreBlocks, if it is written through --> PUBLISHING
 
 A file that is written through is stored by one worker that has all of them. It may have begun while they arrived, see
-`worker/ufs/head_starts.py`.
+`worker/uploads/head_starts.py`.
 """
 
 from __future__ import annotations
