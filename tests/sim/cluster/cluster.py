@@ -103,6 +103,7 @@ class Cluster(World):
         self.clients: list[Client] = []
         self.idle_tasks: Counter[str] = Counter()
         self.last_path = ""
+        self.write_options: dict[str, Any] = {}
         self.peers = tuple(peer_of(number) for number in range(1, rng.choice([1, 1, 1, 3]) + 1))
         self.block_bytes = rng.choice([128 << 10, 300_000, 1 << 20])
         self.weights = {name: weight * rng.choice([0.3, 1, 1, 2.5]) for name, weight in self.operations.items()}
@@ -155,6 +156,11 @@ class Cluster(World):
         client.uses_links = self.rng.random() < 0.85
         self.clients.append(client)
         self._working[client] = client.process.spawn(self._guard(client.run(), name))
+
+    def new_length(self, rng: random.Random) -> int:
+        """Choose a length: empty, tiny, for one call, at the end of a block, or of several blocks."""
+        lengths = [0, rng.randint(8, 2000), rng.randint(8, 260_000), self.block_bytes, rng.randint(260_000, 900_000)]
+        return rng.choices(lengths, [1, 6, 7, 1, 7])[0]
 
     def new_version(self, length_bytes: int, beginning: bytes = b"") -> bytes:
         """Return content that differs from all earlier ones in every part."""
@@ -313,8 +319,10 @@ class Cluster(World):
 
     async def _read_everything(self, admin: Client) -> None:
         """Read every file, and delete those that dead writers and lost disks have left, as a user would."""
-        for path in PATHS:
-            admin.doing = "last read"
+        unread = list(PATHS)
+        while unread:
+            admin.doing, path = "last read", unread.pop(0)
+            opened = self.data_checker.inode(path)
             try:
                 # Only a metadata sync finds changes of the bucket that the leader has not made, or not seen confirmed.
                 if "change_bucket" in self.faults.kinds or self.data_checker.may_be_half_deleted(path):
@@ -325,6 +333,9 @@ class Cluster(World):
                 if inode is None:
                     check(isinstance(error, NotFound), f"{path} cannot be read: {error}")
                     self.data_checker.missed(admin.name, path, self.now_s)
+                    continue
+                if opened and opened.id != inode.id and self.data_checker.destroyed.intersection(opened.block_ids):
+                    unread.append(path)  # it was given up as lost meanwhile, and has its stored version again
                     continue
                 is_lost = is_only_cached(inode) and self.data_checker.missing_blocks(inode)
                 check(bool(is_lost) or isinstance(error, FileIncomplete), f"{path} cannot be read: {error}")

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from pyalluxio.journal.entries import TO_BE_PERSISTED
+from pyalluxio.wire.leases import LEASE_S
 from tests.sim.cluster.disks import SIZE_BYTES
 from tests.sim.cluster.history import ABSENT, Change, Content, Outcome
 from tests.sim.cluster.process import Process
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from tests.sim.cluster.servers import Worker
     from tests.sim.cluster.traffic import Call
 
+OUTLASTING_LEASES = ("pause_worker", "cut_off_worker")
 KINDS = (
     "lose_messages",
     "delay_messages",
@@ -40,6 +42,7 @@ KINDS = (
     "hold_up_uploads",
     "change_bucket",
     "flip_bit",
+    *OUTLASTING_LEASES,
 )
 OUTAGES = ("remove_bucket", "silence_bucket")
 DESTRUCTIVE = ("replace_disk", "flip_bit", "change_bucket")
@@ -68,7 +71,7 @@ class Faults:
     async def run(self) -> None:
         cluster, rng = self._cluster, self._rng
         pause_s = rng.choice([0.6, 1.2, 2.5])
-        while True:
+        while self.kinds:
             await asyncio.sleep(pause_s * rng.random())
             if cluster.is_calm:
                 return
@@ -94,8 +97,8 @@ class Faults:
         self._cluster.after(seconds, setattr, owner, name, usual)
         return self._cluster.now_s + seconds
 
-    def _duration_s(self, stretch: float = 1) -> float:
-        seconds = self._rng.random() * self._rng.choice([0.3, 1.5, 4.0]) * stretch
+    def _duration_s(self, stretch: float = 1, at_least_s: float = 0.0) -> float:
+        seconds = at_least_s + self._rng.random() * self._rng.choice([0.3, 1.5, 4.0]) * stretch
         self._over_s = max(self._over_s, self._cluster.now_s + seconds)
         return seconds
 
@@ -117,10 +120,18 @@ class Faults:
 
     def partition(self) -> None:
         """Cut one process off from some others, perhaps in one direction only."""
-        cluster, rng, seconds = self._cluster, self._rng, self._duration_s()
+        rng = self._rng
         one, *others = rng.sample([process.name for process in self._living()], min(len(self._living()), 4))
         ways = [(one, other) for other in others] + [(other, one) for other in others]
-        ways = ways if rng.random() < 0.6 else rng.sample(ways, len(others))
+        self._block(ways if rng.random() < 0.6 else rng.sample(ways, len(others)), self._duration_s())
+
+    def cut_off_worker(self) -> None:
+        """A worker hears no master until after the end of its lease, while clients still reach it."""
+        name = self._worker().name
+        self._block([(master, name) for master in self._cluster.members], self._duration_s(at_least_s=LEASE_S))
+
+    def _block(self, ways: list[tuple[str, str]], seconds: float) -> None:
+        cluster = self._cluster
         cluster.trace("fault", f"partition {ways} for {seconds:.2f} s")
         for way in ways:
             cluster.network.weather.blocked[way] = True
@@ -181,6 +192,11 @@ class Faults:
             self._cluster.trace(worker.name, "is killed")
             worker.kill()
             self._cluster.after(self._duration_s(), worker.start)
+
+    def pause_worker(self) -> None:
+        """A worker stops, often beyond the end of its lease, and then finds old requests and replies in its sockets."""
+        self._cluster.count("fault: worker paused")
+        self._worker().process.pause(self._duration_s(at_least_s=self._rng.choice([0.0, LEASE_S])))
 
     def exhaust_descriptors(self) -> None:
         process = self._worker().process if self._rng.random() < 0.6 else self._rng.choice(self._living())

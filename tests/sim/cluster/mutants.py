@@ -6,7 +6,7 @@ python -m tests.sim.cluster.mutants NAME       one of them, and how it shows
 
 from __future__ import annotations
 
-import itertools
+import random
 import re
 import sys
 import time
@@ -25,6 +25,7 @@ from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.streamed import _Replica
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.master.commit.whole_changes import WholeChanges
+from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness import max_ages
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
@@ -35,10 +36,14 @@ from pyalluxio.master.state.tx import INTENTS
 from pyalluxio.ufs import ABSENT, Condition
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.gen.file_system_master_pb2 import ASYNC_THROUGH
+from pyalluxio.wire.links import call_frames
+from pyalluxio.wire.links.read_link import ReadLink
+from pyalluxio.wire.server import read_port
 from pyalluxio.worker.disk import open_blocks
 from pyalluxio.worker.disk.blocks import BlockFiles
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.open_blocks import BlockReader
+from pyalluxio.worker.leases import tenure
 from pyalluxio.worker.masters.writers_pins import Judgement, WritersPins
 from pyalluxio.worker.rpc import cache_requests
 from pyalluxio.worker.store import BlockStore
@@ -47,9 +52,9 @@ from pyalluxio.worker.ufs.publishing import Publication, Published
 from tests.sim.checker import Violation
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.faults import OUTAGES
-from tests.sim.cluster.shared import SharedCluster
+from tests.sim.cluster.leased import LeasedCluster
+from tests.sim.cluster.shared import AGES, SharedCluster
 from tests.sim.cluster.system import Change, StandIn, changed
-from tests.sim.world import chance
 
 RUNS_MAX = 100
 WRONG_READ = "has read|is persisted and has"
@@ -65,22 +70,33 @@ class Mutant(NamedTuple):
 
     changes   returns the attributes of the product that are replaced
     symptom   a pattern for the violation; a run that fails in another way has not found this bug
-    faults    it cannot show without one of these, so seeds without them are skipped
+    faults    the only ones that strike. Others would just keep the clients from working
+    calls     those of clients that it needs; they are made more often
     run       the kind of run that shows it
     """
 
     changes: Callable[[], list[Change]]
     symptom: str
     faults: tuple[str, ...]
+    calls: tuple[str, ...]
     run: type[Cluster]
+
+    def cluster(self, seed: int) -> Cluster:
+        """Return a run that suits this bug, so that many seeds show it."""
+        cluster = self.run(seed)
+        cluster.faults.kinds = list(self.faults)
+        cluster.weights |= dict.fromkeys(self.calls, sum(cluster.weights.values()))
+        return cluster
 
 
 MUTANTS: dict[str, Mutant] = {}
 
 
-def mutant(symptom: str, *faults: str, run: type[Cluster] = Cluster) -> Callable[[Callable[[], list[Change]]], None]:
+def mutant(
+    symptom: str, *faults: str, calls: tuple[str, ...] = (), run: type[Cluster] = Cluster
+) -> Callable[[Callable[[], list[Change]]], None]:
     """Add a bug under the name of its function."""
-    return lambda changes: MUTANTS.update({changes.__name__: Mutant(changes, symptom, faults, run)})
+    return lambda changes: MUTANTS.update({changes.__name__: Mutant(changes, symptom, faults, calls, run)})
 
 
 # --- bugs that releases had ------------------------------------------------------------------------------------------
@@ -100,7 +116,7 @@ def every_error_counts_as_damage() -> list[Change]:
     return [(BlockFiles, "open_block", open_block)]
 
 
-@mutant("have both replaced")
+@mutant("have both replaced", calls=("append",))
 def checked_and_then_replaced() -> list[Change]:
     """A conditional write compares the file when it begins, but not when it replaces it, so appends are lost."""
     real = rename._check
@@ -160,7 +176,7 @@ def object_version_not_compared() -> list[Change]:
     return [(known_files, "_difference", lambda *_: None)]
 
 
-@mutant("keeps a reservation|keeps the temporary file")
+@mutant("keeps a reservation|keeps the temporary file", "kill_some_client", calls=("write_stream",))
 def unfinished_block_kept() -> list[Change]:
     """A stream that breaks off leaves its block and its reservation."""
     return [(LocalBlocks, "end_session", lambda self, session_id: None)]
@@ -257,6 +273,14 @@ def outage_taken_for_absence() -> list[Change]:
 # --- other programs in the bucket -------------------------------------------------------------------------------------
 
 
+class Aging(SharedCluster):
+    """Listings always expire sooner than known files."""
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self.ages = max(AGES)
+
+
 def _without_condition(is_affected: Callable[[Condition], bool]) -> list[Change]:
     """Return the change by which a worker does not send some conditions of files that are written through."""
     real = Publication.close
@@ -309,7 +333,7 @@ def conflicting_file_dropped() -> list[Change]:
     return [(conflicts, "set_aside", set_aside)]
 
 
-@mutant(TOO_OLD, run=SharedCluster)
+@mutant(TOO_OLD, calls=("page_keys",), run=Aging)
 def later_pages_never_expire() -> list[Change]:
     """A listing that begins after a key is answered from the namespace, however old that is."""
     real = Revalidation.listing_since_s
@@ -320,7 +344,7 @@ def later_pages_never_expire() -> list[Change]:
     return [(Revalidation, "listing_since_s", since_s)]
 
 
-@mutant(TOO_OLD, run=SharedCluster)
+@mutant(TOO_OLD, run=Aging)
 def missing_names_last_as_long_as_files() -> list[Change]:
     """Listings and missing names get the longer maximum age of known files."""
     real = max_ages._ages
@@ -333,7 +357,81 @@ def unlisted_directory_counts_as_known() -> list[Change]:
     return [(KnownNames, "has_all", lambda self, found: True)]
 
 
+# --- leases and open trees -------------------------------------------------------------------------------------------
+
+
+@mutant(WRONG_READ, "cut_off_worker", calls=("change_and_read",), run=LeasedCluster)
+def lease_never_ends() -> list[Change]:
+    """A worker that hears no leader goes on answering from its table."""
+    return [(tenure, "CLOCK_RATE_MIN", 1000.0)]
+
+
+@mutant(WRONG_READ, "cut_off_worker", calls=("change_and_read",), run=LeasedCluster)
+def recall_not_awaited() -> list[Change]:
+    """The leader sends its recalls, and commits the change without their acknowledgements."""
+
+    def wait_for(self: Recalls, recalls: Any) -> None:
+        self._wake_holders(recalls)
+
+    return [(Recalls, "_wait_for", wait_for)]
+
+
+@mutant(WRONG_READ, run=LeasedCluster)
+def tree_stays_open() -> list[Change]:
+    """A change does not close its tree, so workers fetch the older version of a file that is only cached."""
+    return [(Recalls, "_close", lambda self, touched: [])]
+
+
+# --- links -----------------------------------------------------------------------------------------------------------
+
+
+@mutant(WRONG_READ, "pause_worker", "delay_messages", run=LeasedCluster)
+def link_reused_before_its_reply() -> list[Change]:
+    """A reader that gives up leaves its link to the next one, which gets the bytes of another file."""
+    real = ReadLink.release
+
+    def release(self: ReadLink) -> None:
+        self._is_between_replies = True
+        real(self)
+
+    return [(ReadLink, "release", release)]
+
+
+@mutant("keeps a reservation|keeps the temporary file|a session is left", "kill_some_client", calls=("write_stream",))
+def stream_outlives_its_link() -> list[Change]:
+    """A worker closes the link of a writer that has left, but does not cancel its call."""
+    real = read_port.ReadLink.drop
+
+    def drop(self: read_port.ReadLink, why: str) -> None:
+        if self in self._port.calls:
+            self._task = None
+        real(self, why)
+
+    return [(read_port.ReadLink, "drop", drop)]
+
+
+@mutant(f"{WRONG_READ}|a call has no end", calls=("change_and_read",), run=LeasedCluster)
+def direct_calls_share_numbers() -> list[Change]:
+    """The numbers of a direct link repeat while their calls wait, so a call gets the reply to another, or none."""
+    return [(call_frames, "NUMBER_MAX", 2)]
+
+
 # --- clients ---------------------------------------------------------------------------------------------------------
+
+
+class Streaming(Cluster):
+    """Blocks are large and mostly not cached, so each of them reaches its reader in several messages."""
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self.write_options = {"write_type": "THROUGH", "block_size_bytes": 1 << 20}
+
+    def new_length(self, rng: random.Random) -> int:
+        return rng.randint(500_000, 900_000)
+
+    def add_client(self) -> None:
+        super().add_client()
+        self.clients[-1].uses_links = len(self.clients) % 2 == 0
 
 
 @mutant(WRONG_READ)
@@ -342,7 +440,7 @@ def replaced_file_read_on() -> list[Change]:
     return [(file_sources, "has_other_content", lambda opened, now: False)]
 
 
-@mutant(WRONG_READ, "lose_messages", "ambush_message")
+@mutant(WRONG_READ, "lose_messages", "ambush_message", calls=("read_whole",), run=Streaming)
 def failover_repeats_bytes() -> list[Change]:
     """The next source starts at the beginning of the block, and not where the last one failed."""
     real = BlockRead._recover
@@ -354,7 +452,7 @@ def failover_repeats_bytes() -> list[Change]:
     return [(BlockRead, "_recover", recover)]
 
 
-@mutant(f"{WRONG_READ}|{BROKEN_PROMISE}")
+@mutant(f"{WRONG_READ}|{BROKEN_PROMISE}", calls=("abandon",))
 def abandoned_file_completed() -> list[Change]:
     """A writer whose program has failed replaces the file with the part that it has."""
 
@@ -390,30 +488,31 @@ def written_through_in_background() -> list[Change]:
     return [(AsyncFileWriter, "create", staticmethod(create))]
 
 
-@mutant(f"is not stored at|{BROKEN_PROMISE}")
+@mutant(f"is not stored at|{BROKEN_PROMISE}", calls=("move",))
 def source_deleted_before_copy_is_stored() -> list[Change]:
     """A move deletes a stored file while its copy is only cached."""
     return [(moving, "_write_type", lambda fs, path: "ASYNC_THROUGH"), (moving, "check_deletable", lambda *_: None)]
 
 
-def find(name: str, first: Iterable[int] = ()) -> tuple[int, str] | None:
+def find(name: str, first: Iterable[int] = (), *, compares: bool = True) -> tuple[int, str] | None:
     """Return the first seed that shows a bug, and its report; None if none does. `first` are tried before the others.
+
+    compares  that seed also runs without the bug
 
     Raises:  Violation: that seed fails without the bug, too, so it proves nothing.
     """
     bug = MUTANTS[name]
-    kinds = ((seed, bug.run.fault_kinds(chance(seed, "faults"))) for seed in itertools.count(1))
-    seeds = (seed for seed, faults in kinds if not bug.faults or set(bug.faults) & set(faults))
-    for seed in dict.fromkeys((*first, *itertools.islice(seeds, RUNS_MAX))):
+    for seed in dict.fromkeys((*first, *range(1, RUNS_MAX + 1))):
         try:
             with changed(*bug.changes()):
-                bug.run(seed).run()
+                bug.cluster(seed).run()
             continue
         except Violation as violation:
             report, cause = str(violation), str(violation.__cause__)
         if re.search(bug.symptom, cause):
-            bug.run(seed).run()
-            return seed, report
+            if compares:
+                bug.cluster(seed).run()
+            return seed, report.replace(f"{bug.run.module} {seed}", f"tests.sim.cluster.mutants {name}")
         print(f"{name}: another symptom, {report.splitlines()[0][:200]}", flush=True)
     return None
 

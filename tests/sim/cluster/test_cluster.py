@@ -21,17 +21,19 @@ import pytest
 
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.checker import Violation
-from tests.sim.cluster import damage, disks, logs, shared, sockets, traffic, truth
+from tests.sim.cluster import damage, disks, leased, logs, shared, sockets, traffic, truth
 from tests.sim.cluster.checker import CHECKS
 from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.forgetful import CONTINUED, FORGOTTEN, ForgetfulCluster
 from tests.sim.cluster.history import Content
+from tests.sim.cluster.leased import LeasedCluster
 from tests.sim.cluster.logs import LoggingCluster
 from tests.sim.cluster.shared import SharedCluster
 from tests.sim.cluster.workload import OPERATIONS, Client, key_of
 from tests.support.scale import IS_FULL
 
 FIXED = {
+    LeasedCluster: 150 if IS_FULL else 3,
     LoggingCluster: 150 if IS_FULL else 2,
     Cluster: 150 if IS_FULL else 6,
     SharedCluster: 150 if IS_FULL else 3,
@@ -49,6 +51,7 @@ FAULTS = (
     "reply late",
     "client killed",
     "worker killed",
+    "worker paused",
     "master killed",
     "disk emptied",
     "write to a full disk",
@@ -81,6 +84,7 @@ EXPECTED = {
         *(f"done: {each}" for each in OPERATIONS),
     ),
     LoggingCluster: (logs.ONE_ORDER, "done: add_record", "done: read_log"),
+    LeasedCluster: (traffic.LEASED, traffic.FETCHED, *(f"done: {each}" for each in leased.OPERATIONS)),
     ForgetfulCluster: (FORGOTTEN, CONTINUED),
     SharedCluster: (
         *truth.CHECKS,
@@ -105,7 +109,7 @@ def seeds(kind: type[Cluster], seen: Counter[str]) -> Iterator[int]:
             yield seed
 
 
-@pytest.mark.parametrize("kind", [Cluster, SharedCluster, ForgetfulCluster, LoggingCluster])
+@pytest.mark.parametrize("kind", FIXED)
 def test_data_is_safe_at_every_step_and_nothing_leaks(kind: type[Cluster]) -> None:
     """Data is lost or mixed only in rare orders of events, such as a reply that is lost while a file is replaced."""
     reports = []

@@ -37,7 +37,8 @@ OPERATIONS = {
     "read_whole": 10,
     "read_bytes": 10,
     "read_stream": 8,
-    "read_ranges": 8,
+    "read_ranges": 6,
+    "read_cold_ranges": 3,
     "delete": 6,
     "rename": 5,
     "rename_directory": 2,
@@ -109,18 +110,12 @@ class Client:
             cluster.last_path = self.rng.choice(fitting if fitting and self.rng.random() < 0.9 else among)
         return cluster.last_path
 
-    def _length(self) -> int:
-        """Choose a length: empty, tiny, for one call, at the end of a block, or of several blocks."""
-        rng, block_bytes = self.rng, self._cluster.block_bytes
-        lengths = [0, rng.randint(8, 2000), rng.randint(8, 260_000), block_bytes, rng.randint(260_000, 900_000)]
-        return rng.choices(lengths, [1, 6, 7, 1, 7])[0]
-
     def _options(self) -> dict[str, Any]:
         rng = self.rng
         options = {"write_type": rng.choices(WRITE_TYPES, [8, 5, 3, 3, 1])[0], "recursive": True}
         if options["write_type"] == "ASYNC_THROUGH" and rng.random() < 0.2:
             options["replication_durable"] = 2
-        return options
+        return options | self._cluster.write_options
 
     async def _pause(self) -> None:
         """Keep a file open, sometimes for long."""
@@ -155,8 +150,8 @@ class Client:
         elif has_replaced:
             self._cluster.count("done: overwrite")
 
-    async def write_whole(self, path: str = "", write_type: str = "") -> None:
-        path, data = path or self._path(), self._cluster.new_version(self._length())
+    async def write_whole(self, path: str = "", write_type: str = "", length: int = 0) -> None:
+        path, data = path or self._path(), self._cluster.new_version(length or self._cluster.new_length(self.rng))
         options = self._options() | {"overwrite": bool(write_type) or self.rng.random() < 0.8}
         options["write_type"] = write_type or options["write_type"]
         change, exists = self._begin_write(path, data, options), self._checker.inode(path) is not None
@@ -165,7 +160,7 @@ class Client:
         self._written(change, options, "whole", has_replaced=exists)
 
     async def write_stream(self) -> None:
-        path, data = self._path(), self._cluster.new_version(self._length())
+        path, data = self._path(), self._cluster.new_version(self._cluster.new_length(self.rng))
         options = self._options() | {"overwrite": self.rng.random() < 0.8}
         if self.rng.random() < 0.3:
             options["length_bytes"] = len(data)
@@ -189,7 +184,7 @@ class Client:
         self._cluster.trace(self.name, f"abandons a file at {path} {options}")
         try:
             async with await self.fs.create_file(path, overwrite=True, **options) as file:
-                await self._send(file, self.rng.randbytes(self._length() + 8))
+                await self._send(file, self.rng.randbytes(self._cluster.new_length(self.rng) + 8))
                 raise _GivenUpError
         except _GivenUpError:
             return
@@ -311,6 +306,16 @@ class Client:
                 pieces.append((position, count, await file.read(count)))
                 position += len(pieces[-1][2])
                 self._checker.read(self.name, path, began_s, pieces)
+
+    async def read_cold_ranges(self) -> None:
+        """Read a few bytes here and there in a file that is not cached, which leaves partial blocks."""
+        await self.write_whole(path := self._path(), "THROUGH", 600_000)
+        for offset in self.rng.sample(range(1000, 600_000, 140_000), 3):
+            began_s = self._cluster.now_s
+            async with await self._open(path) as file:
+                if offset < file.length:
+                    self._checker.read(self.name, path, began_s, [(offset, 100, await file.pread(offset, 100))])
+            await self._pause()
 
     async def read_ranges(self) -> None:
         path, began_s, rng = self._path(exists=True), self._cluster.now_s, self.rng
