@@ -749,7 +749,7 @@ class PathCalls:
         policy:      chooses the worker for each block, instead of the configured policy.
         overwrite:   an existing file stays readable until the new one is complete. Without `mode`, the new one keeps
                      its owner, group, mode and ACL.
-        length_bytes:  exactly so many will be written; a small file then needs two commits fewer.
+        length_bytes:  exactly so many will be written; a file of one block then needs fewer commits.
         expected_bytes:  about so many will be written. With this or `length_bytes`, an ASYNC_THROUGH file that is
                      larger than the cache of all workers is written as THROUGH, and evicts nothing.
         if_file_id:  compare-and-swap: replace the file with this `file_id`, whatever `overwrite` is. If the path has

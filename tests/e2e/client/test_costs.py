@@ -21,7 +21,7 @@ from pyalluxio.client.read.block_sources import LOCAL_BLOCKS_OPEN_MAX, TURNS_MAX
 from pyalluxio.errors import AlreadyExists, InvalidArgument
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.links.direct_link import CALLS_BEFORE_LINK, Connection
-from tests.support.e2e import proxy, quorum
+from tests.support.e2e import mounted, proxy, quorum
 from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.e2e.uploads import upload
 from tests.support.storage.generated_bucket import Folder, content, generated_bucket
@@ -56,10 +56,14 @@ def fs(served: Cluster) -> Iterator[FileSystem]:
         yield files
 
 
-def metric(served: Cluster, name: str, absent: float | None = None) -> float:
+def metrics_page(served: Cluster) -> str:
     port = served.master.properties["alluxio.master.web.port"]
     with urllib.request.urlopen(f"http://{HOST}:{port}/metrics/prometheus/", timeout=30) as page:
-        found = re.findall(rf"^{re.escape(name)} (\S+)", page.read().decode(), re.MULTILINE)
+        return str(page.read().decode())
+
+
+def metric(served: Cluster, name: str, absent: float | None = None, page: str = "") -> float:
+    found = re.findall(rf"^{re.escape(name)} (\S+)", page or metrics_page(served), re.MULTILINE)
     return float(found[0]) if found or absent is None else absent
 
 
@@ -155,6 +159,49 @@ def test_commits_and_round_trips(
         call(fs, number)
     assert round((metric(served, "alluxio_journal_commit_seconds_count") - before) / CALLS) == commits
     assert per_call(sent) == Counter(requests.split())
+
+
+def leaders_costs(served: Cluster, write: Callable[[int], object]) -> Counter[str]:
+    """Return the leader's commits and calls for each of some writes."""
+    calls = (
+        "CreateFile GetNewBlockIdForFile GetUfsInfo CommitBlock CompleteFile Rename GetStatus CheckAccess SetAttribute"
+    )
+    names = {name: f'alluxio_rpc_seconds_count{{method="{name}"}}' for name in calls.split()}
+    names["commit"] = "alluxio_journal_commit_seconds_count"
+
+    def counts() -> Counter[str]:
+        page = metrics_page(served)
+        return Counter({name: int(metric(served, full, 0, page)) for name, full in names.items()})
+
+    before = counts()
+    for number in range(CALLS):
+        write(number)
+    return per_call(counts() - before)
+
+
+ONE_FILE = {
+    "MUST_CACHE": Counter(commit=1, CreateFile=1, CommitBlock=1, CompleteFile=1),
+    "CACHE_THROUGH": Counter(commit=2, CreateFile=1, CommitBlock=1, CompleteFile=1, GetUfsInfo=1),
+}
+
+
+@pytest.mark.parametrize("write_type", ONE_FILE)
+def test_a_put_costs_the_leader_no_more(served: Cluster, tmp_path: Path, write_type: str) -> None:
+    with proxy.running(tmp_path, served.client, properties={"alluxio.proxy.s3.writetype": write_type}) as endpoint:
+        s3 = endpoint.s3()
+        s3.create_bucket(Bucket=(bucket := f"put-{write_type[:4].lower()}"))
+        assert (
+            leaders_costs(served, lambda n: s3.put_object(Bucket=bucket, Key=f"{n}", Body=b"x")) == ONE_FILE[write_type]
+        )
+
+
+@mounted.needs_fuse
+@pytest.mark.parametrize("write_type", ONE_FILE)
+def test_a_mount_adds_a_lookup_and_a_commit(served: Cluster, tmp_path: Path, write_type: str) -> None:
+    with mounted.host(tmp_path, served.client) as host:
+        (folder := host.mount(f"write_type={write_type}").here / write_type).mkdir()
+        costs = leaders_costs(served, lambda n: (folder / f"{n}").write_bytes(b"x"))
+        assert costs == ONE_FILE[write_type] + Counter(commit=1, GetStatus=1)
 
 
 @pytest.mark.full

@@ -426,10 +426,10 @@ class MasterClient:
         reply = await self.call(method(FILES, "GetNewBlockIdForFile"), request, before_resend=already_added)
         return int(reply.id)
 
-    async def complete_file(self, path: str, options: Any) -> tuple[bool, bool]:
-        """Complete a file; return whether the master heeded `xattr`, and whether it has done `nextRename`."""
+    async def complete_file(self, path: str, options: Any) -> tuple[bool, bool, info.FileInfo | None]:
+        """Complete a file; return whether the master heeded `xattr` and has done `nextRename`, and any status."""
         reply = await self.call(method(FILES, "CompleteFile"), pb.CompleteFilePRequest(path=path, options=options))
-        return reply.tookXattr, reply.isRenamed
+        return reply.tookXattr, reply.isRenamed, info.file_info(reply.fileInfo) if reply.HasField("fileInfo") else None
 
     async def create_directory(self, path: str, options: Any) -> None:
         await self.call(method(FILES, "CreateDirectory"), pb.CreateDirectoryPRequest(path=path, options=options))

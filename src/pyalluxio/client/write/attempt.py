@@ -24,7 +24,7 @@ from pyalluxio.ids import ROOT_INODE_ID, first_block_id
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
-    from pyalluxio.client.file_info import WorkerAddress
+    from pyalluxio.client.file_info import FileInfo, WorkerAddress
     from pyalluxio.client.policy import Policy
 
 
@@ -65,6 +65,7 @@ class Attempt:
 
     expected_bytes  the length that the file will probably have
     is_refused      the master had only reserved the file, and it cannot be created that way any more
+    completed       the status of its path after the completion, if `returns_status` and the master can do that
     """
 
     def __init__(self, context: Context, file: NewFile, options: WriteOptions) -> None:
@@ -77,7 +78,8 @@ class Attempt:
         )
         self.workers = Placement(context, settings, file.path, options.policy or settings.write_policy, options.avoid)
         self.expected_bytes = file.length_bytes
-        self.is_refused = False
+        self.is_refused = self.returns_status = False
+        self.completed: FileInfo | None = None
         self._may_exist = not file.is_deferred
         self._renew()
 
@@ -189,9 +191,11 @@ class Attempt:
         if xattr and not file.knows_ids:
             # Such a master ignores the attributes in CompleteFile. Set afterwards, they would be lost in a crash.
             await self._set_xattr(xattr)
+        if self.returns_status:
+            completing.returnsStatus = True
         self._may_exist = True
         try:
-            took_xattr, is_renamed = await master.complete_file(created.path, completing)
+            took_xattr, is_renamed, self.completed = await master.complete_file(created.path, completing)
         except (NotFound, AlreadyExists):
             self.is_refused = file.is_deferred and not self.options.is_through
             raise

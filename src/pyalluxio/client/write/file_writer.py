@@ -12,7 +12,7 @@ from enum import Enum
 from typing import Any
 
 from pyalluxio.client.context import Context
-from pyalluxio.client.file_info import BlockInfo, WorkerAddress
+from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.client.write.attempt import Attempt, WriteOptions
 from pyalluxio.client.write.block_links import LinkedWrite
@@ -110,6 +110,15 @@ class AsyncFileWriter:
     def may_be_restarting(self, error: AlluxioError) -> bool:
         """Return whether waiting may help against this error of a worker, as it does while workers restart in turn."""
         return self._attempt.workers.may_recover(error)
+
+    def request_status(self) -> None:
+        """Let `close` fetch `completed_status`, which saves a call."""
+        self._attempt.returns_status = True
+
+    @property
+    def completed_status(self) -> FileInfo | None:
+        """The status of the path just after `close`; None unless it was requested, and the master has sent it."""
+        return self._attempt.completed
 
     # --- the file interface -----------------------------------------------------------------------------------------
 

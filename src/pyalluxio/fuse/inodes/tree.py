@@ -115,10 +115,13 @@ class Tree:
             raise stale()
         return prefix + name
 
-    async def status(self, path: str, **options: Any) -> FileInfo | None:
-        """Return the master's status of a path, with the options of `get_status`; None if it does not exist."""
+    async def status(self, path: str, fresh: FileInfo | None = None, **options: Any) -> FileInfo | None:
+        """Return the master's status of a path, with the options of `get_status`; None if it does not exist.
+
+        fresh  the master has just sent it with another reply
+        """
         try:
-            status = await self.fs.get_status(path, **options)
+            status = fresh or await self.fs.get_status(path, **options)
         except (NotFound, NotDirectory):
             return None
         return await self.links.cleared(status) if is_unclear(status) else status

@@ -101,6 +101,7 @@ class Draft:
         self._gives_mode = True  # the next version is created with a mode of its own
         self._needs_lock = False  # the masters cannot check that the path still has the original
         self._uploaded: Streamed | None = None  # the first bytes of local content, which the workers have
+        self._stored_status: FileInfo | None = None  # from the completion, until `_commit` has taken it
         self._no_room = NoRoom(errno.EOPNOTSUPP)  # why the content is not staged, if it is streamed
         self._timer: asyncio.TimerHandle | asyncio.Future[None] | None = None  # stores a log that stays open
         self._is_timer_storing = False
@@ -743,7 +744,8 @@ class Draft:
             begun = await self._complete_uploaded(content, size) or await self._store(content, size)
         self.state.note_commit()
         node.is_pinned = True
-        status = await self._tree.status(path)
+        status, self._stored_status = self._stored_status, None
+        status = await self._tree.status(path, status)
         if status is not None and status.file_id == begun.file_id:
             stored, first = Attributes.of(status), Attributes.of(begun)
             if not self._gives_mode and self._tree.fs.context.master.keeps_permissions:
@@ -769,14 +771,16 @@ class Draft:
         attempts = []
 
         async def fill(writer: AsyncFileWriter) -> None:
-            attempts.append(writer.status)
+            attempts.append(writer)
+            writer.request_status()
             writer.expect(size)
             async for chunk in chunks(content, 0, size):
                 await writer.write(chunk)
 
         async with self._next_version(length_bytes=size) as (writer, wanted):
             await write_whole(self._tree.fs, writer, fill, **wanted)
-        return attempts[-1]
+        self._stored_status = attempts[-1].completed_status
+        return attempts[-1].status
 
     # --- uploading before the commit --------------------------------------------------------------------------------
 

@@ -42,6 +42,7 @@ READERS_MAX = 1024
 IN_USE_INTERVAL_S = 0.02
 COPY_PART_BYTES = 256 << 10
 CACHED_INODES_MAX = 15_000  # about 12 MB
+CACHED_EDGES_MAX = 1_000
 # By the reads of one view: a listing of a large folder would otherwise evict every inode, its own later ones included.
 EVICTIONS_MAX = 100
 # Skipping this many records of inodes takes about as long as decoding one.
@@ -78,6 +79,8 @@ class LmdbStore:
         self.cache_hits = self.cache_misses = self.cache_evictions = 0
         self._mounts: tuple[Any] | None = None  # the decoded mount table, if known
         self._counters: dict[str, int | None] = {}  # the committed ones that the writer has used
+        # Those that were used in this version of the state, None if absent: one call looks up its path many times.
+        self._edges: dict[Any, Any] = {}
         self._lock = threading.Lock()
         # Even: the number of commits, doubled. Odd: a commit is in progress, and the cache is not consistent.
         self._version = 0
@@ -271,7 +274,7 @@ class LmdbStore:
             self._open()
             self._cache.clear()
             self._mounts = None
-            self._counters = {}
+            self._counters, self._edges = {}, {}
             self._version += 1
         if self._reserve is not None:
             self._reserve.refill()
@@ -296,6 +299,7 @@ class LmdbStore:
                     cache.popitem(last=False)
                     self.cache_evictions += 1
                 self._counters = known[COUNTERS.name]
+                self._edges = known[EDGES.name] if len(known[EDGES.name]) < CACHED_EDGES_MAX else {}
                 if 0 in (mounts := known[MOUNTS.name]):
                     self._mounts = (mounts[0],)
             finally:
@@ -319,13 +323,14 @@ class LmdbStore:
 class LmdbReadTx:
     """A view of one committed state."""
 
-    __slots__ = ("_databases", "_evictions", "_store", "_transaction", "_version")
+    __slots__ = ("_databases", "_edges", "_evictions", "_store", "_transaction", "_version")
 
     def __init__(self, store: LmdbStore) -> None:
         self._store = store
         self._databases = store._databases
         self._evictions = 0
         version = store._version
+        self._edges = store._edges
         self._transaction: Any = store._environment.begin(buffers=False)
         # After a commit between the two lines, the cache may belong to another state than the view.
         self._version = version if version == store._version and not version & 1 else -1
@@ -343,6 +348,13 @@ class LmdbReadTx:
             if found is not None and self._version >= 0 and self._evictions < EVICTIONS_MAX:
                 self._evictions += store._remember(self._version, key, found)  # type: ignore[arg-type]
             return found
+        if table is EDGES and self._version >= 0:
+            child: V | None = self._edges.get(key, _UNREAD)
+            if child is _UNREAD:
+                if len(self._edges) >= CACHED_EDGES_MAX:
+                    self._edges.clear()
+                child = self._edges[key] = _read(self._transaction, self._databases, table, key)
+            return child
         if table is MOUNTS:
             mounts: V | None = self._mount_table()
             return mounts

@@ -59,7 +59,7 @@ def run(
         return Created(info, block if context.is_done(operation_ids.with_block(request.operation_id, block)) else None)
     if gets_blocks(context, request, length_bytes, all_blocks=all_blocks):
         return Created(info, _add_blocks(context, request, info.file_id, length_bytes))
-    return Created(info, takes_only_block=request.session is not None)
+    return Created(info, takes_only_block=request.session is not None and not all_blocks)
 
 
 def _add_blocks(context: OpContext, request: CreateFileRequest, file_id: int, length_bytes: int) -> int:

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from pyalluxio.errors import (
     AccessDenied,
+    AlluxioError,
     DeadlineExceeded,
     FailedPrecondition,
     FileDoesNotExist,
@@ -43,6 +44,7 @@ from pyalluxio.master.blocks.workers import (
 from pyalluxio.master.cluster.config_report import reported_properties
 from pyalluxio.master.ops import block_records
 from pyalluxio.wire.appends import EXTENSION_BLOCKS_MAX
+from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
 from pyalluxio.wire.gen.common_pb2 import BuildVersion, Command, CommandType, Metric, MetricType, WorkerNetAddress
@@ -396,7 +398,26 @@ class BlockMasterWorkerService:
         return replace(report, removed=removed, added=added, unknown=unknown)
 
     async def commit_block(self, request: pb.CommitBlockPRequest, call: Call) -> pb.CommitBlockPResponse:
-        """Record a block that its writer has just completed; its length is journaled."""
+        """Record a block that its writer has just completed, and those of `others` that need no journal entry."""
+        await self._commit_block(request)
+        metadata, taken_ids = self._blocks.metadata, []
+        for other in request.others[:BATCH_BLOCKS_MAX]:
+            if self._lacks_file(other) or metadata.block_length(other.blockId) == other.length:
+                with suppress(AlluxioError):  # its own call gets the error
+                    await self._commit_block(other)
+                    taken_ids.append(other.blockId)
+        return pb.CommitBlockPResponse(
+            tookMoreBlocks=bool(request.moreBlockIds) or None,
+            mayGrowFiles=self._has_appends() or None,
+            takenOtherIds=taken_ids,
+        )
+
+    def _lacks_file(self, request: pb.CommitBlockPRequest) -> bool:
+        """Return whether a block is journaled by CompleteFile, or never: its writer may start over, or give up."""
+        metadata = self._blocks.metadata
+        return metadata.is_reserved(request.blockId) or (request.needsFile and not metadata.is_listed(request.blockId))
+
+    async def _commit_block(self, request: pb.CommitBlockPRequest) -> None:
         self._blocks.check_leads()
         registry = self._blocks.registry
         self._blocks.check_registered(request.workerId)  # first: the journal must not get blocks of unknown workers
@@ -405,10 +426,7 @@ class BlockMasterWorkerService:
         if len(block_ids) > EXTENSION_BLOCKS_MAX or len(set(map(file_id_of_block, block_ids))) > 1:
             raise InvalidArgument(f"CommitBlock takes up to {EXTENSION_BLOCKS_MAX} blocks, which must be of one file.")
         metadata = self._blocks.metadata
-        # CompleteFile journals such a block, unless an earlier leader has reserved its file, or its writer gives up.
-        lacks_file = metadata.is_reserved(request.blockId) or (
-            request.needsFile and not metadata.is_listed(request.blockId)
-        )
+        lacks_file = self._lacks_file(request)
         known = request.length if lacks_file else await self._record(request.blockId, request.length)
         if known != request.length:
             registry.refuse_block(request.workerId, request.blockId)
@@ -423,9 +441,6 @@ class BlockMasterWorkerService:
             await self._blocks.confirm_leadership()  # as in `_record`
         elif request.moreBlockIds:
             registry.unknown.watch(metadata.unknown_blocks(block_ids), now_ms)
-        return pb.CommitBlockPResponse(
-            tookMoreBlocks=bool(request.moreBlockIds) or None, mayGrowFiles=self._has_appends() or None
-        )
 
     async def commit_block_in_ufs(
         self, request: pb.CommitBlockInUfsPRequest, call: Call

@@ -417,15 +417,17 @@ class BlockHeartbeatPResponse(_message.Message):
     def __init__(self, command: _Optional[_Union[_common_pb2.Command, _Mapping]] = ..., acknowledgedReport: _Optional[int] = ..., leads: _Optional[bool] = ..., term: _Optional[int] = ..., onlyHere: _Optional[int] = ..., mastersVersion: _Optional[int] = ..., workerCount: _Optional[int] = ...) -> None: ...
 
 class CommitBlockPResponse(_message.Message):
-    __slots__ = ("tookMoreBlocks", "mayGrowFiles")
+    __slots__ = ("tookMoreBlocks", "mayGrowFiles", "takenOtherIds")
     TOOKMOREBLOCKS_FIELD_NUMBER: _ClassVar[int]
     MAYGROWFILES_FIELD_NUMBER: _ClassVar[int]
+    TAKENOTHERIDS_FIELD_NUMBER: _ClassVar[int]
     tookMoreBlocks: bool
     mayGrowFiles: bool
-    def __init__(self, tookMoreBlocks: _Optional[bool] = ..., mayGrowFiles: _Optional[bool] = ...) -> None: ...
+    takenOtherIds: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, tookMoreBlocks: _Optional[bool] = ..., mayGrowFiles: _Optional[bool] = ..., takenOtherIds: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class CommitBlockPRequest(_message.Message):
-    __slots__ = ("workerId", "usedBytesOnTier", "tierAlias", "blockId", "length", "options", "mediumType", "needsFile", "moreBlockIds")
+    __slots__ = ("workerId", "usedBytesOnTier", "tierAlias", "blockId", "length", "options", "mediumType", "needsFile", "others", "moreBlockIds")
     WORKERID_FIELD_NUMBER: _ClassVar[int]
     USEDBYTESONTIER_FIELD_NUMBER: _ClassVar[int]
     TIERALIAS_FIELD_NUMBER: _ClassVar[int]
@@ -434,6 +436,7 @@ class CommitBlockPRequest(_message.Message):
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     MEDIUMTYPE_FIELD_NUMBER: _ClassVar[int]
     NEEDSFILE_FIELD_NUMBER: _ClassVar[int]
+    OTHERS_FIELD_NUMBER: _ClassVar[int]
     MOREBLOCKIDS_FIELD_NUMBER: _ClassVar[int]
     workerId: int
     usedBytesOnTier: int
@@ -443,8 +446,9 @@ class CommitBlockPRequest(_message.Message):
     options: CommitBlockPOptions
     mediumType: str
     needsFile: bool
+    others: _containers.RepeatedCompositeFieldContainer[CommitBlockPRequest]
     moreBlockIds: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTier: _Optional[int] = ..., tierAlias: _Optional[str] = ..., blockId: _Optional[int] = ..., length: _Optional[int] = ..., options: _Optional[_Union[CommitBlockPOptions, _Mapping]] = ..., mediumType: _Optional[str] = ..., needsFile: _Optional[bool] = ..., moreBlockIds: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTier: _Optional[int] = ..., tierAlias: _Optional[str] = ..., blockId: _Optional[int] = ..., length: _Optional[int] = ..., options: _Optional[_Union[CommitBlockPOptions, _Mapping]] = ..., mediumType: _Optional[str] = ..., needsFile: _Optional[bool] = ..., others: _Optional[_Iterable[_Union[CommitBlockPRequest, _Mapping]]] = ..., moreBlockIds: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class CommitBlockPOptions(_message.Message):
     __slots__ = ()

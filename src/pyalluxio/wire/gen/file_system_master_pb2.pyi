@@ -207,15 +207,17 @@ class ExistsPResponse(_message.Message):
     def __init__(self, exists: _Optional[bool] = ...) -> None: ...
 
 class CompleteFilePResponse(_message.Message):
-    __slots__ = ("tookXattr", "isRenamed")
+    __slots__ = ("tookXattr", "isRenamed", "fileInfo")
     TOOKXATTR_FIELD_NUMBER: _ClassVar[int]
     ISRENAMED_FIELD_NUMBER: _ClassVar[int]
+    FILEINFO_FIELD_NUMBER: _ClassVar[int]
     tookXattr: bool
     isRenamed: bool
-    def __init__(self, tookXattr: _Optional[bool] = ..., isRenamed: _Optional[bool] = ...) -> None: ...
+    fileInfo: FileInfo
+    def __init__(self, tookXattr: _Optional[bool] = ..., isRenamed: _Optional[bool] = ..., fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ...) -> None: ...
 
 class CompleteFilePOptions(_message.Message):
-    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr", "nextRename", "onlyBlockId", "onlyBlockBytes")
+    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr", "nextRename", "onlyBlockId", "onlyBlockBytes", "returnsStatus")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -232,6 +234,7 @@ class CompleteFilePOptions(_message.Message):
     NEXTRENAME_FIELD_NUMBER: _ClassVar[int]
     ONLYBLOCKID_FIELD_NUMBER: _ClassVar[int]
     ONLYBLOCKBYTES_FIELD_NUMBER: _ClassVar[int]
+    RETURNSSTATUS_FIELD_NUMBER: _ClassVar[int]
     ufsLength: int
     asyncPersistOptions: ScheduleAsyncPersistencePOptions
     commonOptions: FileSystemMasterCommonPOptions
@@ -241,7 +244,8 @@ class CompleteFilePOptions(_message.Message):
     nextRename: RenamePRequest
     onlyBlockId: int
     onlyBlockBytes: int
-    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., nextRename: _Optional[_Union[RenamePRequest, _Mapping]] = ..., onlyBlockId: _Optional[int] = ..., onlyBlockBytes: _Optional[int] = ...) -> None: ...
+    returnsStatus: bool
+    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., nextRename: _Optional[_Union[RenamePRequest, _Mapping]] = ..., onlyBlockId: _Optional[int] = ..., onlyBlockBytes: _Optional[int] = ..., returnsStatus: _Optional[bool] = ...) -> None: ...
 
 class CompleteFilePRequest(_message.Message):
     __slots__ = ("path", "options")

@@ -27,6 +27,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
 from pyalluxio.wire.gen import meta_master_pb2 as meta_pb
 from pyalluxio.wire.methods import Method, method
 from pyalluxio.worker.masters.report_calls import BLOCKS, ReportCalls
+from pyalluxio.worker.masters.shared_commits import SharedCommits
 from pyalluxio.worker.ufs.known_files import KnownFile
 from pyalluxio.worker.ufs.shared_folder import MastersFolder
 from pyalluxio.worker.ufs.ufs_mounts import MountInfo
@@ -72,6 +73,7 @@ class MasterLink(ReportCalls):
         self._policy = policy or RetryPolicy()
         self._channel: Channel | None = None
         self._retired: set[asyncio.Task[None]] = set()
+        self._shared_commits = SharedCommits(self._commit_block)
         self._heard_of: str | None = None
         self.on_leader: Callable[[str], None] | None = None  # called with the address of each new leader
 
@@ -209,9 +211,15 @@ class MasterLink(ReportCalls):
             needsFile=needs_file or None,
             moreBlockIds=more_ids,
         )
-        reply = await self.call(method(BLOCKS, "CommitBlock"), request)
+        if needs_file and not more_ids and self.may_grow_files:  # an official master would take no others
+            await self._shared_commits.commit(request)
+            return False
+        return (await self._commit_block(request)).tookMoreBlocks
+
+    async def _commit_block(self, request: blocks_pb.CommitBlockPRequest) -> blocks_pb.CommitBlockPResponse:
+        reply: blocks_pb.CommitBlockPResponse = await self.call(method(BLOCKS, "CommitBlock"), request)
         self.may_grow_files = reply.mayGrowFiles
-        return bool(reply.tookMoreBlocks)
+        return reply
 
     async def workers_in_service(self) -> set[int]:
         """Return the ids of the workers that may get new blocks."""

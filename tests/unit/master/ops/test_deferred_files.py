@@ -7,12 +7,14 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AccessDenied, FileAlreadyExists, FileDoesNotExist
+from pyalluxio.ids import first_block_id
 from pyalluxio.master.blocks.unknown_blocks import PATIENCE_MS
 from pyalluxio.master.state.ids import CONTAINER_RESERVATION
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_master_pb2 import BlockHeartbeatPRequest, CommitBlockPRequest, NotifyWorkerIdPRequest
 from tests.support.master.block_master_fakes import first_message, net_address, stream_of
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, MUST_CACHE, OWNER, Disk, Harness
+from tests.support.master.publishing import BEGIN, step
 from tests.support.master.whole_files import identified, pass_time, prepared
 from tests.support.waiting import until
 
@@ -183,3 +185,49 @@ async def test_a_path_that_was_absent_meanwhile_is_found_in_the_storage_later() 
         await cluster.persist("/f", worker_id)
         await cluster.delete("/f", alluxioOnly=True)
         assert await cluster.exists("/f")
+
+
+async def test_no_writer_completes_a_reserved_file_without_its_publication() -> None:
+    """It would count as stored, and show whatever object another program has at that path."""
+    async with Disk().master() as cluster:
+        worker_id = await prepared(cluster)
+        writer = await Writer(
+            cluster, "/f", writeType=CACHE_THROUGH, mayAwaitPublication=True, session={"id": 1}
+        ).create()
+        assert writer.created.isDeferred
+        writer.created.onlyBlockId = first_block_id(writer.file_id)
+        with pytest.raises(FileDoesNotExist, match="no worker has stored it"):
+            await (await writer.put(worker_id)).complete()
+        assert not await cluster.exists("/f")
+
+
+async def test_a_reserved_file_is_not_stored_with_outdated_permissions() -> None:
+    """Its worker has the mode from before the chmod."""
+    async with Disk().master() as cluster:
+        await cluster.through_file("/f")
+        options = {"mayAwaitPublication": True, "overwrite": True, "hasDefaultMode": True, "session": {"id": 1}}
+        info = (await Writer(cluster, "/f", writeType=CACHE_THROUGH, **options).create()).created.fileInfo
+        await cluster.set("/f", mode=0o600)
+        with pytest.raises(FileDoesNotExist, match="other permissions"):
+            await step(cluster, BEGIN, info.ufsPath, fileId=info.fileId, number=1, length=5)
+
+
+@pytest.mark.parametrize("fate", ["deleted", "lost"])
+async def test_a_block_that_waits_for_its_completion_is_not_overlooked(fate: str) -> None:
+    """No file lists it yet. It would keep its space, or be missing without a report."""
+    async with Disk().master() as cluster:
+        worker_id, registry = await prepared(cluster), cluster.master.block_master.registry
+        await pass_time(cluster, worker_id, PATIENCE_MS)
+        writer = await Writer(cluster, lengthBytes=None, session={"id": 1}).create()
+        block_id = writer.created.onlyBlockId = writer.completion.onlyBlockId = first_block_id(writer.file_id)
+        await writer.put(worker_id)
+        if fate == "deleted":
+            await cluster.delete("/d/f")
+            assert not registry.keepers_of(block_id)
+        else:
+            await cluster.blocks.block_heartbeat(
+                BlockHeartbeatPRequest(workerId=worker_id, removedBlockIds=[block_id]), None
+            )
+            writer.completion.onlyBlockBytes = 5
+            await writer.complete()
+            assert {*registry.blocks.lost} == {block_id}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -12,6 +13,7 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.errors import (
     AccessDenied,
+    AlluxioError,
     DirectoryNotEmpty,
     FailedPrecondition,
     FileAlreadyExists,
@@ -371,7 +373,14 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if wanted.ufs_length:
             path = wanted.path if move is None else move.new_path
             self._master.costly_writes.stored(path, wanted.ufs_length, self._master.clock.monotonic_s())
-        return messages.CompleteFilePResponse(tookXattr=bool(wanted.xattr) or None, isRenamed=is_renamed or None)
+        reply = messages.CompleteFilePResponse(tookXattr=bool(wanted.xattr) or None, isRenamed=is_renamed or None)
+        path = move.new_path if move is not None and is_renamed else wanted.path
+        if options.returnsStatus and not paths.is_temporary(path):
+            with suppress(AlluxioError):  # the file is complete, and the writer's own GetStatus gets that error
+                data = self._status(path, messages.GetStatusPOptions(commonOptions=options.commonOptions), call)
+                status = messages.GetStatusPResponse.FromString(data) if isinstance(data, bytes) else data
+                reply.fileInfo.CopyFrom(status.fileInfo)
+        return reply
 
     async def _complete_and_rename(
         self, user: str, completion: CompleteFileRequest, move: RenameRequest, loading: Wanted
