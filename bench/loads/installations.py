@@ -123,13 +123,19 @@ def official_clients(site: Site, way: Way) -> Iterator[Cell]:
         yield Cell(f"memory of an idle {role}", way.title, size_bytes >> 20, "{:,.0f} MB")
 
 
-@benchmark(SIDES, loads=("1", "8"), rounds=2, is_fresh=True)
-def official_streams(site: Site, way: Way, load: str) -> Iterator[Cell]:
+class StreamSettings(NamedTuple):
+    reads: int = 1  # 0: only the write
+
+
+@benchmark(SIDES, loads=("1", "8"), settings=StreamSettings(), rounds=2, is_fresh=True)
+def official_streams(site: Site, way: Way, load: str, settings: StreamSettings) -> Iterator[Cell]:
     """Alluxio's own benchmark as from another host, with 1 and 8 threads, and caches in memory."""
     peers.jars()
     site.in_memory = True
     for title, rate in stream_rates(site, way.start(site).client | NO_SHORT_CIRCUIT, int(load), (4, 256)):
         yield Cell(title, f"{load} at a time: {way.title}", rate, "{:,.1f}", "MB/s")
+        if not settings.reads:
+            break
 
 
 class Call(NamedTuple):
