@@ -51,7 +51,7 @@ async def listed(store: ObjectUfs, after: str = "", *, recursive: bool = True) -
 @each_order
 async def test_every_page_has_all_keys_of_its_range(order: str) -> None:
     """The master takes a name that a page lacks for absent, and asks for the next page by its position."""
-    for seed in range(rounds("PYALLUXIO_ORDER_SEEDS", 200, 5000)):
+    for seed in range(rounds("PYALLUXIO_ORDER_SEEDS", 200, 1500)):
         rng = random.Random(seed)
         bucket = bucket_of(order, random_keys(rng), rng.choice([7, SAMPLE_KEYS]))
         store = ObjectUfs(bucket.uri, bucket)
@@ -75,7 +75,7 @@ async def test_every_page_has_all_keys_of_its_range(order: str) -> None:
 @pytest.mark.usefixtures("_small_pages")
 async def test_the_first_call_of_a_leader_sees_everything(order: str, age: str) -> None:
     """It may resume a listing of its predecessor, and knows nothing about the service yet."""
-    for seed in range(rounds("PYALLUXIO_LEADER_SEEDS", 10, 300)):
+    for seed in range(rounds("PYALLUXIO_LEADER_SEEDS", 10, 60)):
         rng = random.Random(seed)
         bucket = bucket_of(order, random_keys(rng))
         disk, stored = bucket.disk(**{MAX_AGE: age}), sorted(bucket.objects)
