@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import itertools
 import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from unittest.mock import NonCallableMock
 
 from pyalluxio import system_calls
+from pyalluxio.client.masters import session
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.ids import Index
@@ -23,6 +25,7 @@ from pyalluxio.master.cluster.level_rise import LevelRise
 from pyalluxio.master.master import Master
 from pyalluxio.master.rpc.meta_service import MasterStatus
 from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
+from pyalluxio.obs import request_id
 from pyalluxio.processes.master.master_services import Parts, handlers
 from pyalluxio.processes.worker import worker as worker_process
 from pyalluxio.processes.worker import worker_port
@@ -96,6 +99,9 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
 
     return [
         (channel, "connect_async", SimChannel),
+        # The lengths of messages decide where segments end.
+        (request_id, "_numbers", itertools.count(1)),
+        (session, "os", StandIn(os, getpid=lambda: 1)),
         (listener, "_listeners", _SetOfProcess()),
         (read_links, "_ALL", set()),
         (read_links, "_links_max", lambda: read_links.LINKS_MAX),

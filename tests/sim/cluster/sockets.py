@@ -185,7 +185,7 @@ class End:
             assert self.traffic is not None
             self._room_bytes -= len(taken)
             messages = self.traffic.messages_in(taken, is_from_client=self.is_client)
-            if cut := sockets.rng.randrange(len(taken)) if sockets.rng.random() < SPLIT_SHARE else 0:
+            if cut := int(sockets.rng.random() * len(taken)) if sockets.rng.random() < SPLIT_SHARE else 0:
                 self._transmit(partial(self.peer._receive, taken[:cut]))
             self._transmit(partial(self.peer._receive, taken[cut:]), *messages)
         return len(taken)

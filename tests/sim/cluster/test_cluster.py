@@ -131,7 +131,6 @@ def test_data_is_safe_at_every_step_and_nothing_leaks(kind: type[Cluster]) -> No
         pytest.fail("\n\n".join(reports))
 
 
-@pytest.mark.full
 def test_the_same_seed_gives_the_same_trace() -> None:
     """A failure must replay in a new process, whatever ran before it and however strings are hashed."""
     cluster, other = Cluster(3), Cluster(4)
