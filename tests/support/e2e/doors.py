@@ -113,17 +113,19 @@ class Doors:
 
 
 @contextlib.contextmanager
-def running(folder: Path) -> Iterator[Doors]:
+def running(folder: Path, properties: Mapping[str, str] | None = None) -> Iterator[Doors]:
+    """Start all processes; the master and the worker get the `properties`."""
     passwords = folder / "passwords"
     passwords.write_text(f"ann:{bcrypt.hashpw(PASSWORD.encode(), bcrypt.gensalt(4)).decode()}\n")
     both = {
         INTERVAL: "200ms",
         "alluxio.web.admin.password.file": str(passwords),
         f"alluxio.master.security.impersonation.{PROXY_USER}.users": "ann,bob,root",
+        **(properties or {}),
     }
     with contextlib.ExitStack() as parts:
         issuer = parts.enter_context(oidc.running())
-        master = {**both, **issuer.properties(), "alluxio.master.audit.logging.enabled": "true"}
+        master = {"alluxio.master.audit.logging.enabled": "true", **both, **issuer.properties()}
         site = parts.enter_context(secure.running(folder, master=master, worker=both))
         root = parts.enter_context(site.file_system("root"))
         root.create_directory("/all", mode=0o777, write_type="CACHE_THROUGH")

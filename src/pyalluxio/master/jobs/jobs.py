@@ -200,9 +200,14 @@ class Jobs:
                 f"The names of workers and files have {length:,} characters, and {CHOICE_LENGTH_MAX:,} are allowed."
             )
         await self._is_known.wait()
-        self._master.check_reach(user, *filter(None, (request.path, request.destination)))
-        await self._master.bring_back(request.path)
-        await kind.check(user, request)
+        named = list(filter(None, (request.path, request.destination)))
+        self._master.check_reach(user, *named)
+        try:
+            await self._master.bring_back(request.path)
+            await kind.check(user, request)
+        except AlluxioError:
+            self._master.check_reach(user, *named)  # a closed folder on the way may have been loaded only now
+            raise
         with self._master.view() as context:
             lineage = credentials.lineage(context, login)
         return await self._whole(self._submit(user, request, lineage))

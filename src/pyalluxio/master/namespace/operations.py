@@ -240,6 +240,13 @@ class FileSystemMaster:
         with self._store.read() as tx:
             return checks.is_administrator(self.read_context(tx, user))
 
+    def shown_failure(self, user: str, top: str, text: str) -> str:
+        """Return a storage's error in a tree as a user may see it: it may name a path in a closed folder."""
+        if not self.settings.is_secure or self.is_administrator(user):
+            return text
+        log.info("A call of %s for everything in %s has met an error: %s", user, top, text)
+        return f"A part of {top} cannot be compared now; the master's log has the reason."
+
     def may_know(self, user: str, path: str) -> bool:
         """Return whether a report may show a path to a user; see `checks.may_know`."""
         if not self.settings.is_secure:

@@ -253,6 +253,11 @@ def may_know(context: ReadContext, path: str) -> bool:
     return True
 
 
+def shown(context: ReadContext, path: str) -> str:
+    """Return how an error names a path that its call has not named."""
+    return path if may_know(context, path) else "[in a closed folder]"
+
+
 def may_see_work(context: ReadContext, user: str | None, *used: str) -> bool:
     """Return whether the caller may see a job that `user` began on the paths `used`; in secure mode, only its own."""
     if not context.settings.is_secure:
@@ -266,7 +271,7 @@ def below(context: ReadContext, top: str) -> Iterator[None]:
     try:
         yield
     except AccessDenied:
-        if not context.settings.is_secure:
+        if not is_strict(context):
             raise
         raise AccessDenied(f"user={context.user} may not change everything below {top}.") from None
 
@@ -425,6 +430,8 @@ def existing(context: ReadContext, path: str, *, bits: int = NONE) -> tuple[Look
 
     Raises:  AccessDenied; InvalidPath; FileDoesNotExist.
     """
+    if context.settings.is_secure:
+        check_reach(context, path)
     found = lookup(context.tx, path)
     check_permission(context, found, bits)
     inode = found.inode

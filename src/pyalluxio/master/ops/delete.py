@@ -532,12 +532,13 @@ def _check_mounts(context: ReadContext, request: DeleteRequest) -> None:
         inside.insert(0, own)
     if inside and not request.delete_mount_point:
         raise AccessDenied(
-            f"{request.path} is or contains a mount point ({inside[0].path}). Unmount it first, or delete with "
-            "--deleteMountPoint/-m."
+            f"{request.path} is or contains a mount point ({checks.shown(context, inside[0].path)}). Unmount it "
+            "first, or delete with --deleteMountPoint/-m."
         )
     for mount in inside:
-        checks.check_unmounting(context, lookup(context.tx, mount.path))
-    read_only = [mount.path for mount in inside if mount.read_only]
+        with checks.below(context, request.path):
+            checks.check_unmounting(context, lookup(context.tx, mount.path))
+    read_only = [checks.shown(context, mount.path) for mount in inside if mount.read_only]
     if read_only:
         raise ReadOnly(f"{request.path} contains read-only mount points: {', '.join(read_only)}.")
     for mount in inside:

@@ -383,8 +383,9 @@ def _check(context: ReadContext, request: RenameRequest) -> _Checked | None:
         raise InvalidPath(f'"{path}" cannot be renamed to "{new_path}", which is below it.')
     if inside := mounts.below(path):
         # Mount points keep their paths, so the files in them would end up in another storage.
+        inner = checks.shown(context, inside[0].path)
         raise InvalidPath(
-            f'"{path}" cannot be renamed to "{new_path}": it contains the mount point {inside[0].path}. Unmount that '
+            f'"{path}" cannot be renamed to "{new_path}": it contains the mount point {inner}. Unmount that '
             "first, and mount it again at its new path."
         )
     if len(target.inodes) < len(target.names):

@@ -62,7 +62,8 @@ def check(context: ReadContext, path: str) -> MountInfo:
     checks.check_unmounting(context, found)
     below = context.mounts.below(path)
     if below:
-        raise InvalidPath(f'"{path}" cannot be unmounted: {below[0].path} is mounted below it. Unmount that first.')
+        inner = checks.shown(context, below[0].path)
+        raise InvalidPath(f'"{path}" cannot be unmounted: {inner} is mounted below it. Unmount that first.')
     return mount
 
 
@@ -84,7 +85,7 @@ def check_persisted(context: OpContext, mount: MountInfo) -> Chunks[OpContext]:
                 continue
             path = path_of(context.tx, inode)
             if paths.is_below(path, mount.path):
-                count, first = count + 1, first or path
+                count, first = count + 1, first or checks.shown(context, path)
             if budget.must_yield_before(path):
                 context = yield
         if len(page) < CHUNK_INODES:
@@ -139,10 +140,10 @@ class Dropped(Struct):
     count: int = 0
     first_path: str = ""
 
-    def note(self, inode: Inode, path: str) -> None:
+    def note(self, context: ReadContext, inode: Inode, path: str) -> None:
         if inode.persistence_state != PERSISTED and not inode.is_directory and inode.completed:
             self.count += 1
-            self.first_path = self.first_path or path
+            self.first_path = self.first_path or checks.shown(context, path)
 
     def __str__(self) -> str:
         if not self.count:
@@ -161,7 +162,7 @@ def remove_below(context: OpContext, top: Inode, path: str, dropped: Dropped) ->
     walk = TreeWalk(top, path, children_first=True)
     while not walk.is_done:
         for child_path, child in walk.take(context.tx):
-            dropped.note(child, child_path)
+            dropped.note(context, child, child_path)
             remove_inode(context, child, child_path)
         if not walk.is_done:
             for directory_id in walk.open_directory_ids:

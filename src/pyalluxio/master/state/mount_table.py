@@ -81,7 +81,13 @@ class MountTable(Struct, frozen=True):
         return Resolution(join_uri(mount.ufs_uri, paths.relative(path, mount.path)), mount)
 
     def reverse(self, ufs_uri: str) -> str:
-        """Return the path at which an under-storage URI is mounted.
+        """Return the path at which an under-storage URI is mounted. Raises like `containing`."""
+        mount = self.containing(ufs_uri)
+        rest = shown_uri(normalise_uri(ufs_uri))[len(shown_uri(mount.ufs_uri)) :].strip("/")
+        return paths.join(mount.path, rest) if rest else mount.path
+
+    def containing(self, ufs_uri: str) -> MountInfo:
+        """Return the mount of an under-storage URI.
 
         Raises:  InvalidPath: no mount point with the same scheme and authority contains it.
         """
@@ -93,8 +99,7 @@ class MountTable(Struct, frozen=True):
                 best = mount
         if best is None:
             raise InvalidPath(f'No mount point contains "{ufs_uri}"; `alluxio fs mount` lists them.')
-        rest = wanted[len(shown_uri(best.ufs_uri)) :].strip("/")
-        return paths.join(best.path, rest) if rest else best.path
+        return best
 
     def by_id(self, mount_id: int) -> MountInfo | None:
         for mount in self.mounts.values():

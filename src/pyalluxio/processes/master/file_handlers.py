@@ -41,11 +41,14 @@ def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handl
         master.publications,
         master.sessions,
     )
-    handlers = with_paths_in_use(handlers_of(file_service.SERVICE, service), master.metadata.in_use)
+    handlers = handlers_of(file_service.SERVICE, service)
+    if master.file_system.settings.is_secure:
+        handlers = only_reachable(handlers, master.file_system)
+    # Around that check, so that a closed folder is not forgotten before it.
+    handlers = with_paths_in_use(handlers, master.metadata.in_use)
     holding = HoldService(master.file_system, master.block_master)
     if master.file_system.settings.is_secure:
         master.file_system.pipeline.on_proposal = holding.check_deletions
-        handlers = only_reachable(handlers, master.file_system)
         service.grants = GrantService(master.file_system, master.block_master.holds)
         handlers += of_own_cluster(handlers_of(grants.SERVICE, service.grants), master.cluster_id)
     handlers += handlers_of(holds.SERVICE, holding)

@@ -25,7 +25,7 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, Internal, InvalidPath, NotFound, PermissionDenied, ResourceExhausted
 from pyalluxio.master.ops import checks
-from pyalluxio.master.state.acl import EXECUTE, NONE
+from pyalluxio.master.state.acl import EXECUTE
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.web.auth.visitor import VISITOR, VisitorView, files, is_readable, user_of
 from pyalluxio.web.pages.site import FILES, Site, closed, page_number
@@ -104,10 +104,9 @@ def look(
     """
     query, user = request.query_params, user_of(request)
     with files(view, user) as context, http_errors(path, user):
+        checks.check_reach(context, path)
         found = lookup(context.tx, path)
         inode, readable = found.inode, is_readable(context, found)
-        # Users without access to a folder must not learn what is missing there, either.
-        checks.check_permission(context, found, EXECUTE if inode is None else NONE)
         if inode is None:
             return None
         if not inode.is_directory:

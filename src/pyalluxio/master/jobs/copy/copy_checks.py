@@ -40,7 +40,9 @@ def check_paths(context: ReadContext, request: JobRequest) -> None:
         checks.check_writable_mount(context, source, recursive=True)
         inside = [mount.path for mount in (context.mounts.mount_of(source), *context.mounts.below(source))]
         if mount := next((path for path in inside if paths.has_prefix(path, source)), None):
-            raise InvalidPath(f"{source} cannot be moved: {mount} is a mount point. Unmount it first.")
+            raise InvalidPath(
+                f"{source} cannot be moved: {checks.shown(context, mount)} is a mount point. Unmount it first."
+            )
         if context.mounts.mount_of(source).mount_id != context.mounts.mount_of(target).mount_id:
             refuse_move_to_alias(_stored(context, source), _stored(context, target))
     place = lookup(context.tx, target)

@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Sequence
 
-from pyalluxio.errors import AlluxioError, Busy, FileDoesNotExist, NotLeader
+from pyalluxio.errors import Busy, NotLeader
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry
 from pyalluxio.master.jobs.job import JobRequest
 from pyalluxio.master.jobs.on_master.master_run import OwnRun
 from pyalluxio.master.jobs.scheduling.task_queue import Failure
 from pyalluxio.master.jobs.walk import leads_again
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.sync_tasks import check_sync
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, StorageFailed
-from pyalluxio.master.ops import checks
-from pyalluxio.master.state.acl import READ
 from pyalluxio.retry import Retry, RetryPolicy
-
-log = logging.getLogger(__name__)
 
 # While the storage does not answer: together, more than four minutes.
 RETRIES = RetryPolicy.counted(8, 1_000, 60_000, growth=4).without_jitter()
@@ -32,12 +28,8 @@ class SyncKind:
         self._metadata = metadata
 
     async def check(self, user: str, request: JobRequest) -> None:
-        """Refuse a path that the user may not read; one that is not known here may be found by the sync."""
-        try:
-            with self._master.view(user) as context:
-                checks.existing(context, request.path, bits=READ)
-        except FileDoesNotExist:
-            return
+        """Refuse a path that the user may not read."""
+        await check_sync(self._master, self._metadata, user, request.path)
 
     def begin(self, record: JobEntry, last: JobProgressEntry, failures: Sequence[Failure]) -> SyncRun:
         """Return the run of a job."""
@@ -71,7 +63,7 @@ class SyncRun(OwnRun):
                 await leads_again(self._master)
                 continue
             except (StorageFailed, Busy) as failure:
-                error = self._as_shown(failure)
+                error = type(failure)(self._master.shown_failure(self.user or "", self.path, str(failure)))
                 if (delay_s := retry.delay_s()) is None:
                     raise error from None
                 self.waits_for = f"{error} Trying again."
@@ -86,10 +78,3 @@ class SyncRun(OwnRun):
                 return
             self.cursor = (portion.cursor, 0)
             await asyncio.sleep(0)
-
-    def _as_shown(self, error: AlluxioError) -> AlluxioError:
-        """Return an error for the job's user. In secure mode its text may name a mount in a closed folder."""
-        if not self._master.settings.is_secure or self._master.is_administrator(self.user or ""):
-            return error
-        log.info("The sync of %s has failed: %s", self.path, error)
-        return StorageFailed(f"A part of {self.path} cannot be compared now; the master's log has the reason.")

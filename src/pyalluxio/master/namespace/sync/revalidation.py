@@ -423,7 +423,10 @@ class Revalidation:
                 folder.probed_s, folder.probed = now_s, set()
             if len(folder.probed) >= PROBES_MAX:
                 return
-        if await self._once((path, may_be_directory), now_s, partial(self._may_exist, path, may_be_directory)):
+        # A new folder on the way may be closed to the caller, and then it decides the answer for all its names.
+        asks_folder = self._master.settings.is_secure and subject.path != path
+        question = (subject.path, True) if asks_folder else (path, may_be_directory)
+        if await self._once(question, now_s, partial(self._may_exist, *question)):
             await self._once(path, now_s, partial(self._check, path, self._by_age(path, wanted)))
         # Only now, or the opens of many new files at once would count as probes.
         if len(folder.probed) < PROBES_MAX and self._inode(path) is None:

@@ -10,13 +10,17 @@ import asyncio
 import logging
 import time
 from collections import OrderedDict
+from contextlib import suppress
 from enum import Enum
 
 from msgspec import Struct, field
 
-from pyalluxio.errors import AlluxioError, NotFound, ResourceExhausted
+from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotFound, ResourceExhausted
 from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.ops import checks
+from pyalluxio.master.state.acl import READ
 
 log = logging.getLogger(__name__)
 
@@ -53,6 +57,19 @@ class SyncTask(Struct):
 
     def saw(self, count: int) -> None:
         self.compared += count
+
+
+async def check_sync(master: FileSystemMaster, metadata: Metadata, user: str, path: str) -> None:
+    """Refuse a path that the user may not read; one that is not known here may be found by the sync.
+
+    A sync runs with the master's rights and reports what it finds, so secure mode loads the path first.
+    """
+    with master.view(user) as context:
+        is_strict = checks.is_strict(context)
+    if is_strict:
+        await metadata.load_path(path, Wanted())
+    with suppress(FileDoesNotExist), master.view(user) as context:
+        checks.existing(context, path, bits=READ)
 
 
 class SyncTasks:

@@ -343,21 +343,24 @@ class Metadata:
     async def _load_missing(self, below: Sequence[Missing], wanted: Wanted, lock: PathLock) -> int:
         """Load the missing components of a path that the storage has; return their number."""
         statuses: dict[str, FoundStatus] = {}
-        deepest = None
-        for component in below:
-            status = None if load_metadata.is_internal(component.path) else await self._status(component)
-            if status is None or await self._master.published.settled(component.path, status, lock) is None:
-                self._note_absent(component)
-                break
-            statuses[component.path] = status
-            deepest = component.path
-        if deepest is None:
-            return 0
-        # Existing ancestors are loaded even if the path does not exist: a creation may follow, which needs them.
-        found, options = deepest, self._options(wanted)
-        await self._master.write(
-            None, lambda context: load_metadata.load_path(context, found, statuses, options), (found,), lock
-        )
+        failure = None
+        try:
+            for component in below:
+                status = None if load_metadata.is_internal(component.path) else await self._status(component)
+                if status is None or await self._master.published.settled(component.path, status, lock) is None:
+                    self._note_absent(component)
+                    break
+                statuses[component.path] = status
+        except StorageFailed as error:
+            failure = error
+        # Existing ancestors are always loaded: a creation may follow, and one of them may be closed to the caller.
+        if statuses:
+            found, options = next(reversed(statuses)), self._options(wanted)
+            await self._master.write(
+                None, lambda context: load_metadata.load_path(context, found, statuses, options), (found,), lock
+            )
+        if failure is not None:
+            raise failure
         return len(statuses)
 
     def _note_loaded(self, below: Sequence[Missing], found_count: int, asked_s: float) -> None:

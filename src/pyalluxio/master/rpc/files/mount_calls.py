@@ -112,7 +112,8 @@ class MountCalls:
     def reverse_resolve(self, request: Any, call: Call) -> Any:
         with self._master.view(call.user) as context:
             path = context.mounts.reverse(request.ufsUri)
-            if not checks.may_know(context, context.mounts.mount_of(path).path):
+            # Not the mount of the path: a refusal would show that another one hides this name.
+            if not checks.may_know(context, context.mounts.containing(request.ufsUri).path):
                 raise AccessDenied(f"user={context.user} may not list the mount point of {masked(request.ufsUri)}.")
             return messages.ReverseResolvePResponse(alluxioPath=path)
 

@@ -11,16 +11,15 @@ from contextlib import suppress
 from typing import Any
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FailedPrecondition, FileDoesNotExist, NotFound
+from pyalluxio.errors import FailedPrecondition, NotFound
 from pyalluxio.journal.entries import JobState
 from pyalluxio.master.jobs.job import JobInfo, JobKind, JobMaster, JobRequest
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.sync.sync_tasks import State, SyncTask, SyncTasks
+from pyalluxio.master.namespace.sync.sync_tasks import State, SyncTask, SyncTasks, check_sync
 from pyalluxio.master.namespace.sync.ufs_sync import FirstSync, Metadata, Wanted
 from pyalluxio.master.ops import checks, sync_points
 from pyalluxio.master.rpc.files.call_ids import call_id
-from pyalluxio.master.state.acl import READ
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
@@ -113,11 +112,7 @@ class SyncCalls:
     async def _start(self, request: Any, call: Call) -> int:
         self._master.check_serving()
         path = paths.parse(request.path)
-        try:
-            with self._master.view(call.user) as context:
-                checks.existing(context, path, bits=READ)
-        except FileDoesNotExist:
-            pass  # the sync may find it
+        await check_sync(self._master, self._metadata, call.user, path)
         descendants = Descendants(request.options.loadDescendantType)
         if descendants is Descendants.ALL:
             with suppress(FailedPrecondition):  # the feature level has no such jobs yet

@@ -249,6 +249,7 @@ def _new_object(context: ReadContext, mount_id: int, ufs_path: str) -> str:
 def _place(context: ReadContext, mount_id: int, ufs_path: str) -> tuple[str, str]:
     """Return the path for a caller's place in the under storage, and the master's spelling of that place."""
     path = paths.parse(write_through.path_at(context, mount_id, ufs_path))
+    checks.check_reach(context, path)
     resolved, mount = context.mounts.resolve(path)
     if mount.mount_id != mount_id or path == mount.path:
         raise AccessDenied(f"No file of mount {mount_id} is stored at {ufs_path}.")
