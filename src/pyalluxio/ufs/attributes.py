@@ -23,6 +23,12 @@ AS_OF, WRITTEN = "s3_as_of", b"written"
 
 KEPT_HEADERS = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 USER_PREFIX = "x-amz-meta-"
+# Names of user metadata with a checksum, time or length of the content, such as rclone's `md5chksum` and `mtime`. Words
+# that may mean something else, as in `batch-size` or `git-hash`, count only alone or for "content" and "file".
+_OF_CONTENT = re.compile(
+    r"md5|sha[-_]?(1|224|256|384|512)|crc[-_]?(32|64)|checksum|mtime|modified|modification|^(s3cmd|mc)-attrs$"
+    r"|(^|(content|file|compressed)[-_]?)(hash|digest|etag|size|length)$"
+)
 _HEADER_NAME = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+")
 _HEADER_VALUE = re.compile("[\t -~\x80-\xff]*")
 
@@ -58,6 +64,23 @@ def as_written(xattr: Mapping[str, bytes]) -> dict[str, bytes]:
 def of_copy(xattr: Mapping[str, bytes]) -> dict[str, bytes]:
     """Return the extended attributes for the copy of a file; most files have none."""
     return as_written(xattr) if of_object(xattr) else {}
+
+
+def for_new_content(xattr: Mapping[str, bytes], *, is_append: bool) -> dict[str, bytes]:
+    """Return a file's extended attributes without the headers that describe its old content.
+
+    Programs trust them: with the old checksum and time, `rclone sync` skips a changed file. An append keeps the
+    encoding, which still holds for the old bytes.
+    """
+    if not xattr.get(HEADERS):
+        return dict(xattr)
+    kept = {
+        name: value
+        for name, value in headers_of({HEADERS: xattr[HEADERS]}).items()
+        if not _OF_CONTENT.search(name.removeprefix(USER_PREFIX)) and (is_append or name != "content-encoding")
+    }
+    others = {name: value for name, value in xattr.items() if name != HEADERS}
+    return others | ({HEADERS: json.dumps(kept).encode()} if kept else {})
 
 
 def of_xattr(xattr: Mapping[str, bytes]) -> Attributes:

@@ -151,7 +151,7 @@ class Extension:
     def _creating(self, mark: marks.Mark) -> Any:
         """Return the options of CreateFile. They repeat the old attributes for masters that do not pass them on."""
         old, options = self.old, self.options
-        xattr = appends.inherited(old.xattr) | attributes.of_copy(old.xattr)
+        xattr = attributes.for_new_content(appends.inherited(old.xattr) | attributes.of_copy(old.xattr), is_append=True)
         creating = request_options.create_file(
             self._fs._defaults_at(old.path),
             write_type=options.write_type,

@@ -20,6 +20,7 @@ from pyalluxio.client.acl import bits_of
 from pyalluxio.fuse.rules.versions import Version
 from pyalluxio.path import STICKY
 from pyalluxio.ufs import fingerprint
+from pyalluxio.ufs.attributes import for_new_content
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -60,6 +61,7 @@ class Attributes(Struct, array_like=True, gc=False):
     def of(cls, status: FileInfo) -> Attributes:
         """Take them from a status."""
         xattr = {name: value for name, value in status.xattr.items() if name.startswith(_KEPT)}
+        xattr = for_new_content(xattr, is_append=False)  # the mount needs those of an object only for its next version
         kind = kind_of(status)
         if kind != stat.S_IFLNK:
             xattr.pop(SYMLINK, None)

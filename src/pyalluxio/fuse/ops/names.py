@@ -28,6 +28,7 @@ from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.ops.files import Files
 from pyalluxio.fuse.write import changes
 from pyalluxio.obs.log import once
+from pyalluxio.ufs.attributes import of_copy
 
 log = logging.getLogger(__name__)
 
@@ -205,10 +206,13 @@ class Names:
             async with self._files.copying(source, caller.pid) as fill:
                 facts = copy.copy(source.attributes)
                 xattr = {**facts.xattr, MTIME: facts.mtime_value(facts.modified_ns)}
+                original = await tree.status(tree.nodes.last_path(source))
+                if original is not None and original.file_id == facts.file_id and not source.is_dirty:
+                    xattr |= of_copy(original.xattr)  # the same content has the same encoding and checksums
                 wanted: dict[str, Any] = {"mode": facts.mode_without_acl & 0o777, "xattr": xattr, "hidden": True}
                 writer = await tree.fs.create_file(path, **wanted, length_bytes=facts.size_bytes)
                 await write_whole(tree.fs, writer, fill, **wanted)
-            if facts.group_bits is not None and (original := await tree.status(tree.nodes.last_path(source))):
+            if facts.group_bits is not None and original is not None:
                 await tree.fs.set_acl(path, "REPLACE", original.acl)
             stored = Attributes.of(await tree.fs.get_status(path))
             with contextlib.suppress(Refused):  # like a new version of another user's file, it belongs to its writer

@@ -21,6 +21,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import EXTENDS, PINNER
+from pyalluxio.ufs import attributes
 from pyalluxio.wire import appends
 from pyalluxio.wire.appends import StoredPart
 
@@ -78,7 +79,8 @@ def take_over(context: OpContext, old: Inode | None, new_id: int, path: str) -> 
 
 def _inherit(context: OpContext, old: Inode, new: Inode, xattr: dict[str, bytes]) -> None:
     own = {name: xattr[name] for name in xattr if name in appends.OF_CONTENT or name.startswith(intents.OWN_PREFIXES)}
-    xattr = {appends.MARKS: b""} | appends.inherited(intents.visible(old.xattr)) | own  # an empty set changes nothing
+    kept = attributes.for_new_content(appends.inherited(intents.visible(old.xattr)), is_append=True)
+    xattr = {appends.MARKS: b""} | kept | own  # an empty set changes nothing
     if old.xattr and PINNER in old.xattr:
         xattr[PINNER] = old.xattr[PINNER]
     if new.persistence_state != PERSISTED and (stored := stored_part(old)) is not None:
