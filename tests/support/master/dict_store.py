@@ -11,6 +11,7 @@ from typing import Any, TypeVar, cast
 from pyalluxio.errors import InvariantViolated
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.object_times import known_upto_ms
 from pyalluxio.master.state.tx import EDGES, INODES, TABLES, Table
 
 K = TypeVar("K")
@@ -116,6 +117,8 @@ class DictTx:
         for file, ((_, name), child_id) in zip(files, edges, strict=False):
             inode = cast(Inode, self.get(INODES, child_id))
             if (name, inode.ufs_fingerprint) != file[:2] or inode.persistence_state != PERSISTED:
+                break
+            if file[2] > known_upto_ms(inode.last_modified_ms, inode.xattr):
                 break
             as_of = (inode.xattr or {}).get(attribute)
             if as_of is not None and not (as_of.isdigit() and int(as_of) >= file[2]):

@@ -12,6 +12,7 @@ from pyalluxio.journal.entries import LOST, NOT_PERSISTED, PERSISTED, TO_BE_PERS
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.object_times import known_upto_ms
 from pyalluxio.wire.fields import dict_of
 from pyalluxio.wire.gen.acl_pb2 import EXECUTE, READ, WRITE, AccessControlList, AclAction
 from pyalluxio.wire.gen.meta_inode_pb2 import Inode as InodeRecord
@@ -109,6 +110,8 @@ def is_persisted_as(data: bytes, fingerprint: str, attribute: str, time_ms: int)
     record = InodeRecord.FromString(data)
     as_of = record.xAttr.get(attribute) if attribute.encode() in data else None
     if as_of is not None and not (as_of.isdigit() and len(as_of) < 20 and int(as_of) >= time_ms):
+        return False
+    if time_ms > record.last_modified_ms and time_ms > known_upto_ms(record.last_modified_ms, record.xAttr):
         return False
     return record.ufs_fingerprint == fingerprint and record.persistence_state == PERSISTED
 

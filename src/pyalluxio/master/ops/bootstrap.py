@@ -8,7 +8,7 @@ from pyalluxio.journal.entries import PERSISTED, ClusterInfoEntry, InodeDirector
 from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.inode import NO_TTL
-from pyalluxio.master.state.intents import SUPERUSER_MOUNTS
+from pyalluxio.master.state.intents import STORED_AT, SUPERUSER_MOUNTS
 from pyalluxio.master.state.tx import CLUSTER_ID, INODES, TEXTS
 
 ROOT_MODE = 0o755
@@ -53,7 +53,8 @@ def _create_root(context: OpContext) -> None:
             last_access_time_ms=context.now_ms,
             acl=acls.to_entry(acls.plain(owner, group, ROOT_MODE)),
             default_acl=acls.default_to_entry(None, owner, group),
-            xattr={SUPERUSER_MOUNTS: b"1"},  # a root without it was created by an older version or by official masters
+            # A root without these was created by an older version or by official masters.
+            xattr={SUPERUSER_MOUNTS: b"1", STORED_AT: b"%d" % context.now_ms},
             path="/",
         )
     )

@@ -54,6 +54,7 @@ _KINDS: dict[str, type[Any]] = {
     "setAcl": SetAclRequest,
 }
 _OF_FILES = {
+    intents.STORED_AT,
     intents.OLDER_VERSION,
     intents.PUBLISHED,
     intents.TARGET,

@@ -236,10 +236,9 @@ def add(context: OpContext, parent: Inode, path: str, status: FoundStatus, optio
     """Create and return the inode of a path that only exists in the under storage."""
     mount = context.mounts.mount_of(path)
     # A name that an earlier listing has lacked is new. Python's imports, for one, list again only if this time changes.
-    if parent.direct_children_loaded or loaded.has_forgotten(parent):
-        parent_ms = inode_of(context.tx, parent.id).last_modified_ms
-        is_new = parent.direct_children_loaded or (status.last_modified_ms or 0) > parent_ms
-        if is_new and parent_ms < context.now_ms:
+    if parent.direct_children_loaded or postdates(status, parent):
+        folder = inode_of(context.tx, parent.id)
+        if (parent.direct_children_loaded or postdates(status, folder)) and folder.last_modified_ms < context.now_ms:
             context.emit(UpdateInodeEntry(id=parent.id, last_modification_time_ms=context.now_ms))
     if status.is_directory:
         inode_id = _add_directory(context, parent, path, status, mount, options)
@@ -253,6 +252,14 @@ def add(context: OpContext, parent: Inode, path: str, status: FoundStatus, optio
         if not context.tx.get(MOVED_IDS, stable_id):
             context.emit(LoadedEntry(inode_id, stable_id))
     return inode_of(context.tx, inode_id)
+
+
+def postdates(status: FoundStatus, folder: Inode) -> bool:
+    """Return whether a path's time shows that it is new in a folder whose earlier names are not all known."""
+    time_ms = status.last_modified_ms or 0
+    if status.is_object:  # a bucket's folders have no times of their own
+        return not status.is_directory and time_ms > max(folder.last_modified_ms, folder.creation_time_ms)
+    return loaded.has_forgotten(folder) and time_ms > folder.last_modified_ms
 
 
 def would_keep_permissions(

@@ -22,7 +22,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeFileEntry,
     XAttrStrategy,
 )
-from pyalluxio.master.ops import checks, create_path, older_version
+from pyalluxio.master.ops import checks, create_path, older_version, rewritten_objects
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.ufs_steps import (
     NO_RESULTS,
@@ -241,4 +241,5 @@ def record(
     if older_version.fingerprint_of(inode):
         older_version.forget(entry)
     context.emit(entry)
+    rewritten_objects.note_own_write(context, inode, path)
     persist_ancestors(context, inode, path, results)

@@ -27,6 +27,7 @@ from pyalluxio.master.ops import (
     live_writers,
     lost_files,
     older_version,
+    rewritten_objects,
     ttl_rights,
 )
 from pyalluxio.master.ops.complete_file import schedule_persist
@@ -313,6 +314,8 @@ def _run(context: OpContext, request: RenameRequest, results: UfsResults) -> Non
         context.emit(UpdateInodeEntry(id=inode.id, ttl=NO_TTL))  # its user has rescued it, so it must not expire
     if inode.xattr and EXTENDS in inode.xattr:
         append.take_over(context, checked.replaced, inode.id, request.new_path)
+    if results.by_path:
+        rewritten_objects.note_own_write(context, inode, request.new_path)
     for path, ancestor in parents:
         context.emit(UpdateInodeEntry(id=ancestor.id, persistence_state=TO_BE_PERSISTED))
         context.emit(create_path.persisted(ancestor.id, results.at(path)))

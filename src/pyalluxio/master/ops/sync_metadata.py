@@ -19,6 +19,7 @@ from pyalluxio.master.ops import (
     older_version,
     persist_done,
     pin_quotas,
+    rewritten_objects,
     stored_permissions,
 )
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
@@ -74,7 +75,7 @@ def decide(inode: Inode | None, found: FoundStatus | None, *, holds_mount_point:
     if not inode.is_directory and is_under_way(inode):
         return NOTHING
     if has_content and here is not None and there is not None and here.matches_metadata(there):
-        if found is not None and object_attributes.are_outdated_by(inode, found.last_modified_ms):
+        if found is not None and is_rewritten(inode, found):
             return Decision(Change.UPDATE)
         return Decision(Change.NOTHING, compares_children=inode.is_directory)
     if inode.is_directory and (holds_mount_point or (found is not None and found.is_directory)):
@@ -83,6 +84,20 @@ def decide(inode: Inode | None, found: FoundStatus | None, *, holds_mount_point:
     if not has_content:
         return Decision(Change.DELETE if found is None else Change.RELOAD)
     return Decision(Change.UPDATE)
+
+
+def is_rewritten(inode: Inode, found: FoundStatus) -> bool:
+    """Return whether a file whose content is unchanged needs another time, or its attributes again."""
+    if found.is_object and rewritten_objects.is_younger(inode, found.last_modified_ms):
+        return True
+    return object_attributes.are_outdated_by(inode, found.last_modified_ms)
+
+
+def may_have_other_names(inode: Inode, found: FoundStatus | None, count_max: int) -> bool:
+    """Return whether a listed folder with fewer than `count_max` entries has a later time in its file system."""
+    if found is None or found.is_object or not inode.direct_children_loaded or inode.child_count >= count_max:
+        return False
+    return (found.last_modified_ms or 0) > inode.last_modified_ms
 
 
 def _decide_unpersisted(inode: Inode, found: FoundStatus | None, *, has_content: bool) -> Decision:
@@ -137,8 +152,10 @@ def update(context: OpContext, path: str, found: FoundStatus, *, keeps_permissio
         load_metadata.mark_stored(context, inode, path)
     if object_attributes.are_outdated_by(inode, found.last_modified_ms):
         object_attributes.record(context, inode, {AS_OF: object_attributes.OUTDATED})
-        if found.fingerprint == inode.ufs_fingerprint:
-            return
+    if found.is_object and rewritten_objects.is_younger(inode, found.last_modified_ms):
+        rewritten_objects.adopt_time(context, inode, found.last_modified_ms or 0)
+    if found.fingerprint == inode.ufs_fingerprint and is_rewritten(inode, found):
+        return
     acl = inode.acl
     mode = acl.mode if found.mode is None else shared_mode(found.mode, context.mounts.mount_of(path))
     owner, group = found.owner or acl.owner, found.group or acl.group

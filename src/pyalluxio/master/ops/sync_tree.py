@@ -23,7 +23,6 @@ from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.ops.key_order_walk import KeyOrderWalk
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
-from pyalluxio.master.ops.object_attributes import are_outdated_by
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.sync_metadata import Change, decide, turns_out_stored
 from pyalluxio.master.ops.ufs_steps import StalePlan
@@ -233,7 +232,7 @@ class _Comparison:
         if is_directory and self._area.recursive and not inode.direct_children_loaded:
             self._unlisted.append(at)
         is_same = inode.ufs_fingerprint == found.fingerprint and inode.persistence_state == PERSISTED
-        is_same = is_same and not are_outdated_by(inode, found.last_modified_ms)
+        is_same = is_same and not sync_metadata.is_rewritten(inode, found)
         if (self._area.only_new and not turns_out_stored(inode, found)) or (is_same and found.fingerprint):
             return
         if decide(inode, found).change is not Change.NOTHING:

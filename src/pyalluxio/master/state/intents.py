@@ -33,6 +33,8 @@ VERSION_OF = f"{FOLDER}.version-of"
 EXTENDS = f"{FOLDER}.extends"
 # Set on folders of which a child was forgotten (`loaded.py`).
 FORGOTTEN = f"{FOLDER}.forgotten"
+# When the cluster last wrote the objects of a file or folder without changing its time (`object_times.py`).
+STORED_AT = f"{FOLDER}.stored-at"
 # Set on files: the version that the under storage has until it has this one (`ops/older_version.py`).
 OLDER_VERSION = "pyalluxio.older-version"
 # Length and hash of what a worker has stored for a file that is not complete yet.

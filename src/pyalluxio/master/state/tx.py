@@ -195,7 +195,7 @@ class View(ReadTx, Protocol):
 
         It is several times as fast as reading them, and may stop early.
 
-        files      names, fingerprints and times
+        files      names, fingerprints and times; a time counts up to `object_times.known_upto_ms`
         attribute  an extended attribute that a file may only have with a time in it, its own or a later one
         """
 

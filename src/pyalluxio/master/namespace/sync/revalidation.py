@@ -383,12 +383,7 @@ class Revalidation:
                     await self._list_for_name(subject.path, subject.parent, top, wanted, ages, since_s)
                 elif (tree := self._use(subject.path, top, ages, now_s, NEVER_S)) is not None:
                     await self._wait_for_sweep(tree, subject.path, top, since_s)
-                elif (
-                    inode is not None
-                    and ages.may_reuse
-                    and not ages.is_interval
-                    and self._is_small(subject.path, inode, top)
-                ):
+                elif inode is not None and not ages.is_interval and self._is_small(subject.path, inode, top):
                     await self._list_for_time(subject.path, wanted, since_s)
                 continue
             check_count += 1

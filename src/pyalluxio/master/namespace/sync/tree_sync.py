@@ -35,7 +35,7 @@ from pyalluxio.master.ops import load_metadata, sync_tree
 from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.listed_page import ListedPage
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
-from pyalluxio.master.ops.sync_tree import Applied, Area, Difference, Part, path_of
+from pyalluxio.master.ops.sync_tree import Applied, Area, Difference, Differences, Part, path_of
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at, lookup
@@ -283,7 +283,8 @@ class TreeSync:
                 part = Part(
                     await _converted(ufs, page.entries), after, None if is_last else upto, unreadable.keys(), begun
                 )
-                kept = None if spans is None else await self._packed(ufs, page.entries, part, wanted)
+                needs_page = spans is not None or (listing.is_current and self._times.page_bytes)
+                kept = await self._packed(ufs, page.entries, part, wanted) if needs_page else None
                 span = Span(
                     after, part.upto or END, asked_s, int(len(page.entries) >= FULL_PAGE), listing.waited_s, kept
                 )
@@ -353,13 +354,18 @@ class TreeSync:
         spans: list[Span] | None,
     ) -> None:
         """Compare a part, and record it as evidence if that has succeeded."""
-        failed_count = tally.failed_count
-        new = await self._compare_part(area, part, wanted, tally, listing, has_page=spans is not None)
+        failed_count, began_ms = tally.failed_count, self._master.clock.now_ms()
+        # A comparison that keeps no page may still replace pages, whose names callers have seen.
+        has_page = spans is not None or span.page is not None or (listing.is_current and not part.found)
+        differences, new = await self._compare_part(area, part, wanted, listing, has_page=has_page)
+        # First, since loading a new path invalidates the older pages that lack it.
+        relisted_count, changed_ids = await self._compare_names(area, span, new, part) if has_page else (0, set())
+        await self._apply_part(area, part, differences, wanted, tally, listing)
+        await self._touch(changed_ids, began_ms)
         if part.unreadable or tally.failed_count > failed_count or (area.only_new and spans is None):
             return
         span = replace(span, is_compared=not area.only_new)
         if spans is not None:
-            relisted_count = await self._compare_names(area, span, new)
             tally.unloaded_count += 0 if area.loads else len(new) - relisted_count
             tally.relisted_count += relisted_count
             spans.append(span)
@@ -382,25 +388,35 @@ class TreeSync:
                     self._times.forget(path, self._master.clock.monotonic_s())
         listing.loaded = list(self._loading.values())
 
-    async def _compare_names(self, area: Area, span: Span, new: Collection[str]) -> int:
-        """Compare a span with the older ones that it replaces; return how many of its `new` paths were in their pages.
+    async def _compare_names(self, area: Area, span: Span, new: Collection[str], part: Part) -> tuple[int, set[int]]:
+        """Compare a span with the older ones that it replaces.
 
         Names that come and go without inodes change the time of their directory, too; see `load_metadata.add`.
+
+        Returns:  how many of its `new` paths were in their pages, and the ids of the directories that have changed.
         """
         times, relisted_count, changed_ids, budget = self._times, 0, set(), LoopBudget()
-        for folder in dict.fromkeys(("", *(span.page.folders if span.page else ()))):
+        unloaded = sorted(
+            (each for each in part.found if each[0] in new), key=lambda each: each[1].last_modified_ms or 0
+        )
+        youngest = {at[: at.rfind("/") + 1]: found for at, found in unloaded if not found.is_directory}
+        empty = (at for at, found in part.found if found.is_directory and area.recursive)  # or in the page's folders
+        for folder in dict.fromkeys(("", *(span.page.folders if span.page else ()), *empty)):
             path, now = path_of(area, folder), segment_of(area.path, span, folder, recursive=area.recursive)
             await budget.spend(path)
             with self._master.view() as context:
                 top, directory = context.mounts.mount_of(path).path, inode_at(context.tx, path)
             after = among_children(span.after[len(folder) :]) if span.after.startswith(folder) else ""
+            has_changed = bool(
+                directory and folder in youngest and load_metadata.postdates(youngest[folder], directory)
+            )
             while after < now.upto and (old := times.segment(path, top, after, NEVER_S, is_compared=False)):
                 if old.span.asked_s > span.asked_s:
                     break
                 before = {at for at in times.existing(old, path, after) if at <= now.upto}
                 names = {at for at in now.children(after) if at <= old.upto}
                 relisted_count += sum(folder + at in new for at in before)
-                has_changed = not before <= names
+                has_changed |= not before <= names
                 for at in sorted(names - before) if old.span.page or new else ():
                     child = path_of(area, folder + at)
                     await budget.spend(child)
@@ -409,13 +425,21 @@ class TreeSync:
                     elif times.since_s(child, Descendants.NONE, NEVER_S, is_missing=True) < old.span.asked_s:
                         times.changed(child, top, span.asked_s)
                         has_changed = True
-                if has_changed and directory is not None and not directory.direct_children_loaded:
-                    changed_ids.add(directory.id)
                 after = old.upto
+            if has_changed and directory is not None:
+                changed_ids.add(directory.id)
+        return relisted_count, changed_ids
+
+    async def _touch(self, directory_ids: Collection[int], began_ms: int) -> None:
+        """Advance the times of directories, unless the changes since `began_ms` have done that."""
+        if not directory_ids:
+            return
+        with self._master.view() as context:
+            inodes = filter(None, (context.tx.get(INODES, each) for each in directory_ids))
+            changed_ids = [inode.id for inode in inodes if inode.last_modified_ms < began_ms]
         if changed_ids:
             with suppress(DiskFull):
                 await self._master.write(None, functools.partial(_touch, inode_ids=changed_ids))
-        return relisted_count
 
     def _is_newer(self, path: str, directory: Inode | None) -> bool:
         """Return whether a lookup has loaded a path since the time of its directory."""
@@ -424,9 +448,9 @@ class TreeSync:
         return inode is not None and directory is not None and inode.creation_time_ms > directory.last_modified_ms
 
     async def _compare_part(
-        self, area: Area, part: Part, wanted: Wanted, tally: SyncTally, listing: Listing, *, has_page: bool
-    ) -> set[str]:
-        """Compare a part, and apply the differences; if it `has_page`, return the positions that had no inode."""
+        self, area: Area, part: Part, wanted: Wanted, listing: Listing, *, has_page: bool
+    ) -> tuple[Differences, set[str]]:
+        """Return the differences of a part; if it `has_page`, also the positions that have no inode."""
         differences = await self._master.read_in_parts(None, lambda context: sync_tree.compare(context, area, part))
         new: set[str] = set()
         if has_page and differences.to_apply:
@@ -436,6 +460,11 @@ class TreeSync:
             )
             needed, new = await self._master.read_in_parts(None, sort_out)
             differences.to_apply = differences.to_apply if area.loads else needed
+        return differences, new
+
+    async def _apply_part(
+        self, area: Area, part: Part, differences: Differences, wanted: Wanted, tally: SyncTally, listing: Listing
+    ) -> None:
         directory_count = sum(status.is_directory for _, status in part.found)
         tally.directory_count += directory_count
         tally.file_count += len(part.found) - directory_count
@@ -457,7 +486,6 @@ class TreeSync:
             looks += [functools.partial(look, at, listed=listed.get(at)) for at in applied.unclear]
         if looks:
             await in_parallel(looks, LOOKS_AT_ONCE)
-        return new
 
     def _must_load(self, area: Area, touched: TouchedPaths, options: LoadOptions, at: str, found: FoundStatus) -> bool:
         """Return whether a page cannot stand for a new path, for example because a change of it is under way."""

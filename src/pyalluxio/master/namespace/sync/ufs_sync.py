@@ -36,7 +36,7 @@ from pyalluxio.master.namespace.storage.storage_health import StorageHealth
 from pyalluxio.master.namespace.sync.first_reads import Fetcher, FirstReads
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of
-from pyalluxio.master.namespace.sync.tree_sync import PathResult, TreeSync
+from pyalluxio.master.namespace.sync.tree_sync import FULL_PAGE, PathResult, TreeSync
 from pyalluxio.master.ops import load_metadata, sync_metadata
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.key_folders import BOOKKEEPING
@@ -632,13 +632,15 @@ class Metadata:
     async def _check_path(self, path: str, wanted: Wanted) -> int:
         """Compare a path, and return how many inodes changed. It is locked only if it differs: most paths do not."""
         with self._master.view() as context:
-            is_known = lookup(context.tx, path).is_complete
-        if is_known:
+            known = lookup(context.tx, path).inode
+        if known is not None:
             asked_s = self.revalidation.now_s()
             found = await self.status_of(path)
             with self._master.view() as context:
                 is_same = sync_metadata.decide_path(context, path, found).change is Change.NOTHING
             if is_same:
+                if sync_metadata.may_have_other_names(known, found, FULL_PAGE):
+                    await self._trees.compare(path, wanted, SyncTally(), recursive=False)
                 self.times.checked(path, asked_s)
                 return 0
         return (await self._compare_path(path, wanted)).changed

@@ -34,6 +34,7 @@ from pyalluxio.master.rpc.files.file_messages import file_info_message
 from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, inode_at, lookup
+from pyalluxio.master.state.object_times import known_upto_ms
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import ADOPTED_MAX, IDLE_WAIT_S, OPEN, PATH_BYTES_MAX, REPORTED_MAX
@@ -270,7 +271,8 @@ class LeaseService:
         if self._supply.owners.of(path) == worker_id:
             status.freshS, status.ageS = fresh_s - arrived_s, ages.known_s
             if not ages.is_interval and ages.known_s >= CHECKED_FROM_S and self._is_object(context, path, inode):
-                status.sameUptoMs = object_attributes.current_upto_ms(inode)
+                known_ms = known_upto_ms(inode.last_modified_ms, inode.xattr)
+                status.sameUptoMs = min(known_ms, object_attributes.current_upto_ms(inode))
         else:
             status.freshS = min(fresh_s, now_s + GUEST_S) - arrived_s
         self._describe(status, context, found, arrived_s, is_volatile=not ages.may_reuse)

@@ -1,0 +1,109 @@
+"""Objects that other programs write, too: what describes an old content goes, and times advance."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+import pytest
+from botocore.session import Session
+
+from pyalluxio import FileSystem
+from pyalluxio.fsspec import AlluxioFileSystem
+from tests.support.e2e import mounted
+from tests.support.e2e.released import client_properties
+from tests.support.e2e.up import user_in
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.e2e, mounted.needs_fuse]
+
+OF_CONTENT = dict.fromkeys(("mtime", "md5chksum", "sha256", "s3cmd-attrs", "file-size"), "1600000000")
+OF_FILE = {"team": "data", "batch-size": "8", "git-hash": "abc"}
+
+
+class Site(NamedTuple):
+    bucket: str
+    host: mounted.Host
+    fs: FileSystem
+    spec: AlluxioFileSystem
+    endpoint: Any
+
+
+@pytest.fixture(scope="module")
+def site(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    """The bucket is mounted at `now`, which writes through, and at `later`."""
+    bucket = s3.new_bucket()
+    with user_in(tmp_path_factory.mktemp("home"), s3.endpoint) as user, mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        host.run(shlex.join(["alluxio", *user.up_words, f"s3://{bucket}", "--mount", "now"]))
+        host.run(f"mkdir later; alluxio fuse mount -o write_type=ASYNC_THROUGH /{bucket} later")
+        client, keys = client_properties(user.folder), {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
+        endpoint = Session().create_client("s3", "us-east-1", endpoint_url=user.endpoint, **keys)
+        with FileSystem(properties=client) as fs:
+            yield Site(bucket, host, fs, AlluxioFileSystem(properties=client), endpoint)
+
+
+def test_a_new_version_loses_what_describes_the_old_one(site: Site, s3: S3Server) -> None:
+    """`rclone sync` would keep the old backup, and a browser would unpack plain text."""
+    scripts = {
+        "rewrite": "echo new > {}",
+        "patch": "printf n | dd of={} conv=notrunc",
+        "cut": "truncate -s 2 {}",
+        "empty": ": > {}",
+        "append": "echo more >> {}",
+    }
+    on_mounts = {
+        f"{name}-{top}": text.format(f"{top}/{name}-{top}")
+        for name, text in scripts.items()
+        for top in ("now", "later")
+    }
+    keys = [*on_mounts, "append-python", "append-large", "append-fsspec"]
+    described = {"Metadata": OF_CONTENT | OF_FILE, "ContentEncoding": "gzip", "ContentType": "text/csv"}
+    for key in (*keys, "original"):
+        body = bytes(6 << 20 if "large" in key else 4)  # the bucket copies a large one itself
+        s3.client.put_object(Bucket=site.bucket, Key=key, Body=body, **described)
+        site.endpoint.head_object(Bucket=site.bucket, Key=key)
+    site.host.run("; ".join([*on_mounts.values(), "ln now/original now/link"]))
+    for key in ("append-python", "append-large"):
+        site.fs.append(f"/{site.bucket}/{key}", b"more")
+    with site.spec.open(f"/{site.bucket}/append-fsspec", "ab") as file:
+        file.write(b"more")
+    site.fs.persist(f"/{site.bucket}")
+    for key in (*keys, "link"):
+        wait_until(lambda key=key: site.fs.get_status(f"/{site.bucket}/{key}").is_persisted, 60, key)
+        for client in (s3.client, site.endpoint):
+            head = client.head_object(Bucket=site.bucket, Key=key)
+            assert head["Metadata"] == OF_FILE | (OF_CONTENT if key == "link" else {}), key
+            assert ("gzip" in head.get("ContentEncoding", "")) == key.startswith(("append", "link")), key
+            assert head["ContentType"] == "text/csv", key
+
+
+def test_times_advance_at_every_interface(site: Site, s3: S3Server) -> None:
+    """`import` would miss a new module, and a scheduler the next run's `_SUCCESS`, whoever wrote the first."""
+
+    def times() -> list[float]:
+        found = [float(each) for each in site.host.run("stat -c %.3Y now/lib now/job/*").split()]
+        found += [
+            each["LastModified"].timestamp()
+            for each in site.endpoint.list_objects_v2(Bucket=site.bucket, Prefix="job/")["Contents"]
+        ]
+        for key in markers:
+            found.append(site.endpoint.head_object(Bucket=site.bucket, Key=key)["LastModified"].timestamp())
+            found.append(site.spec.modified(f"/{site.bucket}/{key}").timestamp())
+        return found
+
+    markers = ("job/_SUCCESS", "job/_OWN")
+    for key in ("lib/one.py", markers[0]):
+        s3.put(site.bucket, key, b"")
+    site.endpoint.put_object(Bucket=site.bucket, Key=markers[1], Body=b"")
+    site.fs.list_status(f"/{site.bucket}", sync_interval_ms=0)
+    site.host.run("ls now/lib")
+    before = times()
+    wait_until(lambda: time.time() > max(before) + 3, 60, "a later time in the bucket")
+    for key in ("lib/two.py", *markers):
+        s3.put(site.bucket, key, b"")
+    site.host.run(f"alluxio fs loadMetadata -R -F /{site.bucket}")
+    wait_until(lambda: all(new > old for old, new in zip(before, times(), strict=True)), 30, "later times")
