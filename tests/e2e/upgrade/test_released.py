@@ -93,25 +93,25 @@ def test_features_from_the_journal_alone(released: Path) -> None:
 def test_appends_and_sessions_continue(released: Path, has_metastore: bool) -> None:
     """Lines that only a worker has must reach the storage. A lock must neither get two holders nor last for ever."""
     cluster, lines = released / "masters1/cluster", b"".join(sample.LINES) + b"more"
-    stored = cluster / "ufs/work/growing"
+    stored = cluster / "ufs/busy/growing"
     assert stored.read_bytes() == sample.LINES[0]
     if not has_metastore:
         shutil.rmtree(cluster / "master1/metastore")
     try:
         run("start", cluster, *own_ports())
         with connect(cluster) as fs, mounted.host(released / "host", client_properties(cluster)) as host:
-            for path, write_type in (("/stored/a/MUST_CACHE.log", "MUST_CACHE"), ("/work/growing", "ASYNC_THROUGH")):
+            for path, write_type in (("/stored/a/MUST_CACHE.log", "MUST_CACHE"), ("/busy/growing", "ASYNC_THROUGH")):
                 fs.append(path, b"more", write_type=write_type)
                 assert fs.read_bytes(path) == lines
-            fs.persist("/work/growing")
+            fs.persist("/busy/growing")
             wait_until(lambda: stored.read_bytes() == lines, 60, "the appended lines in the storage")
-            locked = host.mount(path="/work").folder / "locked"
+            locked = host.mount(path="/busy").folder / "locked"
             host.run(f"flock --nonblock --conflict-exit-code 7 {locked} true", code=7)
-            assert not fs.get_status("/work/unfinished").is_completed
+            assert not fs.get_status("/busy/unfinished").is_completed
             run("stop", cluster)
             run("start", cluster, f"{sample.SESSION_TIMEOUT}3s")
             host.run(f"flock --wait 60 {locked} true")
-            assert not fs.exists("/work/unfinished")
+            assert not fs.exists("/busy/unfinished")
     finally:
         run("stop", cluster)
 

@@ -90,15 +90,15 @@ def leave_work(place: Path, cluster: Path) -> None:
     """Leave appends that are not stored yet, and the session of a crashed mount with a lock and an incomplete file."""
     with connect(cluster) as fs, mounted.host(place / "crashed", client_properties(cluster)) as host:
         for name in ("growing", "locked"):
-            fs.write_bytes(f"/work/{name}", LINES[0], recursive=True, write_type="CACHE_THROUGH")
+            fs.write_bytes(f"/busy/{name}", LINES[0], recursive=True, write_type="CACHE_THROUGH")
         for line in LINES[1:]:
-            fs.append("/work/growing", line, write_type="ASYNC_THROUGH", persistence_wait_ms=CENTURY_MS)
-        mount = host.mount(path="/work")
+            fs.append("/busy/growing", line, write_type="ASYNC_THROUGH", persistence_wait_ms=CENTURY_MS)
+        mount = host.mount(path="/busy")
         writer = host.start(f"cd {mount.folder}; exec 8< locked; flock 8; exec 9> unfinished; echo; read || true")
         assert writer.stdout is not None and writer.stdout.readline() == "\n"
         mount.crash()
         mounted.finish(writer)
-        assert not fs.get_status("/work/unfinished").is_completed
+        assert not fs.get_status("/busy/unfinished").is_completed
 
 
 @contextlib.contextmanager
