@@ -266,12 +266,15 @@ def may_see_work(context: ReadContext, user: str | None, *used: str) -> bool:
 
 
 @contextmanager
-def below(context: ReadContext, top: str) -> Iterator[None]:
-    """Around a check in the tree of `top`: in secure mode its refusal does not name a path, which may be private."""
+def below(context: ReadContext, top: str, path: str | None = None) -> Iterator[None]:
+    """Around a check in the tree of `top`: in secure mode its refusal does not name a path, which may be private.
+
+    path  the one that is checked; it is named if the caller could find it
+    """
     try:
         yield
     except AccessDenied:
-        if not is_strict(context):
+        if not context.settings.is_secure or (path is not None and may_know(context, path)):
             raise
         raise AccessDenied(f"user={context.user} may not change everything below {top}.") from None
 

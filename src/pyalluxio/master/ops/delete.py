@@ -536,7 +536,7 @@ def _check_mounts(context: ReadContext, request: DeleteRequest) -> None:
             "first, or delete with --deleteMountPoint/-m."
         )
     for mount in inside:
-        with checks.below(context, request.path):
+        with checks.below(context, request.path, mount.path):
             checks.check_unmounting(context, lookup(context.tx, mount.path))
     read_only = [checks.shown(context, mount.path) for mount in inside if mount.read_only]
     if read_only:

@@ -215,7 +215,7 @@ def _check_target(context: ReadContext, request: SetAttributeRequest) -> tuple[L
         checks.check_writable_mount(context, request.path, recursive=request.recursive)
         if request.recursive:
             for mount in context.mounts.below(request.path):
-                with checks.below(context, request.path):
+                with checks.below(context, request.path, mount.path):
                     checks.check_writable_mount(context, mount.path, recursive=True)
     inode = found.inode
     if inode is None:

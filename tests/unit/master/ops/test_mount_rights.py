@@ -12,6 +12,7 @@ from pyalluxio.master.commit.batch import Batch
 from pyalluxio.master.ops import mount
 from pyalluxio.master.ops.mount import MountRequest
 from pyalluxio.master.state import backup
+from pyalluxio.master.state.intents import STORED_AT
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -108,7 +109,7 @@ async def test_a_new_cluster_keeps_the_rule_through_restarts_and_changes_of_its_
         assert dict((await cluster.status("/")).xattr) == {}
         await cluster.set("/", xattr={"user.a": b"1"}, xattrUpdateStrategy=XAttrStrategy.TRUNCATE)
         with disk.store.read() as view:
-            (own,) = view.get(INODES, 0).xattr.keys() - {"user.a"}
+            (own,) = view.get(INODES, 0).xattr.keys() - {"user.a", STORED_AT}
             assert any(own in (getattr(entry, "xattr", None) or ()) for entry in backup.entries_of(view))
         with pytest.raises(InvalidArgument, match="reserved"):
             await cluster.set("/", xattr={own: b""}, xattrUpdateStrategy=XAttrStrategy.DELETE_KEYS)
