@@ -267,7 +267,7 @@ def _of_version_2(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
     plain_query = "&".join(f"{_quoted(name)}={_quoted(value)}".removesuffix("=") for name, value in exchange.parameters)
     headers = HTTPHeaders()
     for name, value in exchange.headers.items():
-        headers[name] = _as_text(value)
+        headers.set_raw(name, _as_text(value))  # from Python 3.14 on, an assignment raises for unusual names
     signer = _Version2(Credentials(access_key, key.secret), expires)
     for signed_path in _paths_of_version_2(exchange):
         url = SplitResult("", "", signed_path, plain_query, "")
