@@ -4,8 +4,8 @@ Two things make one large dict slow. A dict finds its entries by their last bits
 are the same for most files: so each look-up meets other entries first. And it copies all entries when it grows, which
 takes 270 ms for 700,000 such ids. So the ids of 256 containers that follow each other have a dict of their own.
 
-The garbage collector does not look into a dict that holds nothing but numbers and structs with `gc=False`. Keep such
-values only, or each full collection visits every entry.
+The garbage collector skips these dicts: see `untracked`. Keep only numbers and structs with `gc=False` in them, or each
+full collection visits every value.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import islice
 from typing import Generic, TypeVar
+
+from pyalluxio.untracked import untracked_dict
 
 V = TypeVar("V")
 
@@ -46,7 +48,7 @@ class IdMap(Generic[V]):
     def __setitem__(self, key: int, value: V) -> None:
         group = self._groups.get(key >> GROUP_BITS)
         if group is None:
-            group = self._groups[key >> GROUP_BITS] = {}
+            group = self._groups[key >> GROUP_BITS] = untracked_dict()
         before = len(group)
         group[key] = value
         self._count += len(group) - before

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from pyalluxio.ids import SEQUENCE_BITS, BlockId, InodeId
+from pyalluxio.untracked import untracked_dict
 from pyalluxio.worker.store.use_order import Entry
 
 PARTS = 1024
@@ -48,10 +49,10 @@ class BlockTable:
     """All blocks of one file are in the same part."""
 
     def __init__(self) -> None:
-        self._blocks: list[dict[BlockId, CommittedBlock]] = [{} for _ in range(PARTS)]
+        self._blocks: list[dict[BlockId, CommittedBlock]] = [untracked_dict() for _ in range(PARTS)]
         # The blocks of each file except its first, whose id is known. Most files have no other, and a set for
         # a single one would take more memory than the block itself.
-        self._files: list[dict[int, tuple[BlockId] | set[BlockId]]] = [{} for _ in range(PARTS)]
+        self._files: list[dict[int, tuple[BlockId] | set[BlockId]]] = [untracked_dict() for _ in range(PARTS)]
         self._count = 0
 
     def __len__(self) -> int:

@@ -1,6 +1,6 @@
 """A set of file ids that may be huge, in groups: one large set blocks for 50 ms when it grows past a million.
 
-The groups are dicts: Python's garbage collector visits every number in a set, but none in a dict of numbers.
+The groups are dicts: Python's garbage collector visits every number in a set, but none in an `untracked_dict`.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from pyalluxio.ids import InodeId
+from pyalluxio.untracked import untracked_dict
 
 # A file's id is its container's, shifted by 24 bits, and containers are numbered as they are made.
 GROUP_BITS = 24 + 14
@@ -33,7 +34,7 @@ class FileIds:
             key = file_id >> GROUP_BITS
             group = groups.get(key)
             if group is None:
-                group = groups[key] = {}
+                group = groups[key] = untracked_dict()
             group[file_id] = None
 
     def remove_all(self, file_ids: Iterable[int]) -> None:
