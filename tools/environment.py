@@ -138,6 +138,13 @@ def install(environment: Path, wanted: list[str], log: Path, lock: int, *, again
             "It is damaged, or your index serves its own build: set PIP_INDEX_URL to PyPI or a true mirror of it.",
             f"pip's whole output: {log}",
         )
+    unbuilt = re.search(r"Failed building wheel for (\S+)", log.read_text(errors="replace"))
+    if unbuilt is not None:
+        fail(
+            f"{unbuilt[1]} has no wheel for Python {sys.version.split()[0]} on this system, and could not be compiled.",
+            "Install a C compiler and Python's headers, or name an older Python with PYALLUXIO_PYTHON.",
+            f"pip's whole output: {log}",
+        )
     fail(
         f"pip could not install the libraries: {cause(log)}.",
         "Check the network, or set PIP_INDEX_URL, HTTPS_PROXY or pip's configuration file; then run the command again.",

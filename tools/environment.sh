@@ -18,7 +18,7 @@ find_python() {
     fi
     candidates=$PYALLUXIO_PYTHON
   else
-    candidates="python3.13 python3.12 python3.11 python3 python3.14 python"
+    candidates="python3.13 python3.12 python3.11 python3 python3.14 python3.15 python"
   fi
   for candidate in $candidates; do
     try_python "$(command -v "$candidate" 2> /dev/null)" && return 0

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
+import runpy
 import subprocess
 import sys
 import tomllib
+import zipfile
 from importlib import metadata
 from pathlib import Path
 
@@ -48,6 +51,38 @@ def test_every_imported_library_is_declared() -> None:
     undeclared = [name for name in imported if declared.isdisjoint(map(canonicalize_name, providers.get(name, [name])))]
     assert len(imported) > 15
     assert not undeclared
+
+
+UNBUILDABLE = """
+import pathlib
+
+def prepare_metadata_for_build_wheel(folder, config_settings=None):
+    (info := pathlib.Path(folder, "native-1.dist-info")).mkdir()
+    (info / "METADATA").write_text("Metadata-Version: 2.1\\nName: native\\nVersion: 1\\n")
+    return info.name
+
+def build_wheel(*_):
+    raise SystemExit("No such file or directory: 'gcc'")
+"""
+
+
+def test_a_library_without_a_wheel_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A user with a new Python and no compiler would be sent to check the network."""
+    source = tmp_path / "native-1.zip"
+    with zipfile.ZipFile(source, "w") as archive:
+        archive.writestr("pyproject.toml", "[build-system]\nrequires=[]\nbuild-backend='own'\nbackend-path=['.']")
+        archive.writestr("own.py", UNBUILDABLE)
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/python").write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@" --no-index --no-cache-dir')
+    (tmp_path / "bin/python").chmod(0o755)
+    monkeypatch.syspath_prepend(ROOT / "tools")
+    install = runpy.run_path(str(ROOT / "tools/environment.py"))["install"]
+    line = f"native @ {source.as_uri()} --hash=sha256:{hashlib.sha256(source.read_bytes()).hexdigest()}"
+    with (tmp_path / "lock").open("w") as lock, pytest.raises(SystemExit):
+        install(tmp_path, [line], tmp_path / "log", lock.fileno(), again=False)
+    assert re.search(r"native has no wheel for Python 3.*\n.* Install a C compiler", capsys.readouterr().err)
 
 
 @pytest.mark.parametrize(("lint", "tests"), [(0, 0), (1, 0), (0, 1)])
