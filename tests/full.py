@@ -14,6 +14,7 @@ import signal
 import subprocess
 import sys
 import time
+import tomllib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -22,11 +23,25 @@ ROOT = Path(__file__).resolve().parents[1]
 PART_MINUTES = 30  # the table marks a part that takes longer, and should be split
 DEADLINE_S = 3 * 60 * PART_MINUTES
 CLEAN_UP_S = 120
+# With other versions, these run beside the tests of `bin/test`, which hardly use click, starlette, hpack or urllib3.
+USING_OTHER_LIBRARIES = (
+    "tests/contract/test_s3.py",
+    "tests/contract/test_s3_checksums.py",
+    "tests/contract/test_s3_conditions.py",
+    "tests/contract/test_storage_network.py",
+    "tests/e2e/client/test_fsspec.py",
+    "tests/e2e/install/test_up_seaweedfs.py",
+    "tests/unit/cli",
+    "tests/unit/test_shielding.py",
+    "tests/unit/web",
+    "tests/wire",
+)
 
 
 class Part(NamedTuple):
     words: Sequence[str]  # for pytest
     variables: Mapping[str, str] = {}
+    runner: Sequence[str] = ("pytest",)  # the module that takes the words, and its own arguments
 
 
 class Result(NamedTuple):
@@ -58,11 +73,15 @@ def all_parts() -> dict[str, Part]:
     for number in (1, 2, 3):
         parts[f"churn-{number}"] = Part(churn, {"PYALLUXIO_CHURN_S": "1200", "PYALLUXIO_CHURN_WITHOUT": ""})
     parts["churn-quorum"] = Part(churn, {"PYALLUXIO_CHURN_S": "600", "PYALLUXIO_CHURN_MASTERS": "3"})
+    settings = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["pytest"]["ini_options"]
+    for name in ("lowest", "newest"):  # at the size of the gate
+        words = [*settings["testpaths"], *USING_OTHER_LIBRARIES]
+        parts[f"versions-{name}"] = Part(words, {"PYALLUXIO_FULL": "", "ALL_MUTANTS": ""}, ("tests.versions", name))
     return parts
 
 
 def run_part(part: Part, log: Path, deadline_s: float) -> Result:
-    command = [sys.executable, "-m", "pytest", "-q", "--timeout=3600", "--durations=10", *part.words]
+    command = [sys.executable, "-m", *part.runner, "-q", "--timeout=3600", "--durations=10", *part.words]
     variables = {**os.environ, "PYALLUXIO_FULL": "1", "ALL_MUTANTS": "1", **part.variables}
     commit, began_s = _commit(), time.monotonic()
     with log.open("w") as output:
