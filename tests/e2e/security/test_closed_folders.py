@@ -240,6 +240,8 @@ def test_calls_for_a_tree_name_nothing_in_it(doors: Doors, call: Callable[..., A
         root.set_attribute(path, owner="nobody")
     leaks = []
     for label, probe in (job_calls(call, own) | file_calls(call, f"{top}/x", recursive=True)).items():
+        if label.startswith("Unmount") and not (label.endswith("{}") or IS_FULL):
+            continue  # each waits 10 s for the file that is not stored
         if label.startswith("CheckAccess") and inner.is_dir():  # after the jobs, which would retry for minutes
             inner.rmdir()
             inner.symlink_to(inner)

@@ -63,7 +63,8 @@ class SyncRun(OwnRun):
                 await leads_again(self._master)
                 continue
             except (StorageFailed, Busy) as failure:
-                error = type(failure)(self._master.shown_failure(self.user or "", self.path, str(failure)))
+                text = self._master.shown_failure(self.user or "", self.path, str(failure))
+                error = failure if text == str(failure) else StorageFailed(text)
                 if (delay_s := retry.delay_s()) is None:
                     raise error from None
                 self.waits_for = f"{error} Trying again."
