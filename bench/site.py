@@ -49,6 +49,12 @@ def output_of(*words: str | Path, **options: Any) -> str:
     return done.stdout
 
 
+class Layout(NamedTuple):
+    """The settings of a benchmark of the data path. With one worker, no block would ever be on another."""
+
+    workers: int = 2
+
+
 class Child(NamedTuple):
     """A Python process, and a pipe to it."""
 

@@ -9,17 +9,18 @@ from collections.abc import Iterator
 from statistics import fmean
 
 from pyalluxio.cli.bench.loads import MB
+from pyalluxio.cli.bench.trial import REMOTE_CLIENT
 
 from bench.interfaces import INTERFACES, WRITE_TYPE, Client
 from bench.loads.writes import until_stored
 from bench.meters import seconds
 from bench.runner import Cell, Tables, Way, benchmark
-from bench.site import TIMEOUT_S, Site
+from bench.site import TIMEOUT_S, Layout, Site
 
 RECORD = b"x" * 49 + b"\n"
 NEW_FILE = "a new small file"
 WAYS = {name: INTERFACES[name] for name in ("python", "fsspec", "mount")}
-ASYNCHRONOUS = {WRITE_TYPE: "ASYNC_THROUGH"}
+ASYNCHRONOUS = {**REMOTE_CLIENT, WRITE_TYPE: "ASYNC_THROUGH"}
 
 
 def append(client: Client, name: str) -> None:
@@ -54,10 +55,11 @@ def ratios(tables: Tables) -> Iterator[Cell]:
                 yield Cell(row, column, fmean(values) / fmean(columns[NEW_FILE]), "{:.1f}", "times a new file")
 
 
-@benchmark(WAYS, rounds=3, derive=ratios)
-def appends(site: Site, way: Way) -> Iterator[Cell]:
+@benchmark(WAYS, rounds=3, derive=ratios, settings=Layout())
+def appends(site: Site, way: Way, layout: Layout) -> Iterator[Cell]:
     """The mean time of an append of 50 bytes with `ASYNC_THROUGH`, beside that of a new file with them; on a folder."""
-    site.has_bucket, site.is_read_only, site.cache_bytes = False, False, site.scaled(3072, 256) * MB
+    site.workers = layout.workers
+    site.has_bucket, site.is_read_only, site.cache_bytes = False, False, site.workers * site.scaled(3072, 256) * MB
     logs, client, count = site.once(write_logs), site.once(way.start, ASYNCHRONOUS), site.scaled(100, 3)
     for title, name in logs.items():
         for _ in range(count):

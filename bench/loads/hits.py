@@ -19,7 +19,7 @@ from bench.interfaces import INTERFACES, LOCAL_CLIENT, Client, drop_pages, fsspe
 from bench.loads.misses import drain
 from bench.meters import Cost, cost_of
 from bench.runner import Cell, Way, benchmark
-from bench.site import TIMEOUT_S, Site
+from bench.site import TIMEOUT_S, Layout, Site
 
 TRAINING = "ro,open_timeout=600"
 TABLE_ROWS, SMALL_BYTES, RANGE_BYTES = 50_000, 10_000, 64 << 10
@@ -84,9 +84,10 @@ EPOCH_WAYS = {
 }
 
 
-@benchmark(EPOCH_WAYS, rounds=3)
-def epoch(site: Site, way: Way) -> Iterator[Cell]:
+@benchmark(EPOCH_WAYS, rounds=3, settings=Layout())
+def epoch(site: Site, way: Way, layout: Layout) -> Iterator[Cell]:
     """An epoch over 2,000 cached files of 100 kB, by 16 processes."""
+    site.workers = layout.workers
     loader = site.once(DataLoader, way, 16, 2000, 100_000)
     for column, cost in loader.epochs().items():
         count = len(loader.samples)

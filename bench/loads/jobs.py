@@ -20,7 +20,7 @@ from bench.interfaces import Client, boto, fsspec, python
 from bench.meters import cost_of, in_threads
 from bench.peers import DIRECT
 from bench.runner import Cell, Tables, Way, benchmark
-from bench.site import Site
+from bench.site import Layout, Site
 
 PART_BYTES, COLUMNS, QUERIED = 16_000_000, 40, ["group", "c7", "c19", "c33"]
 SHARDS, TENSORS = 4, 32
@@ -115,12 +115,13 @@ JOBS = {job.__name__: job for job in (epoch, query, model)}
 WAYS = {"direct": Way(DIRECTLY, direct), "cache": Way(CACHED, cached), "disk": Way("from a local disk", on_disk)}
 
 
-@benchmark(WAYS, loads=JOBS, rounds=3, is_fresh=True, derive=speed_ups)
-def jobs(site: Site, way: Way, load: str) -> Iterator[Cell]:
+@benchmark(WAYS, loads=JOBS, rounds=3, is_fresh=True, derive=speed_ups, settings=Layout())
+def jobs(site: Site, way: Way, load: str, layout: Layout) -> Iterator[Cell]:
     """What the cache saves an epoch, a query, and the loading of a model.
 
     Each run has a new client, which has loaded its libraries and is connected.
     """
+    site.workers = layout.workers
     title, run = JOBS[load](site)
     pandas.DataFrame({"id": [1]}).to_parquet(site.new_file(OTHER_FILE))
     for column in (FIRST_TIME, CACHED) if way.start is cached else (way.title,):

@@ -17,10 +17,10 @@ from pyalluxio.cli.bench.loads import COLUMNS, LOADS, MB, READS_MIN, WANTED_COLU
 
 from bench import peers
 from bench.bucket import BUCKET, CONNECTION_BYTES_PER_S
-from bench.interfaces import INTERFACES, LOCAL_CLIENT, Client, boto, python
+from bench.interfaces import INTERFACES, Client, boto, python
 from bench.meters import in_threads, seconds
 from bench.runner import Cell, Way, benchmark
-from bench.site import Site
+from bench.site import Layout, Site
 
 # For each load of `alluxio bench`: the number of files, and their length.
 FILES = {
@@ -122,16 +122,21 @@ def one_connection(site: Site) -> Client:
     return peers.DIRECT.start(site)._replace(open=lambda name: s3.get_object(Bucket=BUCKET, Key=name)["Body"])
 
 
-def local_stream(site: Site) -> Client:
-    client = python(site, LOCAL_CLIENT)
+def python_stream(site: Site) -> Client:
+    client = python(site)
     return client._replace(open=lambda name: client.library.open(f"{client.top}/{name}"))
 
 
-@benchmark({"python": Way("Python client", local_stream), "direct": Way("botocore", one_connection)}, rounds=3)
-def large_file(site: Site, way: Way) -> Iterator[Cell]:
+@benchmark(
+    {"python": Way("Python client", python_stream), "direct": Way("botocore", one_connection)},
+    rounds=3,
+    settings=Layout(),
+)
+def large_file(site: Site, way: Way, layout: Layout) -> Iterator[Cell]:
     """The first read of a large file, beside one connection to the bucket."""
+    site.workers = layout.workers
     size_mb = site.scaled(512)
-    site.in_memory, site.cache_bytes = True, max(size_mb, 64) * MB
+    site.in_memory, site.cache_bytes = True, site.workers * max(size_mb, 64) * MB
     site.bucket.generate([name := f"large/{site.round}"], size_mb * MB)
     site.bucket.generate(OTHER_FILES, 1)
     client = site.once(way.start)

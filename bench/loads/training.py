@@ -25,7 +25,7 @@ from bench.interfaces import NO_SHORT_CIRCUIT, drop_pages, mount, python
 from bench.loads.misses import drain, one_connection
 from bench.meters import Cost, cost_of, seconds
 from bench.runner import Cell, Way, benchmark
-from bench.site import ROOT, Site, output_of, program
+from bench.site import ROOT, Layout, Site, output_of, program
 
 MODEL = "models/model.safetensors"
 LAYERS, RANKS, WARM_LOADS = 32, 4, 3
@@ -97,13 +97,14 @@ def take_tensors(file: Path, shapes: Shapes, order: str) -> list[Any]:
         return [slice_of(opened, name, shapes[name]) if order == "rank" else opened.get_tensor(name) for name in names]
 
 
-@benchmark(FOLDERS, loads=ORDERS, is_fresh=True)
-def model(site: Site, way: Way, load: str) -> Iterator[Cell]:
+@benchmark(FOLDERS, loads=ORDERS, is_fresh=True, settings=Layout())
+def model(site: Site, way: Way, load: str, layout: Layout) -> Iterator[Cell]:
     """Loading a model of 1 GB with safetensors, which maps its file.
 
     Before each load the model's pages are dropped from the page cache, also those of rclone's copy. Those of the
     worker's blocks stay, since they belong to another host. Cached times are medians of three loads.
     """
+    site.workers = layout.workers
     shapes = shapes_for(site.scaled(1024 * MB))
     write_model(site.data / MODEL, shapes)
     site.new_file("other").write_bytes(b"x")

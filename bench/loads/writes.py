@@ -35,7 +35,7 @@ from bench.interfaces import (
 )
 from bench.meters import cost_of, in_threads, seconds
 from bench.runner import Cell, Tables, Way, benchmark
-from bench.site import TIMEOUT_S, Site, output_of
+from bench.site import TIMEOUT_S, Layout, Site, output_of
 
 SMALL_BYTES, SHARDS = 4096, 8
 WRITE_TYPES = {"CACHE_THROUGH": "written through", "ASYNC_THROUGH": "asynchronous"}
@@ -45,12 +45,13 @@ def until_stored(site: Site, sizes: dict[str, int]) -> None:
     wait_until(lambda: sizes.items() <= site.bucket.sizes().items(), TIMEOUT_S, "all objects in the bucket")
 
 
-@benchmark({"direct": peers.DIRECT, **INTERFACES}, loads=WRITE_TYPES, rounds=3)
-def small_writes(site: Site, way: Way, load: str) -> Iterator[Cell]:
+@benchmark({"direct": peers.DIRECT, **INTERFACES}, loads=WRITE_TYPES, rounds=3, settings=Layout())
+def small_writes(site: Site, way: Way, load: str, layout: Layout) -> Iterator[Cell]:
     """Objects of 4 kB, one after the other into a new folder, and the requests until all are stored."""
+    site.workers = layout.workers
     site.is_read_only = False
     if way is not peers.DIRECT:
-        client = site.once(way.start, {WRITE_TYPE: load, "alluxio.proxy.s3.writetype": load})
+        client = site.once(way.start, {**REMOTE_CLIENT, WRITE_TYPE: load, "alluxio.proxy.s3.writetype": load})
     elif load == "CACHE_THROUGH":
         client = site.once(way.start)
     else:
@@ -113,13 +114,16 @@ def against_peers(tables: Tables) -> Iterator[Cell]:
                     yield Cell(title, heading, median(cells[column]) / median(base), "{:.2f}", table)
 
 
-@benchmark(CHECKPOINT_WAYS, loads=("written", "stored", "final"), is_fresh=True, derive=against_peers)
-def checkpoint(site: Site, way: Way, load: str) -> Iterator[Cell]:
+@benchmark(
+    CHECKPOINT_WAYS, loads=("written", "stored", "final"), is_fresh=True, derive=against_peers, settings=Layout()
+)
+def checkpoint(site: Site, way: Way, load: str, layout: Layout) -> Iterator[Cell]:
     """A checkpoint of 1 GB, written as 8 shards at once and an index, and the rename of its folder.
 
     Mounts have the write type ASYNC_THROUGH. The load `stored` also waits for the bucket. So does `final`, which
     writes to the final folder, without a rename.
     """
+    site.workers = layout.workers
     shards = {f"shard-{number}": random.randbytes(site.scaled(MB)) * (1024 // SHARDS) for number in range(SHARDS)}
     index = json.dumps(list(shards)).encode()
     site.is_read_only, site.cache_bytes = False, site.scaled(8192, 1024) * MB
