@@ -48,7 +48,7 @@ SYNC_TIMEOUT_S = 10.0
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with cluster.running(tmp_path_factory.mktemp("cluster")) as started:
+    with cluster.spread(tmp_path_factory.mktemp("cluster")) as started:
         yield started
 
 

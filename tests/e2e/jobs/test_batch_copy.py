@@ -37,7 +37,7 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A cluster with a second mount, /archive."""
     folder = tmp_path_factory.mktemp("copies")
     (folder / "archive").mkdir()
-    with cluster.running(folder, master={"alluxio.user.block.size.bytes.default": str(BLOCK)}) as running:
+    with cluster.spread(folder, master={"alluxio.user.block.size.bytes.default": str(BLOCK)}) as running:
         with running.file_system() as files:
             files.mount("/archive", str(folder / "archive"))
         yield running

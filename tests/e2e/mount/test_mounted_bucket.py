@@ -60,7 +60,7 @@ class Folder:
 @pytest.fixture(scope="module")
 def top(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Folder]:
     home, bucket = tmp_path_factory.mktemp("mounted-bucket"), s3.new_bucket()
-    with odd_service(s3.endpoint) as recorder, cluster.running(home) as servers:
+    with odd_service(s3.endpoint) as recorder, cluster.spread(home) as servers:
         with servers.file_system() as fs:
             fs.mount(
                 "/b", f"s3://{bucket}/", properties=s3.options | {"alluxio.underfs.s3.endpoint": recorder.endpoint}

@@ -32,7 +32,7 @@ fetched = pytest.mark.skipif(not (FETCHED / ".complete").exists(), reason="needs
 
 @pytest.fixture(scope="module")
 def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with cluster.running(tmp_path_factory.mktemp("cluster")) as found:
+    with cluster.spread(tmp_path_factory.mktemp("cluster")) as found:
         yield found
 
 

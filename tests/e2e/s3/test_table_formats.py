@@ -96,7 +96,7 @@ def bucket_service(s3):
 def endpoint(tmp_path_factory):
     folder = tmp_path_factory.mktemp("tables")
     with (
-        cluster.running(folder) as servers,
+        cluster.spread(folder) as servers,
         servers.file_system() as fs,
         proxy.running(folder / "proxy", servers.client) as running,
     ):

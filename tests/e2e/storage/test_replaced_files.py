@@ -37,7 +37,7 @@ def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
     bucket = s3.new_bucket()
     # The tests read new objects at once; known ones keep their default age.
     options = master_options(s3, f"s3://{bucket}/root") | {"alluxio.underfs.listing.max.age": "0"}
-    with cluster.running(folder, master=BLOCK_SIZE | options) as running:
+    with cluster.spread(folder, master=BLOCK_SIZE | options) as running:
         yield running, lambda path, data: s3.put(bucket, f"root{path}", data)
 
 

@@ -62,12 +62,14 @@ def setting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Setting]:
     with (
         s3_server() as service,
         odd_service(service.endpoint) as odd,
-        cluster.running(folder) as servers,
+        cluster.spread(folder) as servers,
         servers.file_system(user_file_writetype_default="CACHE_THROUGH") as fs,
         proxy.running(folder / "proxy", servers.client) as endpoint,
     ):
         bucket = service.new_bucket()
         fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=S3Server(odd.endpoint).options)
+        for number in [*range(20)] * 2:  # each worker tests the service's conditions for a new key, and for an old one
+            fs.write_bytes(f"/{bucket}/first/{number}", b"x", recursive=True, overwrite=True)
         yield Setting(bucket, service, odd, {**servers.client, **THROUGH}, fs, endpoint.s3())
 
 

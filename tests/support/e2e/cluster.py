@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from pyalluxio.cli.bench.trial import REMOTE_CLIENT
 from pyalluxio.client import FileSystem
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.processes.local import handover, ready
@@ -190,7 +191,7 @@ class Cluster:
         """Start one more worker; `source` as in `ServerProcess`."""
         home = self.folder / f"worker{len(self.workers) + 1}"
         properties = {
-            **self.client,
+            **{key: value for key, value in self.client.items() if key not in REMOTE_CLIENT},
             "alluxio.home": str(home),
             "alluxio.worker.hostname": HOST,
             "alluxio.worker.bind.host": HOST,
@@ -273,3 +274,16 @@ def running(
                 except subprocess.TimeoutExpired:
                     server.kill()
                     raise
+
+
+@contextlib.contextmanager
+def spread(
+    folder: Path, *, master: Mapping[str, str] | None = None, worker: Mapping[str, str] | None = None
+) -> Iterator[Cluster]:
+    """Like `running`, for tests of the data path: with two workers, and with clients that are on neither's host.
+
+    A single worker has every block and every path, and a client beside it uses its files instead of the network.
+    """
+    with running(folder, workers=2, master=master, worker=worker) as cluster:
+        cluster.client |= REMOTE_CLIENT
+        yield cluster
