@@ -202,6 +202,9 @@ def test_a_mount_adds_a_lookup_and_a_commit(served: Cluster, tmp_path: Path, wri
         (folder := host.mount(f"write_type={write_type}").here / write_type).mkdir()
         costs = leaders_costs(served, lambda n: (folder / f"{n}").write_bytes(b"x"))
         assert costs == ONE_FILE[write_type] + Counter(commit=1, GetStatus=1)
+        if write_type == "MUST_CACHE":  # otherwise this storage has to rename a file
+            costs = leaders_costs(served, lambda n: (folder / f"{n}").write_bytes(b"y"))
+            assert (costs["commit"], costs["Rename"]) == (2, 0)
 
 
 @pytest.mark.full

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.client.write.attempt import Attempt
+from pyalluxio.client.write.small import SmallWrite
 from pyalluxio.errors import AlreadyExists, NotFound
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
@@ -93,3 +95,20 @@ def test_a_deleted_directory_fails_the_write(fs: FileSystem, before: Interrupt, 
     with pytest.raises(NotFound, match="gone"):
         fs.write_bytes("/gone/f", b"ours", recursive=recursive)
     assert not fs.exists("/gone")
+
+
+def test_a_file_is_not_stored_beneath_a_new_mount_point(
+    fs: FileSystem, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """It would count as persisted in the new storage, with its object in the old one."""
+    finish = SmallWrite.finish
+
+    async def mount_first(write: SmallWrite) -> str | None:
+        monkeypatch.undo()
+        await asyncio.to_thread(lambda: (fs.delete("/moved", recursive=True), fs.mount("/moved", str(tmp_path))))
+        return await finish(write)
+
+    fs.create_directory("/moved", write_type="CACHE_THROUGH")
+    monkeypatch.setattr(SmallWrite, "finish", mount_first)
+    fs.write_bytes("/moved/f", b"ours", write_type="CACHE_THROUGH")
+    assert (tmp_path / "f").read_bytes() == b"ours"

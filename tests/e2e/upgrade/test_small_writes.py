@@ -15,8 +15,11 @@ from typing import Any
 import pytest
 
 from pyalluxio import FileSystem
+from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.write.attempt import Attempt
+from pyalluxio.client.write.block_writer import put_file
 from pyalluxio.client.write.small import SmallWrite
+from pyalluxio.errors import PermissionDenied
 from tests.support.e2e import secure
 from tests.support.e2e.cluster import HOST
 from tests.support.e2e.older_program import source_of
@@ -71,6 +74,19 @@ def test_the_report_of_a_worker_takes_no_commit(site: SecureCluster, pattern: st
         for number in range(20):
             write(fs, pattern.format(f"{is_opened}{number}"), "CACHE_THROUGH", is_opened)
         assert round((commits() - before) / 20) == 2 + is_opened
+
+
+async def test_a_reserved_file_is_stored_only_by_its_user(site: SecureCluster) -> None:
+    """Ids are easy to guess."""
+    alice, bob = [await AsyncFileSystem.connect(properties=site.certified(user)) for user in ("alice", "bob")]
+    async with alice, bob:
+        await alice.create_directory("/folder/d", mode=0o777, write_type="CACHE_THROUGH")
+        attempt = (await alice.create_file("/folder/d/f", write_type="THROUGH", length_bytes=1, deferred=True))._attempt
+        address, call = (await bob.workers())[0].address, (attempt.ufs_command(), b"x", attempt.limits)
+        assert attempt.file.is_deferred
+        with pytest.raises(PermissionDenied):
+            await put_file(bob.context.channel(address), *call)
+        assert not await alice.exists("/folder/d/f")
 
 
 @pytest.mark.parametrize("successor", ["new", "old"])

@@ -7,11 +7,11 @@ import asyncio
 import pytest
 
 from pyalluxio.errors import FailedPrecondition
+from pyalluxio.ids import first_block_id
 from pyalluxio.wire.gen.block_master_pb2 import CommitBlockPRequest, CommitBlockPResponse
 from pyalluxio.worker.masters import shared_commits
 from tests.support.master.master_harness import Disk
 from tests.support.master.whole_files import prepared
-from tests.unit.master.ops.test_create_small_file import create
 
 
 @pytest.mark.parametrize(
@@ -24,7 +24,8 @@ async def test_each_writer_gets_its_own_outcome(
     monkeypatch.setattr(shared_commits, "WAIT_S", 60)
     async with Disk().master() as cluster:
         worker_id, calls = await prepared(cluster), []
-        block_ids = [(await create(cluster, 1 + number, path=f"/{number}")).onlyBlockId for number in range(8)]
+        files = [await cluster.create(f"/{number}", operation=1 + number, lengthBytes=5) for number in range(8)]
+        block_ids = [first_block_id(file.fileId) for file in files]
 
         async def call(request: CommitBlockPRequest) -> CommitBlockPResponse:
             calls.append(request)

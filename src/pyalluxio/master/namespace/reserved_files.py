@@ -25,6 +25,7 @@ from pyalluxio.master.ops.create_whole_file import ReservedFile
 FILES_MAX = 1000  # further ones are created at once, with a commit of their own
 USABLE_S = 600.0
 PROTECTED_S = 2 * USABLE_S
+SMALL_WRITE_S = 30.0  # after this time, the writer of a small file is probably dead
 
 
 class _Reservation(Struct):
@@ -32,7 +33,7 @@ class _Reservation(Struct):
     user: str
     fence: Fence
     began_s: float
-    holds_directory: bool
+    holds_directory_s: float
     is_taken: bool = False
 
 
@@ -48,9 +49,9 @@ class ReservedFiles:
             self._by_id.popitem(last=False)
         return len(self._by_id) < FILES_MAX
 
-    def add(self, file: ReservedFile, user: str, fence: Fence, *, holds_directory: bool) -> None:
-        """Protect a file. `holds_directory`: its directory does not count as empty meanwhile."""
-        self._by_id[file.id] = _Reservation(file, user, fence, self._clock.monotonic_s(), holds_directory)
+    def add(self, file: ReservedFile, user: str, fence: Fence, *, holds_directory_s: float) -> None:
+        """Protect a file. For `holds_directory_s`, its directory does not count as empty."""
+        self._by_id[file.id] = _Reservation(file, user, fence, self._clock.monotonic_s(), holds_directory_s)
 
     def protects(self, file_id: int) -> bool:
         """Return whether a file may still be created, so that its blocks must stay."""
@@ -74,8 +75,11 @@ class ReservedFiles:
 
     def has_any_in(self, directory: str) -> bool:
         """Return whether a file is about to be created in a directory, which therefore does not count as empty."""
+        now_s = self._clock.monotonic_s()
         return any(
-            each.holds_directory and paths.parent(each.file.request.path) == directory and self._is_usable(each)
+            now_s - each.began_s < each.holds_directory_s
+            and paths.parent(each.file.request.path) == directory
+            and self._is_usable(each)
             for each in self._by_id.values()
         )
 

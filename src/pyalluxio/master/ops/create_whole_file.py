@@ -29,13 +29,14 @@ from pyalluxio.master.state.inode_tree import lookup
 class ReservedFile(Struct, frozen=True):
     """A file that is yet to be created, at its own path or a temporary one.
 
-    acl  with which a worker stores it, if it is written through
+    acl, mount_id  how and where a worker stores it, if it is written through
     """
 
     id: int
     request: CreateFileRequest
     length_bytes: int
-    acl: Acl | None = None
+    acl: Acl | None
+    mount_id: int
 
     @property
     def block_ids(self) -> range:
@@ -84,6 +85,8 @@ def begin(context: OpContext, file: ReservedFile) -> None:
     """
     request = file.request
     try:
+        if context.mounts.mount_of(request.path).mount_id != file.mount_id:
+            raise FileDoesNotExist("Its path belongs to another mount point now.")
         if create_file.acl_of(context, lookup(context.tx, request.path).deepest, request) != file.acl:
             raise FileDoesNotExist("It would get other permissions now.")
         create_file.add(context, request, file_id=file.id)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import AccessDenied, FileAlreadyExists, FileDoesNotExist
+from pyalluxio.errors import AccessDenied, DirectoryNotEmpty, FileAlreadyExists, FileDoesNotExist
 from pyalluxio.ids import first_block_id
 from pyalluxio.master.blocks.unknown_blocks import PATIENCE_MS
 from pyalluxio.master.state.ids import CONTAINER_RESERVATION
@@ -231,3 +231,16 @@ async def test_a_block_that_waits_for_its_completion_is_not_overlooked(fate: str
             writer.completion.onlyBlockBytes = 5
             await writer.complete()
             assert {*registry.blocks.lost} == {block_id}
+
+
+async def test_a_writer_that_never_publishes_keeps_its_directory_only_briefly() -> None:
+    """At first it counts as an incomplete file would. But no user could see or delete what keeps the directory."""
+    async with Disk().master() as cluster:
+        worker_id = await cluster.worker()
+        await cluster.through_file("/d/first")
+        await cluster.delete("/d/first")
+        await Writer(cluster, writeType=CACHE_THROUGH, mayAwaitPublication=True, session={"id": 1}).create()
+        with pytest.raises(DirectoryNotEmpty):
+            await cluster.delete("/d")
+        await pass_time(cluster, worker_id, 60_000)
+        await cluster.delete("/d")

@@ -31,6 +31,7 @@ from pyalluxio.master.namespace.calls.overwritten_files import OverwrittenFiles
 from pyalluxio.master.namespace.calls.unlisted_files import UnlistedFiles
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.reserved_files import SMALL_WRITE_S, USABLE_S
 from pyalluxio.master.namespace.storage.storage_findings import Loading
 from pyalluxio.master.namespace.sync.sync_tasks import SyncTasks
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Needs, StorageFailed, Wanted
@@ -227,8 +228,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                     raise
         if file_id is None:
             file_id = await master.write(user, lambda context: context.ids.file(context.tx, context.emit))
-        file = ReservedFile(file_id, replace(chosen, recursive=False), writer.length_bytes, acl)
-        master.reserved.add(file, user, fence, holds_directory=writer.is_hidden or chosen.write_type.is_through)
+        file = ReservedFile(file_id, replace(chosen, recursive=False), writer.length_bytes, acl, mount.mount_id)
+        held_s = USABLE_S if writer.is_hidden else SMALL_WRITE_S if chosen.write_type.is_through else 0.0
+        master.reserved.add(file, user, fence, holds_directory_s=held_s)
         info = messages.FileInfo(
             fileId=file.id, path=chosen.path, ufsPath=ufs_path, blockSizeBytes=chosen.block_size_bytes
         )
