@@ -49,6 +49,8 @@ if TYPE_CHECKING:
 
 StrPath = str | os.PathLike[str]
 
+OVERWRITE_RACES_MAX = 3
+
 
 class _NamingFiles(NamedTuple):
     """A context for most calls; `asynccontextmanager` would take a twentieth of their time."""
@@ -837,4 +839,12 @@ class PathCalls:
 
         view = memoryview(data).cast("B")  # type: ignore[arg-type]  # see `Buffer`
         wanted |= {"length_bytes": len(view), "deferred": True}
-        await write_whole(self, await self.create_file(path, **wanted), fill, **wanted)
+        races = OVERWRITE_RACES_MAX if wanted.get("overwrite") and wanted.get("if_file_id") is None else 0
+        for races_left in range(races, -1, -1):
+            writer = await self.create_file(path, **wanted)
+            try:
+                await write_whole(self, writer, fill, **wanted)
+                return
+            except NotFound:  # at a free path, another writer can replace the incomplete file; the last one wins
+                if not races_left or not await self.exists(path):
+                    raise

@@ -14,12 +14,13 @@ from functools import partial
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.fuse.inodes.attributes import SYMLINK, Attributes, inode_number, kind_of
+from pyalluxio.fuse.inodes.kernel_cache import KernelCache
 from pyalluxio.fuse.inodes.links import is_unclear
 from pyalluxio.fuse.inodes.local_users import ClusterUser, LocalUsers, acting_as
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import protocol
-from pyalluxio.fuse.kernel.connection import Answering, Handler
+from pyalluxio.fuse.kernel.connection import Answering, Handler, is_unlock
 from pyalluxio.fuse.kernel.mount_table import PATH_ATTRIBUTE, PID_ATTRIBUTE
 from pyalluxio.fuse.kernel.protocol import NUMBER, TRANSFER_IN, WORD, Op, Request, names
 from pyalluxio.fuse.kernel.refusals import Refused, errno_of, is_worth_logging
@@ -59,7 +60,8 @@ class Requests:
         self._nodes = tree.nodes
         self._files = Files(tree)
         self.cached_reads = self._files.cached_reads
-        self.locks = Locks(tree, self._files)
+        self.kernel_cache = KernelCache(tree)
+        self.locks = Locks(tree, self._files, self.kernel_cache)
         self._names = Names(tree, self._files)
         self._metadata = Metadata(tree, self._files)
         self._interrupted = InterruptedChanges(tree, self._files)
@@ -165,7 +167,7 @@ class Requests:
             return self._entry(node)
         valid_s = self._tree.options.negative_timeout
         if valid_s and not self._tree.options.local_locks:
-            valid_s = self.locks.missing.add((request.node_id, name), asked_s, time.monotonic())
+            valid_s = self.kernel_cache.missing.add((request.node_id, name), asked_s, time.monotonic())
         return protocol.missing_entry(valid_s)
 
     async def _create(self, request: Request) -> bytes:
@@ -222,15 +224,15 @@ class Requests:
         old, new = names(body, 2)
         parent, new_parent = self._nodes[request.node_id], self._nodes[new_parent_id]
         await self._names.rename(parent, existing_name(old), new_parent, new_name(new), may_replace=not flags)
-        self.locks.missing.remove((new_parent_id, new))
+        self.kernel_cache.missing.remove((new_parent_id, new))
         await self.locks.follow_names()
         return b""
 
     async def _show_growth(self, node: Node) -> None:
-        """Like that of the tree, for a node that the kernel may forget meanwhile."""
+        """Like `Tree.settle_pages`, for a node that the kernel may forget meanwhile."""
         node.handles += 1
         try:
-            await self._tree.show_growth(node)
+            await self._tree.settle_pages(node)
         finally:
             node.handles -= 1
 
@@ -246,24 +248,24 @@ class Requests:
         tree = self._tree
         node.lookups += 1
         if tree.options.negative_timeout and node.parent is not None:
-            self.locks.missing.remove((node.parent.id, node.name.encode()))
+            self.kernel_cache.missing.remove((node.parent.id, node.name.encode()))
         if len(self._nodes) > NODES_WANTED:
             self._lookups_over_limit += 1
             if self._lookups_over_limit % (PRUNED_AT_ONCE // 2) == 0:
                 self.prune([each for each in self._nodes.take_oldest(PRUNED_AT_ONCE) if each != node.id])
-        age_s = 0.0 if node.is_dirty else time.monotonic() - node.known_s
-        is_kept = node.attributes.is_complete and not node.attributes.is_volatile
-        name_valid_s = tree.options.entry_timeout - age_s if is_kept else 0.0
-        return protocol.entry(node.id, tree.stat(node), name_valid_s, tree.valid_s(node))
+        cache = self.kernel_cache
+        return protocol.entry(node.id, tree.stat(node), cache.lend_name(node), cache.lend_attributes(node))
 
     # --- attributes -------------------------------------------------------------------------------------------------
 
     async def _getattr(self, request: Request) -> bytes:
         node = self._nodes[request.node_id]
         await self._metadata.current(node)
-        if node.shown_bytes is not None:
-            await self._tree.show_growth(node)
-        return protocol.attributes(self._tree.stat(node), self._tree.valid_s(node))
+        await self._tree.settle_pages(node)
+        shown = self._tree.stat(node)
+        if node.former is not None and node.former.note_stat(request.pid, time.monotonic()):
+            shown = shown._replace(inode=node.former.inode)
+        return protocol.attributes(shown, self.kernel_cache.lend_attributes(node))
 
     async def _setattr(self, request: Request) -> bytes:
         fields, size, seconds, nanoseconds, mode, uid, gid = protocol.SETATTR_IN.unpack_from(request.body)
@@ -281,7 +283,8 @@ class Requests:
         finally:
             if fields & (protocol.SET_MODE | protocol.SET_UID | protocol.SET_GID):
                 self._tree.note_permissions(node)
-        return protocol.attributes(self._tree.stat(node), self._tree.valid_s(node))
+        await self.kernel_cache.drop_successor(node)
+        return protocol.attributes(self._tree.stat(node), self.kernel_cache.lend_attributes(node))
 
     async def _access(self, request: Request) -> bytes:
         await self._metadata.check_access(self._nodes[request.node_id], *WORD.unpack_from(request.body))
@@ -335,9 +338,9 @@ class Requests:
 
     async def _open_handle(self, node: Node, flags: int, pid: int) -> int:
         handle_id = await self._files.open(node, flags, pid)
-        if node.shown_bytes is not None:
+        if node.shown_bytes is not None or node.was_resized:
             try:
-                await self._tree.show_growth(node)
+                await self._tree.settle_pages(node)
             except BaseException:
                 await self._end_handle(handle_id)
                 raise
@@ -387,10 +390,12 @@ class Requests:
     async def _flush(self, request: Request) -> bytes:
         handle_id, owner = protocol.FLUSH_IN.unpack_from(request.body)
         await self.locks.flush(handle_id, owner, request.pid)
+        await self.kernel_cache.drop_successor(self._nodes[request.node_id])
         return b""
 
     async def _fsync(self, request: Request) -> bytes:
         await self._files.sync(self._nodes[request.node_id])
+        await self.kernel_cache.drop_successor(self._nodes[request.node_id])
         return b""
 
     async def _getlk(self, request: Request) -> bytes:
@@ -401,6 +406,8 @@ class Requests:
 
     async def _setlk(self, request: Request) -> bytes:
         await self.locks.set(LockCall.of(request), waits=request.op == Op.SETLKW)
+        if is_unlock(request):
+            await self.kernel_cache.drop_successor(self._nodes[request.node_id])
         return b""
 
     _setlkw = _setlk
@@ -446,7 +453,7 @@ class Requests:
             kind = _UNKNOWN_KIND if is_unclear(status) else kind_of(status)
             child = None if kind == _UNKNOWN_KIND else self._listed(listing, status)
             known = child or directory.children.get(status.name)
-            inode = inode_number(status.stable_id) if known is None else known.inode
+            inode = inode_number(status.origin_id) if known is None else known.inode
             reply += protocol.NO_ENTRY if child is None else self._entry(child)
             reply += protocol.directory_entry(name, inode, kind, offset)
         listing.note_sent(start, offset - 2)

@@ -112,10 +112,11 @@ async def _run(
         )
         requests.passthrough.descriptor = descriptor
         invalidation = Invalidation(descriptor)
-        tree.drop_pages = invalidation.drop_pages
+        tree.drop_pages, tree.store_bytes = invalidation.drop_pages, invalidation.store
         requests.prune = connection.prune
-        requests.locks.expire = connection.expire
-        requests.locks.drop_name = invalidation.drop_name
+        requests.kernel_cache.expire = connection.expire
+        requests.kernel_cache.drop_names = invalidation.drop_names
+        requests.kernel_cache.can_expire_names = connection.can_expire_names
         requests.cached_reads.send = connection.write_reply
         connection.take_over(taken, last_reply)
         own = mount_table.at(folder)

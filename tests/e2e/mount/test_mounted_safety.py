@@ -182,10 +182,10 @@ def test_appenders_take_turns_under_an_official_master(tmp_path_factory: pytest.
 
 
 @pytest.mark.parametrize("is_written_first", [True, False])
-def test_an_append_follows_another_one_and_no_other_change(
+def test_an_append_goes_to_the_end_of_a_rewritten_file(
     plain: Path, fs: FileSystem, name: str, is_written_first: bool
 ) -> None:
-    """Bytes that were meant for the end of one file would corrupt an unrelated one."""
+    """It must neither undo the other version, nor be dropped."""
     path = f"/{name}"
     fs.write_bytes(path, b"old ")
     descriptor = os.open(plain / name, os.O_WRONLY | os.O_APPEND)
@@ -199,9 +199,8 @@ def test_an_append_follows_another_one_and_no_other_change(
     os.write(descriptor, b" again")
     assert (plain / name).read_bytes() == b"old theirs mine"
     fs.write_bytes(path, b"a longer, unrelated file", overwrite=True)
-    with fails(errno.ESTALE):
-        os.close(descriptor)
-    assert fs.read_bytes(path) == b"a longer, unrelated file"
+    os.close(descriptor)
+    assert fs.read_bytes(path) == b"a longer, unrelated file again"
 
 
 def test_concurrent_changes_in_place_are_stored_or_refused(plain: Path, host: Host, fs: FileSystem, name: str) -> None:

@@ -24,7 +24,7 @@ from pyalluxio.fuse.kernel import callers, shared_memory
 from pyalluxio.fuse.kernel.protocol import ROOT_ID, Op
 from pyalluxio.fuse.read import holds
 from pyalluxio.fuse.rules import logs
-from pyalluxio.fuse.write import appender, content, tail
+from pyalluxio.fuse.write import content, tail
 from tests.sim.checker import check
 from tests.sim.cluster import cluster as plain
 from tests.sim.cluster import faults, system
@@ -117,7 +117,7 @@ class MountedCluster(plain.Cluster):
                     system.StandIn(system_calls, memfd_create=self._noted(system_calls.memfd_create)),
                 ),
                 (tail, "os", system.StandIn(os, dup=self._noted(os.dup), close=self._close_noted)),
-                *((module, "os", system.StandIn(os)) for module in (appender, content, shared_memory)),
+                *((module, "os", system.StandIn(os)) for module in (content, shared_memory)),
             ):
                 super().run()
         finally:

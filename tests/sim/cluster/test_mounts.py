@@ -25,8 +25,8 @@ def _due_at_once(log: Log, offset: int, count: int, now_s: float, **options: boo
     _add(log, offset, count, now_s - logs.DELAY_S, **options)
 
 
-def _never_overtaken(log: Log, latest: Version, last_bytes: bytes) -> None:
-    _note_stored(log, latest, last_bytes)
+def _never_overtaken(log: Log, latest: Version) -> None:
+    _note_stored(log, latest)
     log.is_overtaken = False
 
 

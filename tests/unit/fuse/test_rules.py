@@ -11,14 +11,14 @@ from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.kernel.refusals import Refused
 from pyalluxio.fuse.rules import logs
 from pyalluxio.fuse.rules.drafts import AtRestart, DraftState
-from pyalluxio.fuse.rules.logs import DELAY_S, Ending, Log, Mark, Step
+from pyalluxio.fuse.rules.logs import DELAY_S, Log, Mark, Step
 from pyalluxio.fuse.rules.versions import NO_FILE_ID, AfterLock, Version, after_lock
 
 BASE = Version(file_id=2, origin_id=1, size_bytes=100)
 
 
 def log_with(count: int) -> Log:
-    log = Log(BASE, Mark(7, 1000), Ending(1, 100, b"end"))
+    log = Log(BASE, Mark(7, 1000))
     log.add(100, count, 0.0)
     return log
 
@@ -62,8 +62,8 @@ def test_an_attempt_in_doubt_is_repeated_without_later_bytes() -> None:
     assert log.begin_attempt(10)
     log.add(110, 5, 1.0)
     assert not log.begin_attempt(15) and log.next_mark == Mark(7, 1010)
-    log.note_stored(Version(3, 1, 110), b"0123456789")
-    assert (log.length, log.is_overtaken, log.ending) == (5, False, Ending(1, 110, b"end0123456789"))
+    log.note_stored(Version(3, 1, 110))
+    assert (log.length, log.is_overtaken) == (5, False)
 
 
 @pytest.mark.parametrize(
@@ -74,8 +74,8 @@ def test_an_attempt_in_doubt_is_repeated_without_later_bytes() -> None:
         (Version(3, 1, 150), None, True, Step.SEND),
         (Version(3, 1, 150), None, False, Step.COMPARE_SENT),
         (Version(3, 3, 150), None, True, Step.COMPARE_SENT),
-        (Version(3, 3, 105), None, True, Step.COMPARE_ENDING),
-        (Version(3, 3, 99), None, True, Step.GIVE_UP),
+        (Version(3, 3, 105), None, True, Step.SEND),
+        (Version(3, 3, 99), None, True, Step.SEND),
         (Version(3, 3, 0, is_complete=False), None, True, Step.WAIT),
     ],
 )

@@ -4,6 +4,7 @@ The cluster has no symbolic links, its modes have nine bits, and its clients can
 
     fuse.symlink   the target of a link, which saves reading it from the file's content (`links.py`)
     fuse.sticky    only their owners may delete the entries of this directory; the master enforces that
+    fuse.lineage   of a version that a mount has made by changing a file in place: the id of that file's first version
     fuse.mtime     nanoseconds since the epoch. For a directory `@` and the master's own time follow: the value is void
                    once that time has changed, which it does with the directory's entries.
 """
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
 SYMLINK = "fuse.symlink"
 MTIME = "fuse.mtime"
+LINEAGE = "fuse.lineage"
 USER_PREFIX = "user."
 # Of an object (proxy/s3/attributes.py): a new version keeps these, and not the ETag.
 _OF_S3 = ("s3_content_type", "s3_headers", "s3_tags")
@@ -88,6 +90,15 @@ class Attributes(Struct, array_like=True, gc=False):
     def version(self) -> Version:
         """What the rules need to know of a regular file."""
         return Version(self.file_id, self.origin_id or self.file_id, self.size_bytes, self.is_complete)
+
+    @property
+    def lineage(self) -> bytes:
+        """Is equal for the versions that would be one file on a local disk: appends and changes in place keep it."""
+        return self.xattr.get(LINEAGE) or b"%d" % self.version.origin_id
+
+    def set_lineage(self, lineage: bytes | None) -> None:
+        """Make this a version of another file; with None, the first one of its own."""
+        self.xattr = {name: value for name, value in {**self.xattr, LINEAGE: lineage}.items() if value is not None}
 
     @property
     def modified_ns(self) -> int:

@@ -11,7 +11,7 @@ from collections import OrderedDict
 NAMES_MAX = 10_000
 
 Name = tuple[int, bytes]  # with the node id of its directory
-_KERNEL_LAG_S = 1.0  # the kernel starts its timer a little later
+KERNEL_LAG_S = 1.0  # the kernel starts its timer a little later
 
 
 class MissingNames:
@@ -49,4 +49,4 @@ class MissingNames:
         return self._asked_s.get(name, math.inf) <= self._outdated_s
 
     def _has_expired(self, name: Name, now_s: float) -> bool:
-        return self._asked_s[name] + self._timeout_s + _KERNEL_LAG_S < now_s
+        return self._asked_s[name] + self._timeout_s + KERNEL_LAG_S < now_s

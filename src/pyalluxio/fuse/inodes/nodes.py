@@ -8,6 +8,8 @@ Rule 3: a status counts only if it was requested after the node's last change, a
 Rule 4: a node follows the appends of other clients, which change none of its bytes.
 Rule 5: a lock switches its node to the latest version. The node gets its path back, but lookups may lead elsewhere.
         A rename or deletion of that name concerns both nodes.
+Rule 6: the next node of a file that was changed in place keeps its inode number. It does not while the old version has
+        a reader that no lock will switch: programs such as `tail -F` open a file again when its number changes.
 """
 
 from __future__ import annotations
@@ -19,9 +21,12 @@ from itertools import count, islice
 
 from pyalluxio import path as paths
 from pyalluxio.fuse.inodes.attributes import Attributes, inode_number
+from pyalluxio.fuse.inodes.former_number import OPENED_WITHIN_S, FormerNumber
 from pyalluxio.fuse.kernel.protocol import ROOT_ID
 from pyalluxio.fuse.kernel.refusals import stale
-from pyalluxio.fuse.rules.logs import Ending
+
+# So many names remember the node that they had last.
+FORMER_NODES_MAX = 1024
 
 
 class Node:
@@ -38,21 +43,24 @@ class Node:
     read_bytes  the sum of the kernel's reads
     was_read    the cluster has delivered bytes of this version, which the kernel may still have
     is_pinned   this host has a copy of exactly this version, so the node cannot follow appends
-    shown_bytes the size that the kernel is given while it may have the old last page; see `Tree.show_growth`
-    ending      the last bytes that this mount has appended
+    shown_bytes the size that the kernel is given while it may have the old last page; see `Tree.settle_pages`
+    was_resized the kernel may have another length for it; see `kernel_cache`
+    readers     how many of its `handles` only read
+    cached_name, cached_attributes  when the kernel's copy was learned, and when it expires; see `kernel_cache`
     locked      the directory's open files for which a lock was asked, also those to which no lookup leads
     """
 
     __slots__ = (
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
         *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
-        *("ending", "is_pinned", "leased", "locked", "read_bytes", "shown_bytes"),
+        *("former", "is_pinned", "leased", "locked", "read_bytes", "readers", "shown_bytes", "was_resized"),
+        *("cached_attributes", "cached_name"),
     )
 
     def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
         self._unsaved = unsaved
         self.id = node_id
-        self.inode = inode_number(attributes.stable_id or attributes.file_id)
+        self.inode = inode_number(attributes.origin_id or attributes.stable_id or attributes.file_id)
         self.attributes = attributes
         self.known_s = known_s
         self.changed_s = 0.0
@@ -63,11 +71,13 @@ class Node:
         self.children: dict[str, Node] = {}
         self._lookups = 0
         self.leased: tuple[int, float] | None = None
-        self.handles = self.read_bytes = 0
+        self.handles = self.readers = self.read_bytes = 0
         self._is_dirty = False
-        self.is_deleted = self.was_listed = self.was_read = self.is_pinned = False
+        self.is_deleted = self.was_listed = self.was_read = self.is_pinned = self.was_resized = False
         self.shown_bytes: int | None = None
-        self.ending: Ending | None = None
+        self.cached_name: tuple[float, float] | None = None
+        self.cached_attributes: tuple[float, float] | None = None
+        self.former: FormerNumber | None = None
         self.locked: tuple[Node, ...] = ()
 
     @property
@@ -90,6 +100,11 @@ class Node:
         if is_dirty != self._is_dirty:
             self._is_dirty, self.leased = is_dirty, None
             self._unsaved.add(self)
+
+    @property
+    def has_name(self) -> bool:
+        """Whether a lookup leads to this node."""
+        return self.parent is not None and self.parent.children.get(self.name) is self
 
     def note_lock(self) -> None:
         """Let this open file share the fate of its name."""
@@ -120,6 +135,7 @@ class Nodes:
         self.root = Node(ROOT_ID, root, now_s, self.unsaved)
         self._root_path = root_path
         self._prefixes: dict[Node, str] = {}  # until any directory loses its name
+        self._former: dict[tuple[Node, str], Node] = {}  # by directory and name
         self._by_id = {ROOT_ID: self.root}
         self._ids = count(ROOT_ID + 1)
 
@@ -180,7 +196,23 @@ class Nodes:
         node = parent.children.get(name)
         if node is not None and self.update(node, found, asked_s):
             return node
-        return None if found is None else self.add(parent, name, found, asked_s)
+        if found is None:
+            return None
+        node = self.add(parent, name, found, asked_s)
+        if self._former and (former := self._former.get((parent, name))) is not None:
+            self._succeed(former, node, parent)
+        return node
+
+    def _succeed(self, former: Node, node: Node, parent: Node) -> None:
+        """Decide which inode number a new node shows, given the one that had its name."""
+        if former.is_deleted or (former.last_parent, former.name) != (parent, node.name):
+            return
+        if former.attributes.lineage == node.attributes.lineage and (not former.readers or former in parent.locked):
+            node.inode = former.inode
+        elif node.attributes.kind == stat.S_IFREG:
+            shown_until_s = max((former.known_s, *(former.cached_attributes or ())))
+            until_s = min(shown_until_s, node.known_s) + OPENED_WITHIN_S
+            node.former = FormerNumber(former.id, former.inode, former.known_s, until_s)
 
     def update(self, node: Node, found: Attributes | None, asked_s: float) -> bool:
         """Take in what the master had at a node's path; return False if that was another file, or none."""
@@ -195,6 +227,8 @@ class Nodes:
             return False
         if found.file_id != node.attributes.file_id:
             self.unsaved.add(node)
+            if found.kind == stat.S_IFDIR and not found.stable_id and min(found.file_id, node.attributes.file_id) > 0:
+                node.inode = inode_number(found.file_id)  # a new directory; the old one may have another name now
         node.attributes, node.known_s = found, asked_s
         return True
 
@@ -256,6 +290,10 @@ class Nodes:
         """Remove a node's name."""
         if node.parent is not None and node.parent.children.get(node.name) is node:
             del node.parent.children[node.name]
+            if node.lookups > 0 and node.attributes.kind == stat.S_IFREG:
+                self._former[node.parent, node.name] = node
+                if len(self._former) > FORMER_NODES_MAX:
+                    del self._former[next(iter(self._former))]
         if node.parent is not None and node.attributes.kind == stat.S_IFDIR:
             self._prefixes.clear()
         node.parent = None

@@ -20,6 +20,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.masters.master_client import OwnChanges
+from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.status_cache import StatusCache, is_cached_file
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.fuse.inodes import owners
@@ -34,6 +35,8 @@ from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
 from pyalluxio.fuse.rules.logs import Mark
+from pyalluxio.fuse.rules.versions import NO_FILE_ID
+from pyalluxio.shielding import shield
 from pyalluxio.wire.blocks.read_frames import FETCHES, FOLDERS, ONLY_WHOLE, OPENS, WITH_STATUS
 
 # A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
@@ -73,8 +76,12 @@ class Tree:
         self.device: str | None = None  # as in the table of mounts, once it is mounted
         self.users = owners.users(self.own.name, options.uid)
         self.groups = owners.groups(options.gid)
-        # As `Invalidation.drop_pages`; set by the owner of the connection.
+        # As `Invalidation.drop_pages` and `store`; set by the owner of the connection.
         self.drop_pages: Callable[[int, int], Awaitable[bool]] = lambda _id, _offset: asyncio.sleep(0, True)
+        self.store_bytes: Callable[[int, int, bytes], Awaitable[bool]] = lambda *_: asyncio.sleep(0, True)
+        self.outdated_s = -math.inf  # no status counts that was requested until then; see `kernel_cache`
+        self._dropping: dict[Node, asyncio.Future[None]] = {}  # the last task of each
+        self._renewed_soon: set[Node] = set()
         # A file remembers only its latest writers, so each open must not be a new one.
         self.idle_marks: list[Mark] = []
         self._expected_reads = 0
@@ -232,6 +239,7 @@ class Tree:
     def _flags_for(self, node: Node | None, now_s: float) -> int:
         """Return those with which a worker is asked for a status. Its modification time of a folder may lag."""
         is_changing = node is not None and now_s - node.changed_s < CHANGING_S
+        is_changing |= now_s - self.outdated_s < FOLDER_LAG_S
         return WITH_STATUS if is_changing or self.options.attr_timeout < FOLDER_LAG_S else WITH_STATUS | FOLDERS
 
     async def _attributes_in(self, hit: Hit, known: Node | None) -> Attributes:
@@ -273,17 +281,54 @@ class Tree:
             if not node.handles and not node.is_deleted:
                 raise
 
-    async def show_growth(self, node: Node) -> None:
-        """Let the kernel learn the size of a file that other clients have appended to. The caller is outside the gate.
+    async def settle_pages(self, node: Node) -> None:
+        """Wait until the kernel has no outdated pages of a node. The caller is outside the gate.
 
-        The kernel has filled the old last page with zeros. It drops that page by itself, but only after it has set the
-        new size, and a second reader could get the zeros in between.
+        If other clients have appended to the file, the kernel has zeros in the old last page. It drops that page by
+        itself, but only after it has set the new size, and a second reader could get the zeros in between.
         """
+        if node.shown_bytes is not None:
+            self._drop_in_turn(node, self._show_growth)
+        if node in self._dropping:
+            await shield(self._dropping[node])
+
+    def renew_pages(self, node: Node) -> None:
+        """Begin to drop all pages of an open file. The kernel learns its length from its next `stat` or read."""
+        if node not in self._renewed_soon:
+            self._renewed_soon.add(node)
+            self._drop_in_turn(node, self._drop_all_pages)
+
+    def _drop_in_turn(self, node: Node, drop: Callable[[Node], Awaitable[None]]) -> None:
+        """One at a time: a drop that came late would make the kernel ignore the new length; see `kernel_cache`."""
+
+        async def run(earlier: asyncio.Future[None] | None) -> None:
+            try:
+                if earlier is not None:
+                    await asyncio.wait([earlier])
+                await drop(node)
+                node.cached_attributes = None
+                if earlier is not None:
+                    earlier.result()
+            finally:
+                if self._dropping[node] is asyncio.current_task():
+                    del self._dropping[node]
+
+        node.was_resized = True
+        self._dropping[node] = quiet_task(run(self._dropping.get(node)))
+
+    async def _show_growth(self, node: Node) -> None:
         old_bytes, new_bytes = node.shown_bytes, node.attributes.size_bytes
         if old_bytes is not None:
             await self.drop_pages(node.id, old_bytes)
             if node.shown_bytes is not None and node.shown_bytes <= new_bytes:
                 node.shown_bytes = new_bytes if new_bytes < node.attributes.size_bytes else None
+
+    async def _drop_all_pages(self, node: Node) -> None:
+        self._renewed_soon.remove(node)
+        if not await self.drop_pages(node.id, 0):
+            self.nodes.detach(node)
+            node.attributes.file_id = NO_FILE_ID
+            raise Refused(errno.EIO, f'The kernel still has an old version of "{node.name}". Open it again.')
 
     def valid_s(self, node: Node) -> float:
         """Return how much longer a node's attributes may be used; 0 or less once they have expired."""
@@ -291,7 +336,8 @@ class Tree:
             return 0.0
         if node.is_dirty:
             return self.options.attr_timeout
-        if not node.attributes.is_complete or node.changed_s > node.known_s or node in self._shared_inodes:
+        is_outdated = node.changed_s > node.known_s or self.outdated_s >= node.known_s
+        if is_outdated or not node.attributes.is_complete or node in self._shared_inodes:
             return 0.0
         lag_s = FOLDER_LAG_S if node.leased and node.attributes.kind == stat.S_IFDIR else 0.0
         return node.known_s + self.options.attr_timeout - lag_s - monotonic()

@@ -180,6 +180,10 @@ class Connection:
         """Make the kernel drop the attributes of a node. Unlike dropping pages, that never waits."""
         self._send(0, protocol.NOTIFY_INVAL_INODE, protocol.INVAL_INODE_OUT.pack(node_id, -1, 0))
 
+    def can_expire_names(self) -> bool:
+        """Return whether the kernel knows `EXPIRE_ONLY`."""
+        return self._memory.kernel_minor >= protocol.MINOR_WITH_EXPIRE_ONLY
+
     def _receive(self) -> None:
         """Take the requests that are waiting. Handling several in one turn of the event loop saves CPU time."""
         for _ in range(RECEIVED_AT_ONCE):

@@ -13,28 +13,32 @@ import logging
 import socket
 import subprocess
 import sys
+from collections.abc import Sequence
 
 from pyalluxio.fuse.kernel import protocol
 
 log = logging.getLogger(__name__)
 
 TIMEOUT_S = 10.0
-# Each message comes with a socket for its answer, and gets a thread, so that one slow file delays no other.
+NAMES_AT_ONCE = 60  # the longest ones fill the 64 kB that the child receives
+# Each batch comes with a socket for its answer, and gets a thread, so that one slow file delays no other.
 _CHILD = """
-import _thread, os, socket
+import _thread, os, socket, sys
 
-def notify(message, answer):
+def notify(batch, answer):
     try:
-        try:
-            os.write(1, message)
-        except FileNotFoundError:  # the kernel has forgotten the file
-            pass
+        while length := int.from_bytes(batch[:4], sys.byteorder):
+            try:
+                os.write(1, batch[:length])
+            except FileNotFoundError:  # the kernel has forgotten the file
+                pass
+            batch = batch[length:]
         os.write(answer, b"1")
     finally:
         os.close(answer)
 
 parent = socket.socket(fileno=0)
-while (received := socket.recv_fds(parent, 8192, 1))[0]:
+while (received := socket.recv_fds(parent, 65536, 1))[0]:
     _thread.start_new_thread(notify, (received[0], *received[1]))
 """
 
@@ -52,20 +56,30 @@ class Invalidation:
         """Drop a node's attributes, and its pages from the one with this offset on; return whether that is done."""
         return await self._notify(protocol.NOTIFY_INVAL_INODE, protocol.INVAL_INODE_OUT.pack(node_id, offset, 0))
 
-    async def drop_name(self, parent_id: int, name: bytes) -> bool:
-        """Have a name looked up again at its next use; return whether that is done."""
-        fields = protocol.INVAL_ENTRY_OUT.pack(parent_id, len(name), protocol.EXPIRE_ONLY)
-        return await self._notify(protocol.NOTIFY_INVAL_ENTRY, fields + name + b"\0")
+    async def store(self, node_id: int, offset: int, data: bytes) -> bool:
+        """Put a few bytes into the page cache, which makes the file at least that long; return whether that is done."""
+        return await self._notify(protocol.NOTIFY_STORE, protocol.STORE_OUT.pack(node_id, offset, len(data)) + data)
 
-    async def _notify(self, kind: int, body: bytes) -> bool:
-        header = protocol.OUT_HEADER.pack(protocol.OUT_HEADER.size + len(body), kind, 0)
+    async def drop_names(self, names: Sequence[tuple[int, bytes]]) -> bool:
+        """Have names, each with the node id of its directory, looked up again; return whether that is done."""
+        for start in range(0, len(names), NAMES_AT_ONCE):
+            bodies = (
+                protocol.INVAL_ENTRY_OUT.pack(parent_id, len(name), protocol.EXPIRE_ONLY) + name + b"\0"
+                for parent_id, name in names[start : start + NAMES_AT_ONCE]
+            )
+            if not await self._notify(protocol.NOTIFY_INVAL_ENTRY, *bodies):
+                return False
+        return True
+
+    async def _notify(self, kind: int, *bodies: bytes) -> bool:
+        batch = [protocol.OUT_HEADER.pack(protocol.OUT_HEADER.size + len(body), kind, 0) + body for body in bodies]
         try:
             if self._child is None or self._child.poll() is not None:
                 self._start()
             answer, theirs = socket.socketpair()
             with answer:
                 with theirs:
-                    socket.send_fds(self._channel, [header + body], [theirs.fileno()])
+                    socket.send_fds(self._channel, batch, [theirs.fileno()])
                 answer.setblocking(False)
                 async with asyncio.timeout(TIMEOUT_S):
                     return bool(await asyncio.get_running_loop().sock_recv(answer, 1))

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 MAJOR, MINOR = 7, 31
 MINOR_MIN = 23  # Linux 3.15; earlier versions have other layouts
+MINOR_WITH_EXPIRE_ONLY = 38  # Linux 6.2
 MINOR_WITH_PRUNE = 45  # Linux 6.18
 ROOT_ID = 1
 TRANSFER_BYTES_MAX = 1 << 20
@@ -90,7 +91,7 @@ WRITE_MAPPED = 1
 DIRECT_IO, KEEP_CACHE, NO_FLUSH, PASSTHROUGH = 1, 2, 32, 128
 RENAME_NOREPLACE = 1
 LOCK_FLOCK = 1
-NOTIFY_INVAL_INODE, NOTIFY_INVAL_ENTRY, NOTIFY_PRUNE = 2, 3, 9
+NOTIFY_INVAL_INODE, NOTIFY_INVAL_ENTRY, NOTIFY_STORE, NOTIFY_PRUNE = 2, 3, 4, 9
 EXPIRE_ONLY = 1  # the name stays in use until it is looked up again; ignored before Linux 6.2
 
 IN_HEADER = Struct("=IIQQIII4x")  # length, operation, request id, node id, uid, gid, thread id
@@ -115,6 +116,7 @@ LOCK_OUT = Struct("=QQII")  # first byte, last byte, kind of lock, process
 FLUSH_IN = Struct("=Q8xQ")  # handle, owner of locks
 INVAL_INODE_OUT = Struct("=Qqq")  # node id; offset, -1 for no pages; length, 0 for up to the end
 INVAL_ENTRY_OUT = Struct("=QII")  # node id of the directory, length of the name, flags
+STORE_OUT = Struct("=QQI4x")  # node id, offset, count of the bytes that follow
 SETXATTR_IN = Struct("=II")  # size, flags
 OPEN_OUT = Struct("=QIi")  # handle, flags, backing file
 STATFS_OUT = Struct("=QQQQQIII28x")  # blocks: all, free, available; files: all, free; I/O size, name length, block size

@@ -44,10 +44,11 @@ from pyalluxio.fuse.read.holds import Holder
 from pyalluxio.fuse.read.page_cache import PageCache
 from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.rules import drafts, logs, versions
-from pyalluxio.fuse.rules.drafts import AtClose
+from pyalluxio.fuse.rules.drafts import AtClose, Write
 from pyalluxio.fuse.rules.versions import AfterLock
+from pyalluxio.fuse.write import rotation
 from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget
-from pyalluxio.fuse.write.draft import Draft, Write
+from pyalluxio.fuse.write.draft import Draft
 from pyalluxio.fuse.write.staging import Staging
 from pyalluxio.shielding import shield
 
@@ -56,7 +57,7 @@ log = logging.getLogger(__name__)
 PROC_TIMEOUT_S = 1.0
 # Of the threads that have written through a handle, so many are remembered.
 WRITERS_MAX = 8
-# A new holder of a lock waits so long for programs that read the old version without one.
+# A new holder of a lock waits so long for programs that read a replaced file without one.
 READERS_WAIT_S = 2.0
 # An appender waits so long for a file that another client is creating, as `echo line >> file` does in a moment.
 CREATION_WAIT_S, CREATION_POLL_S = 2.0, 0.02
@@ -94,7 +95,7 @@ class Files:
         self._readers: dict[int, tuple[float, int]] = {}  # by handle: when it was opened, and its node's `read_bytes`
         self.cached_reads = CachedReads()
         self.lockers: set[int] = set()  # the handles that have asked for a lock
-        self._dropping: dict[Node, asyncio.Future[None]] = {}
+        self._appending: set[int] = set()  # the handles that were opened with O_APPEND
         self._locked_empty: set[Node] = set()  # open files that were incomplete when their lock was granted
 
     async def open(self, node: Node, flags: int, pid: int) -> int:
@@ -102,6 +103,8 @@ class Files:
         tree, writes = self._tree, is_writing(flags)
         async with tree.gate.using(node):
             file: AsyncFileReader | FileInfo | Hit | None = None
+            if node.is_dirty:
+                await self.notice_rotation(node)
             is_here = (
                 (node.is_dirty or node.handles) if node.is_deleted else (node.is_dirty and node.parent is not None)
             )
@@ -124,9 +127,27 @@ class Files:
             if file is not None:
                 self._readers[handle_id] = monotonic(), node.read_bytes
                 self._page_cache.held_bytes += len(reading.content)
-            if draft is not None and flags & os.O_TRUNC:
+            if draft is not None:
+                node.former = None  # /proc has to show the number by which its writers are recognized
                 await self.begin(handle_id, flags)
+            elif (former := node.former) is not None and former.is_in_use(monotonic()):
+                has_old = any((one.node.id, one.opener_pid) == (former.node_id, pid) for one in self._handles.values())
+                if not has_old and former.known_s > tree.outdated_s:
+                    former.note_open(handle_id, pid, monotonic())
             return handle_id
+
+    async def notice_rotation(self, node: Node) -> None:
+        """Take its name from a log with unstored bytes, if that has another file now. The caller is inside the gate.
+
+        Otherwise a logger that opens its file again would get the old one.
+        """
+        tree, draft = self._tree, self._drafts.get(node)
+        if draft is not None and draft.only_appends and tree.fs.context.master.keeps_permissions:
+            origin_id, path = node.attributes.origin_id, tree.nodes.find_path(node)
+            status = None if path is None else await tree.status(path)
+            is_rotated = status is None or status.origin_id != node.attributes.version.origin_id
+            if is_rotated and draft.only_appends and origin_id == node.attributes.origin_id:
+                tree.nodes.detach(node)
 
     def open_created(self, node: Node, writer: AsyncFileWriter | None, pid: int) -> int:
         """Return the handle of a file that was just created."""
@@ -135,21 +156,48 @@ class Files:
         reading, draft = Reading(self._tree, node), self._join_draft(node)
         return self._add(Handle(node, reading, draft, self._tree.acting, pid, [], set()))
 
-    async def begin(self, handle_id: int, flags: int) -> None:
-        """Finish an open that creates or empties its file, or else drop its handle. The caller is inside the gate.
+    async def begin(self, handle_id: int, flags: int, *, is_created: bool = False) -> None:
+        """Finish an open for writing, or else drop its handle. The caller is inside the gate.
 
-        A log is stored at once, so that all hosts can append to it.
+        A log that it creates or empties is stored at once, so that all hosts can append to it.
         """
         node, _, draft, *_ = self.handle(handle_id)
         assert draft is not None
+        if flags & os.O_APPEND:
+            self._appending.add(handle_id)
         try:
-            if flags & os.O_TRUNC:
+            if is_created:
+                draft.state.may_replace = flags & (os.O_TRUNC | os.O_EXCL) == os.O_TRUNC
+            elif flags & os.O_TRUNC:
+                if draft.only_appends:
+                    await self._catch_up_log(node, draft)
                 await draft.truncate(0)
-            if self.is_log(node, flags) and draft.may_be_stored_early:
+            if (is_created or flags & os.O_TRUNC) and self._is_open_log(node, draft):
                 await draft.commit()
         except BaseException:
             await self._release(handle_id)
             raise
+
+    def _is_open_log(self, node: Node, draft: Draft) -> bool:
+        is_appended_to = draft.only_appends or any(self._handles[each].node is node for each in self._appending)
+        return (is_appended_to or self.is_log(node)) and draft.may_be_stored_early
+
+    async def _catch_up_log(self, node: Node, draft: Draft) -> None:
+        """Bring a log that is about to be truncated to its latest version. Raises ESTALE if it has left its path."""
+        tree = self._tree
+        if draft.only_appends:
+            await draft.commit()
+        async with draft.lock:
+            if node.is_dirty or node.is_deleted:
+                return
+            asked_s, status = monotonic(), await tree.status(tree.nodes.last_path(node))
+            if status is None or not rotation.is_file_of(node, status):
+                tree.nodes.detach(node)
+                raise replaced(node.name)
+            if status.file_id != node.attributes.file_id or node.parent is None:
+                await draft.start_over()
+                tree.nodes.switch(node, Attributes.of(status), asked_s)
+                tree.renew_pages(node)
 
     def is_log(self, node: Node, flags: int = 0) -> bool:
         """Return whether the flags of a descriptor, or the option `logs`, make a file a log."""
@@ -267,6 +315,8 @@ class Files:
                 raise Refused(errno.EBADF)
             if not is_mapped and request.pid not in writer_pids:
                 writer_pids[:] = [*writer_pids, request.pid][-WRITERS_MAX:]
+            if flags & os.O_APPEND:  # also by fcntl(2), or before the mount's process was replaced
+                self._appending.add(handle_id)
             async with self._tree.gate.using(node):
                 if not node.attributes.is_complete:
                     await self._require_content(node, CREATION_WAIT_S if flags & os.O_APPEND else 0)
@@ -288,7 +338,7 @@ class Files:
         return True
 
     async def truncate(self, node: Node, size_bytes: int) -> None:
-        """Change a file's size; at once if it is not open for writing. The caller is inside the gate."""
+        """Change a file's size; at once if it is a log, or not open for writing. The caller is inside the gate."""
         is_open = self._has_writers(node)
         if not is_open and not node.is_deleted:
             await self._check_writable(node, replaces=size_bytes == 0)
@@ -296,7 +346,11 @@ class Files:
             await self._require_content(node)
         draft = self._join_draft(node)
         try:
+            if is_log := is_open and self._is_open_log(node, draft):
+                await self._catch_up_log(node, draft)
             await draft.truncate(size_bytes, may_be_outdated=is_open)
+            if is_log:  # or its commit would undo what other hosts append until then
+                await draft.commit()
         finally:
             await self._leave_draft(node, draft)
 
@@ -319,6 +373,8 @@ class Files:
         if node.is_dirty and not node.is_deleted:
             question = partial(callers.is_still_written, counts_maps=draft.state.is_sized_ahead)
             is_held = await self._ask_proc(question, node, [opener_pid, *writer_pids], pid)
+            if is_held and not node.has_name and self._has_namesake(node):
+                is_held = False
             if node.is_dirty:
                 action = drafts.at_close(
                     is_still_written=is_held, lacks_a_write=bool(unwritten), only_appends=draft.only_appends
@@ -353,21 +409,24 @@ class Files:
         node, ends_s = self.handle(handle_id).node, monotonic() + READERS_WAIT_S
         while await self._switch_version(node) is AfterLock.WAIT:
             if monotonic() > ends_s:
-                raise stale(f'Another program reads an old version of "{node.name}" without a lock. Open it again.')
+                self._tree.nodes.detach(node)  # so that no change of the old file replaces the new one
+                break
             await asyncio.sleep(CREATION_POLL_S)
-        await self._tree.show_growth(node)
-        if node in self._dropping:  # perhaps for another holder of a shared lock
-            await shield(self._dropping[node])
+        await self._tree.settle_pages(node)  # perhaps for another holder of a shared lock
+        if handle_id in self._appending and node.was_resized and not node.is_dirty:
+            await self._show_end(self.handle(handle_id))
 
-    async def _drop_old_pages(self, node: Node) -> None:
-        try:
-            if not await self._tree.drop_pages(node.id, 0):
-                self._tree.nodes.detach(node)
-                node.attributes.file_id = versions.NO_FILE_ID
-                raise Refused(errno.EIO, f'The kernel still has an old version of "{node.name}". Open it again.')
-        finally:
-            if self._dropping.get(node) is asyncio.current_task():
-                del self._dropping[node]
+    async def _show_end(self, handle: Handle) -> None:
+        """Give the kernel a file's last byte, and so its length, for which it does not ask before an append."""
+        node, version, last = handle.node, handle.node.attributes.version, b""
+        with contextlib.suppress(AlluxioError, Refused):  # the log then counts as overtaken
+            async with self._tree.gate.using(node):
+                last = bytes(await handle.reading.read(version.size_bytes - 1, 1)) if version.size_bytes else b""
+        if last and version == node.attributes.version and not node.is_dirty:
+            await self._tree.store_bytes(node.id, version.size_bytes - 1, last)
+            if node.is_dirty or version != node.attributes.version:  # a program without the lock has changed it
+                self._tree.renew_pages(node)
+                await self._tree.settle_pages(node)
 
     async def _switch_version(self, node: Node) -> AfterLock:
         tree, draft = self._tree, self._drafts.get(node)
@@ -386,6 +445,7 @@ class Files:
                 node.attributes.version if node.attributes.is_same_file(latest) else latest.version,
                 has_changes=node.is_dirty and not (draft is not None and draft.state.is_blank),
                 has_other_readers=not readers <= self.lockers,
+                is_in_place=node.attributes.lineage == latest.lineage,
             )
             if step is AfterLock.SWITCH and tree.options.passthrough and node.is_pinned:
                 raise replaced(node.name)
@@ -393,7 +453,7 @@ class Files:
                 if draft is not None:
                     await draft.start_over()
                 tree.nodes.switch(node, latest, asked_s)
-                self._dropping[node] = quiet_task(self._drop_old_pages(node))  # also if the caller is interrupted
+                tree.renew_pages(node)
             if not node.attributes.is_complete:
                 self._locked_empty.add(node)
             return step
@@ -546,7 +606,7 @@ class Files:
         """Like `_check_writable`. But a log or a lock file may have another version in every attempt.
 
         The kernel's second and last attempt keeps its node then, as if the open had come just before that change. An
-        append goes to the latest version, and so does a lock.
+        append goes to the latest version, and so does a lock. An emptied file replaces it.
         """
         replaces, reads, appends = bool(flags & os.O_TRUNC), not flags & os.O_WRONLY, bool(flags & os.O_APPEND)
         # Threads outside the pid namespace share the id 0, so for them it is only a guess.
@@ -558,10 +618,12 @@ class Files:
         except (Refused, NotFound) as error:
             if not (is_stale(error) or isinstance(error, NotFound)) or node.is_deleted:
                 raise
-            if not is_last or (replaces and node.attributes.size_bytes):
+            if not is_last:
                 raise self.restart_open(node.last_parent, node.name, pid) from None
             with contextlib.suppress(NotFound):
                 await self._check_access(self._tree.nodes.last_path(node), reads=reads)
+            if replaces and not node.is_dirty:
+                node.parent = node.last_parent
         # Only a lookup gives the kernel the new end. But the mount's last process may have used up the second attempt.
         if appends and node.shown_bytes is not None and not is_last and monotonic() > self._continued_s + RESTARTED_S:
             raise self.restart_open(node.last_parent, node.name, pid)
@@ -607,6 +669,7 @@ class Files:
         handle_id = handle_id or next(self._handle_ids)
         self._handles[handle_id] = handle
         handle.node.handles += 1
+        handle.node.readers += handle.draft is None
         self._holder.note_open()
         return handle_id
 
@@ -619,6 +682,10 @@ class Files:
         """Take a handle out of the tables, and count what the page cache has done for it."""
         node, reading, _, user, *_ = handle = self._handles.pop(handle_id)
         self.lockers.discard(handle_id)
+        self._appending.discard(handle_id)
+        node.readers -= handle.draft is None
+        if node.former is not None:
+            node.former.note_close(handle_id)
         if node.handles == 1:
             self._locked_empty.discard(node)
         if handle_id in self._readers:
@@ -648,6 +715,10 @@ class Files:
         """Return whether a handle writes its file, or was opened by a thread that does."""
         writers = (one for one in self._handles.values() if one.node is handle.node and one.draft is not None)
         return any(one is handle or one.opener_pid == handle.opener_pid != 0 for one in writers)
+
+    def _has_namesake(self, node: Node) -> bool:
+        """Return whether /proc would take the writers of another version of a file for those of this node."""
+        return any(each is not node and each.inode == node.inode for each in self._drafts)
 
     def _has_writers(self, node: Node) -> bool:
         return node in self._drafts and self._drafts[node].writers > 0

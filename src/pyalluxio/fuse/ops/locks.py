@@ -2,8 +2,8 @@
 
 Rule 1: before an exclusive lock ends, its file is stored, and so are the files that were just closed. The unlock
         fails if changes of its file were discarded, also by another program's call or by a crash.
-Rule 2: after a grant, the descriptor shows the latest version, and no status from before the last release counts,
-        nor that a name was missing.
+Rule 2: after a grant, the descriptor shows the latest version, and no name or status from before the last release
+        counts (`kernel_cache`).
 Rule 3: a lock stays in this mount with `local_locks`, with masters without sessions, and once its file has no path.
 Rule 4: a lost lock still excludes this mount's other programs, which share the holder's draft. Until it is released,
         the leader refuses changes of its file, and what its process and that one's children store, rename or delete.
@@ -20,19 +20,16 @@ import contextlib
 import errno
 import fcntl
 import logging
-import stat
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial, reduce
-from time import monotonic
 from typing import NamedTuple
 
 from msgspec import Struct
 
 from pyalluxio.client.masters.locks import GUARD, Granted, LockKey, SessionLocks
-from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, NotFound, ResourceExhausted, Unimplemented
-from pyalluxio.fuse.inodes.missing_names import MissingNames
+from pyalluxio.fuse.inodes.kernel_cache import KernelCache
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import callers
@@ -102,12 +99,11 @@ class _Link:
 class Locks:
     """Those of one mount. A wait ends with a signal to its program, and has no deadline.
 
-    expire     makes the kernel drop the attributes of a node; set by the owner of the connection
-    drop_name  as that of `Invalidation`; set likewise
-    unsaved    what the mount's next process does not know yet, by name and `is_flock`
+    unsaved  what the mount's next process does not know yet, by name and `is_flock`
     """
 
-    def __init__(self, tree: Tree, files: Files) -> None:
+    def __init__(self, tree: Tree, files: Files, kernel_cache: KernelCache) -> None:
+        self._kernel_cache = kernel_cache
         self._tree = tree
         self._files = files
         self._table = LockTable()
@@ -115,9 +111,6 @@ class Locks:
         self._changed = asyncio.Event()
         self._closing: set[int] = set()  # handles with locks
         self._storing: set[asyncio.Future[None]] = set()  # one for each release that commits
-        self.expire: Callable[[int], None] = lambda _: None
-        self.drop_name: Callable[[int, bytes], Awaitable[bool]] = lambda _id, _name: asyncio.sleep(0, True)
-        self.missing = MissingNames(tree.options.negative_timeout)
         self.unsaved: SavedLocks = {}
 
     # --- requests ---------------------------------------------------------------------------------------------------
@@ -322,8 +315,8 @@ class Locks:
                 if _is_downgrade(claim, call):
                     await self._try(claim, call, with_range(claim.ranges, call.range), waits=False)
                 await self._follow_name(claim)
-        if claim.path:
-            await self._expire_missing_names()
+        if claim.path:  # without the turn: the kernel waits for renames and deletions, and those need it
+            await self._kernel_cache.drop_outdated()
 
     async def _try(self, claim: Claim, call: LockCall, ranges: Ranges, *, waits: bool) -> bool:
         """Hold these ranges unless another owner is in the way. The leader may let that wait for some seconds."""
@@ -349,7 +342,7 @@ class Locks:
             claim.node, claim.handle_id = self._files.handle(call.handle_id).node, call.handle_id
             self._record(claim, ranges, path)
             if path and not covers(before, ranges):
-                self._expire_statuses(quiet_s)
+                self._kernel_cache.note_change(quiet_s)
                 await self._files.catch_up(call.handle_id)
             kept = ranges
         finally:
@@ -405,28 +398,6 @@ class Locks:
     async def _until_closed_are_stored(self) -> None:
         if self._storing:
             await asyncio.wait(self._storing)
-
-    def _expire_statuses(self, quiet_s: float) -> None:
-        """Drop what this mount and the kernel remember of files, if that may be from before a lock's last release."""
-        tree, now_s = self._tree, monotonic()
-        self.missing.note_change(now_s - quiet_s)
-        timeout_s = max(tree.options.attr_timeout, tree.options.open_timeout)
-        if quiet_s < timeout_s:
-            OwnChanges.record()
-            for node in tree.nodes:
-                is_remembered = node.known_s > now_s - timeout_s and node.known_s >= node.changed_s
-                if is_remembered and node.attributes.kind != stat.S_IFDIR and not node.is_dirty:
-                    node.changed_s = now_s
-                    self.expire(node.id)
-
-    async def _expire_missing_names(self) -> None:
-        """The caller has no turn: the kernel waits for renames and deletions in a directory, and those need one."""
-        missing = self.missing
-        for name in filter(missing.is_outdated, missing.outdated(monotonic())):
-            if not await self.drop_name(*name):
-                return
-            if missing.is_outdated(name):  # it was not looked up again meanwhile
-                missing.remove(name)
 
     async def _follow_name(self, claim: Claim) -> None:
         """Move a lock to the path that its file has now. If another host has locked that one, it counts as lost."""

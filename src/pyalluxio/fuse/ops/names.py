@@ -84,6 +84,8 @@ class Names:
         async with self._tree.gate.using(parent.children.get(name, parent)):
             node = parent.children.get(name)
             if node is not None and node.is_dirty:
+                await self._files.notice_rotation(node)
+            if node is not None and node.is_dirty and node.has_name:
                 if self._tree.options.impersonate:  # the master checks whether this user may enter the folder
                     await self._tree.fs.check_access(self._tree.nodes.path(parent), "--x")
                 return node
@@ -133,7 +135,9 @@ class Names:
                     node = await self._made(parent, name, caller)
                 except NotFound:  # another client has deleted it already
                     raise self._files.restart_open(parent, name, caller.pid) from None
-                return node, self._files.open_created(node, None, caller.pid)
+                handle_id = self._files.open_created(node, None, caller.pid)
+                await self._files.begin(handle_id, flags & ~os.O_TRUNC)
+                return node, handle_id
             writer = await tree.fs.create_file(path, mode=mode & 0o777, umask=umask)
             is_stored = writer.status.is_completed  # a log, by the mount's last process
             node = self._added(parent, name, Attributes.of(writer.status))
@@ -141,7 +145,7 @@ class Names:
             handle_id = self._files.open_created(node, None if is_stored else writer, caller.pid)
             if self._is_for_another_user(caller):  # the commit applies it
                 node.attributes.owner, node.attributes.group = self._names_of(caller)
-            await self._files.begin(handle_id, flags & ~os.O_TRUNC)
+            await self._files.begin(handle_id, flags, is_created=True)
             return node, handle_id
 
     async def _create_hidden(self, path: str, **options: Any) -> bool:
@@ -205,6 +209,7 @@ class Names:
             path = tree.path_in(parent, name)
             async with self._files.copying(source, caller.pid) as fill:
                 facts = copy.copy(source.attributes)
+                facts.set_lineage(None)
                 xattr = {**facts.xattr, MTIME: facts.mtime_value(facts.modified_ns)}
                 original = await tree.status(tree.nodes.last_path(source))
                 if original is not None and original.file_id == facts.file_id and not source.is_dirty:

@@ -19,6 +19,7 @@ import logging
 import math
 from collections.abc import Iterable, Mapping
 from functools import partial
+from time import monotonic
 
 from msgspec import Struct, msgpack
 
@@ -236,8 +237,7 @@ class Continuation:
         self._nodes.unsaved.clear()
 
     def _saved(self, node: Node) -> _Node:
-        is_attached = node.parent is not None and node.parent.children.get(node.name) is node
-        place = 0 if node.last_parent is None else node.last_parent.id, is_attached, node.name
+        place = 0 if node.last_parent is None else node.last_parent.id, node.has_name, node.name
         is_unstored, kept = node.is_dirty or node.id in self._lost, self._tree.copies.kept.get(node.id)
         copy, tail = (None, kept) if isinstance(kept, Log) else (kept, None)
         facts = *place, node.inode, node.lookups, node.is_deleted, is_unstored, node.attributes
@@ -348,12 +348,14 @@ class Continuation:
         return [*nodes.values()], [*files.values()], [*directories.values()], locks, reply
 
     def _restore_nodes(self, saved_nodes: list[_Node]) -> None:
-        nodes = self._nodes
+        nodes, options = self._nodes, self._tree.options
+        cached = -math.inf, monotonic() + max(options.attr_timeout, options.entry_timeout)
         for saved in saved_nodes:
             # Its attributes count as expired.
             node = nodes.root if saved.id == ROOT_ID else nodes.restore(saved.id, saved.attributes, -math.inf)
             node.name, node.inode = saved.name, saved.inode
             node.lookups, node.is_deleted = saved.lookups, saved.is_deleted
+            node.cached_name = node.cached_attributes = cached
         for saved in saved_nodes:
             if saved.last_parent_id in nodes:
                 nodes[saved.id].last_parent = nodes[saved.last_parent_id]
@@ -395,7 +397,9 @@ class Continuation:
             return await self._lock_and_catch_up(usual, request)
 
     async def _lock_and_catch_up(self, usual: Handler, request: Request) -> bytes:
-        await self._tree.drop_pages(request.node_id, 0)
+        self._tree.outdated_s = monotonic()
+        self._tree.renew_pages(node := self._nodes[request.node_id])
+        await self._tree.settle_pages(node)
         result, handle_id = await usual(request), _first_number(request.body)
         if any(claim.path for claim in self._locks.of_handle(handle_id)):
             await self._files.catch_up(handle_id)

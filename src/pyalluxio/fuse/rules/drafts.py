@@ -9,6 +9,8 @@ Rule 4: changes to a copy are refused if the path no longer has the original: th
         The master checks that in the step that replaces the file.
 Rule 5: a draft is blank if it has only created a file, or truncated one that was empty, as programs do with lock files.
         It has nothing to lose and replaces nothing: whatever another client does to the path counts as later.
+Rule 6: a draft that began by emptying its file owes nothing to any version, so the last close wins. That also holds if
+        its open has created the file, unless it did so exclusively.
 
 Appends to a stored file need no copy, and have their own rules in `logs`.
 """
@@ -47,6 +49,18 @@ class AtRestart(Enum):
     CREATE_AGAIN = auto()  # the writer of the new file has ended with the process
     YIELD = auto()  # it is blank, and another client has replaced or deleted its file
     GIVE_UP = auto()
+
+
+class Write:
+    """Whether one write takes place. It waits for the cluster before it begins, and until then it can be withdrawn."""
+
+    has_begun = False
+    is_withdrawn = False
+
+    def begin(self) -> bool:
+        """Pass the point of no return; return False if the write was withdrawn."""
+        self.has_begun = not self.is_withdrawn
+        return self.has_begun
 
 
 class WritePlan(NamedTuple):
@@ -94,6 +108,7 @@ class DraftState:
     is_new: bool = False  # no version of it was stored yet
     is_blank: bool = False
     is_copy: bool = False  # it began with the bytes of a stored version
+    may_replace: bool = False  # it is new, and rule 6 applies
     has_committed: bool = False
     is_sequential: bool = True  # each write has continued the one before
     is_sized_ahead: bool = False  # it was extended without bytes, as for a memory map, and no map has written yet
@@ -106,6 +121,13 @@ class DraftState:
     def may_stream_along(self) -> bool:
         """Whether bytes that are sent to the workers now will probably be those of the commit."""
         return self.is_sequential and not self.is_copy
+
+    def note_lost_name(self, number: int) -> bool:
+        """Return whether an upload has lost its path to another client, and rule 6 lets it begin again."""
+        if number not in (errno.ENOENT, errno.EEXIST, errno.ESTALE) or self.is_copy or self.is_blank:
+            return False
+        self.is_new &= not self.may_replace
+        return not self.is_new
 
     def check(self) -> None:
         """Raise the error that has discarded changes, if one has."""

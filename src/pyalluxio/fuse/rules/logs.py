@@ -2,9 +2,8 @@
 
 Rule 1: a close or an fsync stores the tail in one piece. So does a timer, once a byte has waited for `DELAY_S`, but it
         leaves the first parts of a write(2) until they are due themselves.
-Rule 2: appends undo nothing. If the path has another version by now, the tail goes to the end of that, provided that it
-        continues the one that was appended to. A program that appends by rewriting the file gives it a new origin, so
-        there the last bytes that this mount knows are compared.
+Rule 2: appends undo nothing, and no rotation drops them. The tail goes to the end of its file's latest version, also
+        if that was emptied or renamed. If the file is gone, it goes to whatever file has the name now, or to a new one.
 Rule 3: the tail is stored once. Each attempt has a mark, which is saved before it is sent and which the file remembers.
         If its outcome is unknown, exactly these bytes are sent again with that mark. A rewrite may drop the marks: then
         only the file's bytes can show that the attempt has succeeded, and in doubt the writer gets an error.
@@ -28,7 +27,6 @@ from pyalluxio.fuse.rules.versions import Version
 # Half of the 10 s within which other hosts can read a byte; the rest is for storing it, and for `attr_timeout`.
 DELAY_S = 5.0
 RETRY_S = 1.0
-ENDING_BYTES = 256
 # The kernel splits a write(2) where a page ends: of the file, or with direct I/O of a full request's buffer. Requests
 # that end there count as parts of one write, unless a longer pause separates them or they exceed this size together.
 SPLIT_WRITE_S, SPLIT_WRITE_BYTES = 1.0, 8 << 20
@@ -38,14 +36,6 @@ def matches(patterns: Iterable[str], path: str) -> bool:
     """Return whether the option `logs` names a path within the mount. A pattern without a slash is for its name."""
     name = path.rpartition("/")[2]
     return any(fnmatchcase(path if "/" in pattern else name, pattern.lstrip("/")) for pattern in patterns)
-
-
-class Ending(NamedTuple):
-    """The last bytes before the offset `end` in all versions of one origin; none if they could not be read."""
-
-    origin_id: int
-    end: int
-    data: bytes
 
 
 class Mark(NamedTuple):
@@ -61,9 +51,7 @@ class Step(Enum):
     SEND = auto()
     DONE = auto()  # the unsettled bytes are stored
     COMPARE_SENT = auto()  # the unsettled bytes with those after the end of `base`
-    COMPARE_ENDING = auto()
     WAIT = auto()  # for the writer of an incomplete file
-    GIVE_UP = auto()
 
 
 class Log(Struct, array_like=True, gc=False):
@@ -71,7 +59,7 @@ class Log(Struct, array_like=True, gc=False):
 
     base: Version  # the tail goes to its end
     mark: Mark  # of the last bytes that are known to be stored
-    ending: Ending
+    unused: tuple[int, int, bytes] = (-1, 0, b"")  # release 0.4 keeps the last stored bytes here
     length: int = 0
     unsettled_bytes: int = 0  # at the start of the tail; the cluster may have appended them to `base`
     is_overtaken: bool = False
@@ -88,8 +76,8 @@ class Log(Struct, array_like=True, gc=False):
         return Mark(self.mark.writer_id, self.mark.sequence + self.unsettled_bytes)
 
     def add(self, offset: int, count: int, now_s: float, *, is_direct: bool = False) -> None:
-        """Note a write at what the kernel takes for the end of the file."""
-        self.is_overtaken |= offset != self.base.size_bytes + self.length
+        """Note a write at what the kernel takes for the end of the file; after a truncation, that may be beyond it."""
+        self.is_overtaken |= offset < self.base.size_bytes + self.length
         if self.whole_bytes == self.length or now_s > self.written_s + SPLIT_WRITE_S:
             self.whole_bytes, self.split_since_s = self.length, now_s
         self.length, self.next_offset, self.written_s = self.length + count, offset + count, now_s
@@ -120,18 +108,16 @@ class Log(Struct, array_like=True, gc=False):
         added_bytes = latest.size_bytes - self.base.size_bytes
         if not latest.is_complete:
             return Step.WAIT
-        if added_bytes < 0:
-            return Step.GIVE_UP
         if self.unsettled_bytes and sequence == self.next_mark.sequence:
             return Step.DONE
         is_same_origin = latest.origin_id == self.base.origin_id
         if 0 < self.unsettled_bytes <= added_bytes and not (is_same_origin and has_all_marks):
             return Step.COMPARE_SENT
-        return Step.SEND if is_same_origin else Step.COMPARE_ENDING
+        return Step.SEND
 
     def rebase(self, latest: Version) -> None:
-        """Put the tail after a version that continues `base`."""
-        self.is_overtaken |= latest.size_bytes != self.base.size_bytes
+        """Put the tail after another version."""
+        self.is_overtaken |= (latest.origin_id, latest.size_bytes) != (self.base.origin_id, self.base.size_bytes)
         self.base = latest
 
     def begin_attempt(self, count: int) -> bool:
@@ -145,14 +131,10 @@ class Log(Struct, array_like=True, gc=False):
         """Note that the only attempt has appended nothing."""
         self.unsettled_bytes = 0
 
-    def note_stored(self, latest: Version, last_bytes: bytes) -> None:
-        """Remove the unsettled bytes, which end with `last_bytes`, from the tail, since a version has them."""
-        count, start = self.unsettled_bytes, self.base.size_bytes
-        if latest.size_bytes == start + count:
-            before = self.ending.data if self.ending.end == start else b""
-            self.ending = Ending(latest.origin_id, start + count, (before + last_bytes)[-ENDING_BYTES:])
-        else:
-            self.is_overtaken = True
+    def note_stored(self, latest: Version) -> None:
+        """Remove the unsettled bytes from the tail, since a version has them."""
+        count = self.unsettled_bytes
+        self.is_overtaken |= latest.size_bytes != self.base.size_bytes + count
         self.length, self.whole_bytes = self.length - count, max(0, self.whole_bytes - count)
         self.base, self.mark, self.unsettled_bytes = latest, self.next_mark, 0
         if not self.length:

@@ -29,19 +29,22 @@ class AfterLock(Enum):
 
     STAY = auto()
     SWITCH = auto()  # to the latest version, for all its descriptors
-    WAIT = auto()  # until the other readers have closed it
+    WAIT = auto()  # until the other readers have closed it; if they do not, it keeps the replaced file
 
 
-def after_lock(opened: Version, latest: Version, *, has_changes: bool, has_other_readers: bool) -> AfterLock:
+def after_lock(
+    opened: Version, latest: Version, *, has_changes: bool, has_other_readers: bool, is_in_place: bool = False
+) -> AfterLock:
     """Return what to do with a file whose lock was just granted.
 
     has_changes        made without the lock. They stay, and their commit finds out whether they undo anything
-    has_other_readers  programs that read it without locks share its pages, and must not get two versions
+    has_other_readers  programs that read it without locks share its pages, and must not get parts of two files
+    is_in_place        the file was changed and not replaced, which such readers would see on a local disk, too
     """
     is_own_creation = latest.file_id == opened.file_id and not latest.is_complete
     if latest == opened or is_own_creation or has_changes:
         return AfterLock.STAY
-    would_mix = has_other_readers and opened.size_bytes > 0 and not opened.is_continued_by(latest)
+    would_mix = has_other_readers and opened.size_bytes > 0 and not (is_in_place or opened.is_continued_by(latest))
     if would_mix and opened.file_id == NO_FILE_ID:  # an overtaken log: its appends work, and its reads fail anyway
         return AfterLock.STAY
     return AfterLock.WAIT if would_mix else AfterLock.SWITCH

@@ -11,23 +11,34 @@ import contextlib
 import copy
 import errno
 import logging
-import os
 import random
 import secrets
 import stat
 from collections.abc import Awaitable, Callable
 from time import monotonic
 
+from pyalluxio import path as paths
 from pyalluxio.client.append import marks
-from pyalluxio.errors import AlluxioError, FailedPrecondition, FileIncomplete, NotFound, PermissionDenied, Unimplemented
-from pyalluxio.fuse.inodes.attributes import Attributes
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.errors import (
+    AlluxioError,
+    FailedPrecondition,
+    FileIncomplete,
+    IsDirectory,
+    NotDirectory,
+    NotFound,
+    PermissionDenied,
+    Unimplemented,
+)
+from pyalluxio.fuse.inodes.attributes import LINEAGE, Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, replaced
 from pyalluxio.fuse.read.reading import Reading
-from pyalluxio.fuse.rules.logs import ENDING_BYTES, Ending, Log, Mark, Step
+from pyalluxio.fuse.rules.logs import Log, Mark, Step
 from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
+from pyalluxio.fuse.write import rotation
 from pyalluxio.fuse.write.content import CHUNK_BYTES, FILE_BYTES_MAX, Budget
 from pyalluxio.fuse.write.tail import Tail
 
@@ -54,12 +65,13 @@ class Appender:
         self.log = log
         self.is_cheap = True
         self._is_failing = False
+        self._renamed_to: str | None = None  # by another client
 
     @classmethod
     def begin(cls, tree: Tree, node: Node, budget: Budget) -> Appender:
         """Return one with an empty tail."""
         mark = tree.idle_marks.pop() if tree.idle_marks else Mark(secrets.randbits(63), 0)
-        log = Log(node.attributes.version, mark, node.ending or Ending(NO_FILE_ID, 0, b""))
+        log = Log(node.attributes.version, mark)
         return cls(tree, node, budget, log, Tail.create(budget))
 
     @property
@@ -71,19 +83,11 @@ class Appender:
         """Return whether `add` can take so many bytes without `make_room`."""
         return not self._tail.is_staged and self._tail.has_room(self.log.length + count)
 
-    async def prepare(self) -> None:
-        """Let an empty tail follow the node's version, whose last bytes rule 2 needs."""
+    def prepare(self) -> None:
+        """Let an empty tail follow the node's version, and outlive this process."""
         log, node = self.log, self._node
         if not log.is_overtaken:
-            base = log.base = node.attributes.version
-            if log.ending.origin_id != base.origin_id or not log.ending.data:
-                count, data = min(ENDING_BYTES, base.size_bytes), b""
-                try:
-                    data = await self._read(node.attributes, base.size_bytes - count, count)
-                except OSError as error:
-                    if not is_stale(error):
-                        raise
-                log.ending = Ending(base.origin_id, base.size_bytes, data)
+            log.base = node.attributes.version
         if not self.is_kept:
             self._tree.copies.keep_tail(node, log, self._tail.descriptor)
 
@@ -121,9 +125,8 @@ class Appender:
 
     async def take_over(self, descriptor: int, start: int, end: int) -> None:
         """Take the appended bytes from a copy of the whole file, as processes of formats 1 and 2 have kept it."""
-        log, count = self.log, min(ENDING_BYTES, start)
+        log = self.log
         log.base = log.base._replace(size_bytes=start)
-        log.ending = Ending(log.base.origin_id, start, os.pread(descriptor, count, start - count))
         log.add(start, end - start, monotonic())
         self._use(await self._copied(descriptor, start, log.length, is_staged=log.length > FILE_BYTES_MAX))
 
@@ -138,9 +141,9 @@ class Appender:
         return stored + await asyncio.to_thread(self._tail.read, first - start, max(0, end - first))
 
     async def store(self, count: int, rewrite: Rewrite | None) -> None:
-        """Append the tail's first bytes to the file at the path. After an error they are still in the tail.
+        """Append the tail's first bytes to its file. After an error they are still in the tail.
 
-        Raises:  ESTALE: the path has an unrelated file.  Unimplemented: that needs `rewrite`.
+        Raises:  ESTALE: no file can take them.  Unimplemented: that needs `rewrite`.
         """
         log, ends_s = self.log, monotonic() + TIMEOUT_S
         goal, is_base_current = log.mark.sequence + count, not log.unsettled_bytes
@@ -173,30 +176,54 @@ class Appender:
             self._tree.idle_marks.append(self.log.mark)
         self._tail.close()
 
+    def _path(self) -> str:
+        return self._renamed_to or self._tree.nodes.last_path(self._node)
+
+    async def _find_file(self) -> FileInfo | None:
+        """Return the file that gets the tail by rule 2; None if that has to be asked again."""
+        tree, node, status = self._tree, self._node, None
+        with contextlib.suppress(Refused):  # its folder has lost its path
+            status = await tree.status(self._path())
+        if rotation.is_file_of(node, status):
+            return status
+        tree.nodes.detach(node)
+        if (status := await rotation.find_renamed(tree, node, self.log.base.file_id)) is not None:
+            self._renamed_to = status.path
+            return status
+        self._renamed_to = None
+        if (status := await tree.status(self._path())) is None and tree.fs.context.master.keeps_permissions:
+            if tree.options.whole_appends or await tree.status(paths.parent(self._path())) is None:
+                raise replaced(node.name)
+            with contextlib.suppress(FileIncomplete):
+                await tree.fs.append(self._path(), b"", mode=node.attributes.mode_without_acl & 0o777)
+        elif status is None:
+            raise replaced(node.name)
+        return status
+
     async def _find_base(self) -> bool:
-        """Take one step with the path's latest version; return whether the tail can be sent now."""
-        log, tree = self.log, self._tree
-        status = await tree.status(tree.nodes.last_path(self._node))
-        if status is None or (facts := Attributes.of(status)).kind != stat.S_IFREG:
+        """Take one step with the file's latest version; return whether the tail can be sent now."""
+        log, status = self.log, await self._find_file()
+        if status is None:
+            return False
+        if (facts := Attributes.of(status)).kind != stat.S_IFREG:
             raise replaced(self._node.name)
         sequence = marks.last_sequence(status, log.mark.writer_id)
         step = log.next_step(facts.version, sequence, has_all_marks=marks.reach_back_to(status, log.base.size_bytes))
-        try:
-            if step is Step.COMPARE_SENT:
-                step = Step.DONE if await self._has_sent_bytes(facts) else Step.GIVE_UP
-            elif step is Step.COMPARE_ENDING:
-                _, end, data = log.ending
-                step = Step.SEND if await self._read(facts, end - len(data), len(data)) == data else Step.GIVE_UP
-        except OSError as error:
-            if not is_stale(error):
-                raise
-            return False
-        if step is Step.GIVE_UP:
-            raise replaced(self._node.name)
+        if step is Step.COMPARE_SENT:
+            try:
+                is_stored = await self._has_sent_bytes(facts)
+            except OSError as error:
+                if not is_stale(error):
+                    raise
+                return False
+            if not is_stored:
+                raise replaced(self._node.name)
+            step = Step.DONE
         if step is Step.DONE:
             await self._note_stored(facts.version)
         elif step is Step.SEND:
             log.rebase(facts.version)
+            self._node.attributes.set_lineage(facts.xattr.get(LINEAGE))
             self._update_node()
         return step is Step.SEND
 
@@ -208,7 +235,7 @@ class Appender:
         try:
             stored = await self._append(rewrite)
         except (AlluxioError, OSError) as error:
-            is_outdated = is_stale(error) or isinstance(error, NotFound | FileIncomplete)
+            is_outdated = is_stale(error) or isinstance(error, NotFound | NotDirectory | IsDirectory | FileIncomplete)
             if is_first and (is_outdated or isinstance(error, Unimplemented | PermissionDenied)):
                 log.note_refused()
                 tree.copies.save_now(self._node)
@@ -221,12 +248,12 @@ class Appender:
 
     async def _append(self, rewrite: Rewrite | None) -> Version:
         log, tree = self.log, self._tree
-        path, data = tree.nodes.last_path(self._node), self._tail.first(log.unsettled_bytes)
+        path, data = self._path(), self._tail.first(log.unsettled_bytes)
         try:
             done = await tree.fs.append(path, data, if_origin_id=log.base.origin_id, mark=log.next_mark, create=False)
         except (Unimplemented, PermissionDenied):  # the latter: a descriptor may outlast the mode that allowed it
             self.is_cheap = False
-            if rewrite is None:
+            if rewrite is None or self._renamed_to:
                 raise
         else:
             return Version(done.file_id, done.origin_id, done.length)
@@ -237,11 +264,11 @@ class Appender:
 
     async def _note_stored(self, latest: Version) -> None:
         log, node, count = self.log, self._node, self.log.unsettled_bytes
-        last_bytes, rest = self._tail.read(max(0, count - ENDING_BYTES), min(count, ENDING_BYTES)), log.length - count
+        rest = log.length - count
         is_staged = self._tail.is_staged and rest > TRANSFER_BYTES_MAX
         tail = await self._copied(self._tail.descriptor, count, rest, is_staged=is_staged)
-        log.note_stored(latest, last_bytes)
-        node.ending, node.known_s = log.ending, monotonic()
+        log.note_stored(latest)
+        node.known_s = monotonic()
         node.attributes.ufs_fingerprint, node.attributes.stable_id = "", 0
         self._update_node()
         self._use(tail)
@@ -287,7 +314,7 @@ class Appender:
         """Return bytes of a stored version of the node's path."""
         if count <= 0:
             return b""
-        reading = Reading(self._tree, self._tree.nodes.successor(self._node, facts, monotonic()))
+        reading = Reading(self._tree, self._tree.nodes.successor(self._node, facts, monotonic()), follows=True)
         try:
             return bytes(await reading.read(offset, count))
         finally:

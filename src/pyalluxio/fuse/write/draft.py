@@ -15,6 +15,7 @@ import copy
 import errno
 import logging
 import math
+import mmap
 import os
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -24,16 +25,7 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
-from pyalluxio.errors import (
-    AlluxioError,
-    AlreadyExists,
-    FileReplaced,
-    InvalidFileSize,
-    LoginRefused,
-    NotFound,
-    Unauthenticated,
-    Unimplemented,
-)
+from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidFileSize, NotFound, Unauthenticated, Unimplemented
 from pyalluxio.fuse.inodes.attributes import MTIME, Attributes
 from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.inodes.local_users import acting_as
@@ -42,9 +34,9 @@ from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.refusals import Refused, errno_of, is_stale, replaced
 from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.rules import drafts, logs
-from pyalluxio.fuse.rules.drafts import AtRestart, DraftState
+from pyalluxio.fuse.rules.drafts import AtRestart, DraftState, Write
 from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
-from pyalluxio.fuse.write import changes, replace_lock
+from pyalluxio.fuse.write import changes, probes, replace_lock
 from pyalluxio.fuse.write.appender import Appender
 from pyalluxio.fuse.write.content import (
     CHUNK_BYTES,
@@ -64,23 +56,11 @@ from pyalluxio.obs.log import once
 
 log = logging.getLogger(__name__)
 
-UPLOADS_MAX = 2
+UPLOADS_MAX, RACES_MAX = 2, 8
 _WITHOUT_CONDITIONS = (
     "The masters cannot replace a file conditionally, so this mount takes a lock, which only mounts of this version "
     "respect. Conditions need pyalluxio masters with feature level 3; `alluxio quorum info` shows theirs."
 )
-
-
-class Write:
-    """Whether one write takes place. It waits for the cluster before it begins, and until then it can be withdrawn."""
-
-    has_begun = False
-    is_withdrawn = False
-
-    def begin(self) -> bool:
-        """Pass the point of no return; return False if the write was withdrawn."""
-        self.has_begun = not self.is_withdrawn
-        return self.has_begun
 
 
 class Draft:
@@ -175,7 +155,8 @@ class Draft:
                 return
             await self._end_appends()
             node.is_dirty |= is_mapped
-            await self._write(call, offset, data, flags, is_mapped=is_mapped)
+            start = self._end_for(offset, len(data)) if is_append and flags & os.O_APPEND else offset
+            await self._write(call, start, data, flags, is_mapped=is_mapped)
             if is_append and not node.is_deleted and self.may_be_stored_early:
                 self._set_timer(time.monotonic() + logs.DELAY_S)
 
@@ -253,6 +234,8 @@ class Draft:
         path = self._tree.nodes.find_path(node)
         found = None if self.state.is_new or path is None else await self._tree.status(path)
         if found is None or found.file_id != node.attributes.file_id:
+            if found is not None and not (self.state.is_copy or self.state.is_blank):  # the commit rewrites that file
+                node.attributes.set_lineage(Attributes.of(found).lineage)
             return False
         if found.is_completed and found.length and not self._unchanged.is_complete:  # its creator has filled it
             return False
@@ -438,11 +421,7 @@ class Draft:
         can_change = self._content is not None or self._budget.allows(0, size) or not self._budget.staging.refusal(size)
         if can_change or self._node.is_dirty or offset + len(data) > size:
             return False
-        reading = Reading(self._tree, self._node)
-        try:
-            return await reading.read(offset, len(data)) == data
-        finally:
-            await reading.close()
+        return await probes.has_bytes(self._tree, self._node, offset, data)
 
     def _changed(self, size_bytes: int) -> None:
         facts = self._node.attributes
@@ -495,25 +474,17 @@ class Draft:
     async def _stream_along(self, content: Staged) -> None:
         """Send the new bytes to the workers. If one of them fails, the commit sends the staged file instead."""
         try:
-            if self._uploaded is None and (self.state.is_new or await self._masters_keep_old_version()):
+            if self._uploaded is None and (self.state.is_new or await probes.keeps_old_version(self._tree, self._node)):
                 self._uploaded = await self._stream()
             if self._uploaded is not None:
                 await self._send_rest(self._uploaded, content, content.length)
         except AlluxioError as error:
-            if errno_of(error) != errno.EIO and not isinstance(error, Unauthenticated):  # a token may come late
+            may_pass = errno_of(error) == errno.EIO or isinstance(error, Unauthenticated)  # a token may come late
+            if not (may_pass or self.state.note_lost_name(errno_of(error))):
                 raise
             log.info('"%s" will be uploaded again: %s', self._node.name, error)
             await self._cancel_upload(0)
         self.state.is_sequential = self._uploaded is not None
-
-    async def _masters_keep_old_version(self) -> bool:
-        """Return whether a stream would leave the stored version alone. Masters that know conditions do."""
-        try:
-            path, file_id = self._tree.nodes.path(self._node), self._node.attributes.file_id
-            await (await self._tree.fs.create_file(path, if_file_id=file_id, write_type="MUST_CACHE")).cancel()
-        except (Unimplemented, FileReplaced):
-            return False
-        return True
 
     async def _only_streamed(self, offset: int) -> Streamed:
         """Give up the local content for a stream of its bytes before `offset`; the write covers the rest."""
@@ -579,16 +550,25 @@ class Draft:
             self._appender, self._node.is_pinned = Appender.begin(self._tree, self._node, self._budget), False
         appender = self._appender
         if not appender.log.length:
-            await appender.prepare()
+            appender.prepare()
         if not await appender.make_room(data):
             await appender.store_for_room(self._rewrite)
         self._add(appender, call, offset, data, flags)
 
     def _add(self, appender: Appender, call: Write, offset: int, data: bytes | memoryview, flags: int) -> None:
         if data and call.begin():
+            if offset > self._node.attributes.size_bytes and not appender.log.is_overtaken:
+                self._end_for(offset, len(data))
             appender.add(offset, data, is_direct=self._tree.options.direct_io or bool(flags & os.O_DIRECT))
             self._changed(self._node.attributes.size_bytes)
             self.resume()
+
+    def _end_for(self, offset: int, count: int) -> int:
+        """Return where an append goes. After a truncation, the kernel may have put its bytes at another offset."""
+        end = self._node.attributes.size_bytes
+        if offset < end or (offset > end and count >= mmap.PAGESIZE):  # beyond the end it keeps only whole pages
+            self._tree.renew_pages(self._node)
+        return end
 
     async def _end_appends(self) -> None:
         """Get ready to change the content, which begins as a copy of exactly the node's version."""
@@ -675,6 +655,8 @@ class Draft:
 
     def _wanted(self) -> dict[str, Any]:
         facts = self._node.attributes
+        if not self.state.is_new:
+            facts.set_lineage(facts.lineage)
         self._gives_mode = self.state.is_new or (facts.mode != self._unchanged.mode and facts.group_bits is None)
         if self._gives_mode:
             return {"overwrite": True, "mode": facts.mode, "xattr": facts.xattr}
@@ -691,21 +673,10 @@ class Draft:
         if status is None or not isinstance(self._content, Streamed) or status.file_id != self._content.file_id:
             raise self._replaced()
 
-    async def _wait_for_token(self) -> None:
-        """Wait for a late token as long as for a missing leader: a refused login would discard the changes."""
-        fs = self._tree.fs
-        if fs.context.master.needs_token:
-            async for _ in fs.context.master.retry():
-                try:
-                    await fs.auth.verified_user()
-                    return
-                except LoginRefused as error:
-                    once(log, logging.WARNING, f"Changed files wait for a valid token. {error}")
-
     async def _store_changes(self) -> None:
         if not self._node.is_dirty or self._node.is_deleted:
             return
-        await self._wait_for_token()
+        await probes.wait_for_token(self._tree)
         if self._appender is not None:
             await self._appender.store(self._appender.log.length, self._rewrite)
         else:
@@ -740,8 +711,7 @@ class Draft:
                 begun = await content.complete(size)
             self._content = None
         else:
-            await self._check_original()
-            begun = await self._complete_uploaded(content, size) or await self._store(content, size)
+            begun = await self._store_last(content, size)
         self.state.note_commit()
         node.is_pinned = True
         status, self._stored_status = self._stored_status, None
@@ -766,6 +736,18 @@ class Draft:
                 await changes.apply(self._tree, path, stored, node.attributes)
         node.is_dirty = False
 
+    async def _store_last(self, content: Local, size: int) -> FileInfo:
+        """Store local content, and again if another writer has taken the path during the upload."""
+        for _ in range(RACES_MAX):
+            await self._check_original()
+            try:
+                return await self._complete_uploaded(content, size) or await self._store(content, size)
+            except AlluxioError as error:
+                if not self.state.note_lost_name(errno_of(error)):
+                    raise
+                await self._cancel_writers()
+        raise self._replaced()
+
     async def _store(self, content: Local, size: int) -> FileInfo:
         """Write the whole file, again if a worker fails; return the status with which it was created."""
         attempts = []
@@ -788,7 +770,7 @@ class Draft:
         node, content = self._node, self._content
         if not node.is_dirty or node.is_deleted or content is None or self.state.is_blank:
             return
-        await self._wait_for_token()
+        await probes.wait_for_token(self._tree)
         await self._check_original()
         if isinstance(content, Streamed):
             await content.flush()
@@ -801,7 +783,8 @@ class Draft:
                     await self._uploaded.flush()
                 return
             except AlluxioError as error:
-                if attempt == UPLOADS_MAX or isinstance(error, NotFound):
+                may_repeat = self.state.note_lost_name(errno_of(error)) or not isinstance(error, NotFound)
+                if attempt == UPLOADS_MAX or not may_repeat:
                     raise
                 log.info('Uploading "%s" again: %s', node.name, error)
                 await self._cancel_upload(0)
@@ -860,11 +843,16 @@ class Draft:
             await self._create_again(file_id)
 
     async def _create_again(self, file_id: int | None) -> None:
-        """Take the name of a new file, which has gone with its writer. Fails if another client has taken it."""
+        """Take the name of a new file, which has gone with its writer."""
         path = self._tree.nodes.path(self._node)
         left = await self._tree.status(path)  # official masters keep what a writer gives up
         is_own = left is not None and left.file_id == file_id
-        self._created = await self._tree.fs.create_file(path, **{**self._wanted(), "overwrite": is_own})
+        try:
+            self._created = await self._tree.fs.create_file(path, **{**self._wanted(), "overwrite": is_own})
+        except AlreadyExists:
+            if self.state.note_lost_name(errno.EEXIST):
+                return
+            raise
         self._node.attributes.file_id = self._node.attributes.origin_id = self._created.status.file_id
         self._tree.nodes.unsaved.add(self._node)  # after a crash, the next process deletes the file with this id
 

@@ -1,0 +1,123 @@
+"""The names and attributes that the kernel remembers, and how they are taken back for a new holder of a lock.
+
+The kernel uses a reply until its timeout ends, without asking again. A program that gets a lock would then follow a
+link that the last holder has repointed, or see the old length of a file. So each node records what the kernel was
+given, and a grant expires everything that was learned before the lock's last release.
+
+Expiring attributes has a side effect: the kernel ignores the replies for that node that are under way, and a read that
+has waited for one goes on with the old length. So attributes are never cached, and hence never expired, for a node
+whose length the kernel may have wrong (`Node.was_resized`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import stat
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from time import monotonic
+
+from pyalluxio.client.masters.master_client import OwnChanges
+from pyalluxio.errors import AlluxioError
+from pyalluxio.fuse.inodes.missing_names import KERNEL_LAG_S, MissingNames, Name
+from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel.refusals import Refused
+
+RETRY_S = 0.2
+
+
+class KernelCache:
+    """That of one mount. The owner of the connection sets these:
+
+    expire            makes the kernel drop the attributes of a node
+    drop_names        as that of `Invalidation`
+    can_expire_names  returns whether that leaves a name in place until it is looked up again
+    """
+
+    def __init__(self, tree: Tree) -> None:
+        self._tree = tree
+        self.missing = MissingNames(tree.options.negative_timeout)
+        self.expire: Callable[[int], None] = lambda _: None
+        self.drop_names: Callable[[Sequence[Name]], Awaitable[bool]] = lambda _: asyncio.sleep(0, True)
+        self.can_expire_names: Callable[[], bool] = lambda: True
+        options = tree.options
+        self._longest_s = KERNEL_LAG_S + max(
+            options.attr_timeout, options.entry_timeout, options.negative_timeout, options.open_timeout
+        )
+
+    def lend_name(self, node: Node) -> float:
+        """Return for how long the kernel may remember a node's name, and note that it does."""
+        tree, now_s = self._tree, monotonic()
+        known_s = now_s if node.is_dirty else node.known_s
+        if not node.attributes.is_complete or node.attributes.is_volatile or known_s <= tree.outdated_s:
+            return 0.0
+        if node.former is not None and node.former.is_in_use(now_s):
+            return 0.0
+        until_s = known_s + tree.options.entry_timeout
+        if until_s > now_s:
+            node.cached_name = known_s, until_s
+        return until_s - now_s
+
+    def lend_attributes(self, node: Node) -> float:
+        """Like `lend_name`, for its attributes."""
+        valid_s, now_s = self._tree.valid_s(node), monotonic()
+        if valid_s <= 0 or node.was_resized or (node.former is not None and node.former.is_in_use(now_s)):
+            return 0.0
+        node.cached_attributes = node.known_s, now_s + valid_s
+        return valid_s
+
+    def note_change(self, age_s: float) -> None:
+        """Note that another host may have changed any file, until so long ago."""
+        changed_s = monotonic() - age_s
+        self.missing.note_change(changed_s)
+        self._tree.outdated_s = max(self._tree.outdated_s, changed_s)
+        if age_s < self._longest_s:
+            OwnChanges.record()
+
+    async def drop_outdated(self) -> None:
+        """Make the kernel forget what is older than that change. It first waits for changes in these directories."""
+        tree, missing, now_s = self._tree, self.missing, monotonic()
+        if now_s < tree.outdated_s + self._longest_s:
+            names = missing.outdated(now_s)
+            await self._drop(tree.nodes, tree.outdated_s, names)
+            for name in filter(missing.is_outdated, names):  # the others were looked up again meanwhile
+                missing.remove(name)
+
+    async def drop_successor(self, node: Node) -> None:
+        """After a node has stored changes, expire the other node to which its name leads by now, if there is one."""
+        successor = None if node.last_parent is None else node.last_parent.children.get(node.name)
+        if successor is not None and successor is not node and successor.known_s < node.known_s:
+            successor.changed_s = monotonic()
+            await self._drop([successor], successor.changed_s)
+
+    async def _drop(self, nodes: Iterable[Node], changed_s: float, missing: Sequence[Name] = ()) -> None:
+        expired_s, named = monotonic() - KERNEL_LAG_S, {}
+        for node in nodes:
+            if (cached := node.cached_attributes) and cached[0] <= changed_s and cached[1] > expired_s:
+                node.cached_attributes = None
+                self.expire(node.id)
+            if (cached := node.cached_name) and cached[0] <= changed_s and cached[1] > expired_s:
+                named[node] = cached
+        if not self.can_expire_names():
+            named = {node: cached for node, cached in named.items() if not await self._must_keep_name(node)}
+        names = [*missing, *((node.last_parent.id, node.name.encode()) for node in named if node.last_parent)]
+        with contextlib.suppress(TimeoutError):  # they have expired by themselves
+            async with asyncio.timeout(self._longest_s):
+                while names and not await self.drop_names(names):  # noqa: ASYNC110 - no event reports that
+                    await asyncio.sleep(RETRY_S)
+        for node, cached in named.items():
+            if node.cached_name is cached:
+                node.cached_name = None
+
+    async def _must_keep_name(self, node: Node) -> bool:
+        """Return whether a name may be in use, and is still right.
+
+        Before Linux 6.2, a dropped name counts as deleted: `getcwd` fails there, and mounts below it are detached.
+        """
+        if node.attributes.kind != stat.S_IFDIR and not node.handles:
+            return False
+        with contextlib.suppress(AlluxioError, Refused):
+            async with self._tree.gate.using(node):
+                await self._tree.make_current(node)
+        return node.has_name
