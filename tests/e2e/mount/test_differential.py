@@ -1,0 +1,200 @@
+"""Several mounts, the endpoint and the Python client give the answers of one local disk.
+
+SEED=n replays a program. PYALLUXIO_DIFFERENTIAL_MINUTES=n runs fresh seeds, half of that time with each write type.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import errno
+import fcntl
+import gzip
+import os
+import random
+import re
+import subprocess
+import time
+from collections.abc import Iterator
+from io import FileIO
+from pathlib import Path
+
+import pytest
+
+from tests.support.differential import running
+from tests.support.differential import site as sites
+from tests.support.differential.programs import LARGE_BYTES, Group, Step, generate
+from tests.support.differential.site import Allowed, Place, Site
+from tests.support.e2e import mounted, older_program
+from tests.support.scale import rounds
+from tests.support.storage.s3_server import S3Server
+
+pytestmark = [pytest.mark.e2e, mounted.needs_fuse]
+
+MINUTES = rounds("PYALLUXIO_DIFFERENTIAL_MINUTES", 0, 4)
+SEEDS_OF_GATE = {"CACHE_THROUGH": (1,), "ASYNC_THROUGH": (2,)}
+
+
+def group(kind: str, text: str, variant: int = 1) -> Group:
+    """Return a group from steps such as `A rename a b, B read b`. Each has one byte more than the one before."""
+    steps = (Step(*words.split(), size=number, number=number) for number, words in enumerate(text.split(","), 1))
+    return Group(kind, list(steps), variant)
+
+
+PROGRAMS = {
+    "a holder reads the whole file": [group("counter", ",".join(["A get, A set, B get, B set"] * 3))] * 8,
+    "a holder appends at the new end": [group("counter", "C keep, C set, A set, B get, C add, C get", 3)],
+    "a holder follows the new link": [
+        group("locked", "A write a, A write b, A point e a, C read e, A point e b, C read e"),
+        group("locked", "A mkdir d, A write d/a, C read d/a, A rename d e, A mkdir d, C stat d/a, C walk"),
+    ],
+    "a lock works beside a reader": [group("counter", "B watch, A set, B get, B set, A get", each) for each in (0, 3)],
+    "an emptied log has no zeros": [group("log", "A sync, A burst, A sync, A burst, A line")],
+    "a logger outlasts rotations": [
+        group("log", f"A sync, {shared} {rotation}, A line, A sync")
+        for shared in ("", "python line, A sync, B sync,")
+        for rotation in ("A truncate", "python empty", "python rotate", "B compress")
+    ],
+    "the last close of a new file wins": [
+        group("unlocked", "A overlap a, A overlap b, A overlap c, A overlap d"),
+        Group("unlocked", [Step("A", "overlap", size=LARGE_BYTES)]),
+    ],
+}
+# The groups and calls of random programs, and a difference that they show on mounts of release 0.4.
+FAULTS_OF_0_4 = {
+    "short read": (["counter"] * 8, "get set", "^get: b"),
+    "old link": (["locked"] * 3, "write point read", "^read: "),
+    "zeros": (["log"] * 3, "burst", r"^lines: .*\\x00"),
+    "dropped lines": (["log"] * 3, "line sync rotate empty", "^(line|sync|close): 'ESTALE'"),
+    "lock beside a reader": (["counter"] * 2, "get set watch", "^lock: 'ESTALE'"),
+    "two creators": (["unlocked"], "overlap unlink", "^overlap: 'ESTALE'"),
+    "skipped copy": (["unlocked"], "write copy", "^copy: 'replaced while"),
+}
+
+
+@pytest.fixture(scope="module", params=SEEDS_OF_GATE)
+def write_type(request: pytest.FixtureRequest) -> str:
+    return str(request.param)
+
+
+@pytest.fixture(scope="module")
+def site(write_type: str, s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with sites.running(tmp_path_factory.mktemp("differential"), s3, write_type) as made:
+        yield made
+
+
+def seeds(write_type: str) -> Iterator[int]:
+    ends_s = time.monotonic() + 60 * MINUTES / len(SEEDS_OF_GATE)
+    if "SEED" in os.environ:
+        yield int(os.environ["SEED"])
+    elif not MINUTES:
+        yield from SEEDS_OF_GATE[write_type]
+    else:
+        while time.monotonic() < ends_s:
+            yield random.randrange(1 << 30)
+
+
+@pytest.mark.timeout(900 + 60 * MINUTES)
+def test_random_programs_get_the_answers_of_a_local_disk(site: Site, write_type: str) -> None:
+    for seed in seeds(write_type):
+        print(f"seed {seed}")
+        report = running.report(site, generate(seed))
+        assert not report, f"SEED={seed}: {report}"
+    print(f"compared and allowed: {dict(site.seen)}")
+
+
+@pytest.mark.parametrize("name", PROGRAMS)
+def test_programs_that_once_differed(site: Site, name: str) -> None:
+    assert [str(difference) for _, difference in running.differences(site, PROGRAMS[name])] == []
+
+
+@mounted.needs("logrotate")
+@pytest.mark.parametrize("way", ["create", "copytruncate", "nocreate\ncompress"])
+@pytest.mark.parametrize("mount", ["A", "B"])
+def test_logrotate_loses_no_line(site: Site, tmp_path: Path, mount: str, way: str) -> None:
+    """The logger on A dropped the lines that it had accepted, and then failed."""
+    place, settings = Place(site), tmp_path / "logrotate.conf"
+    settings.write_text(f"{place.on(mount)}/job.log {{\nrotate 3\nsu root root\n{way}\n}}\n")
+    with FileIO(place.on("A") / "job.log", "a") as log:
+        log.write(b"stored\n")
+        os.fsync(log)
+        log.write(b"accepted\n")
+        subprocess.run(["logrotate", "-f", "-s", tmp_path / "state", settings], check=True, timeout=120)
+        with FileIO(log.name, "a") as reopened:
+            reopened.write(b"later\n")
+    files = place.stored()
+    whole = b"".join(gzip.decompress(data) if name.endswith(".gz") else data for name, data in files.items() if data)
+    assert sorted(whole.split()) == [b"accepted", b"later", b"stored"]
+    assert {b"stored", b"later"} & {*files["job.log"].split()} == {b"later"}
+
+
+def test_cp_copies_a_file_that_was_replaced_earlier(site: Site, tmp_path: Path) -> None:
+    """It skipped the file, since its `stat` and its open had different inode numbers."""
+    place = Place(site)
+    site.storage.put(site.bucket, f"{place.name}/object", b"old")
+    place.write("s3", "file", b"old")
+    site.fs.list_status(place.path, sync_interval_ms=0)
+    paths = [place.on("C") / name for name in ("object", "file")]
+    numbers = {path.stat().st_ino for path in paths}
+    site.storage.put(site.bucket, f"{place.name}/object", b"newer")
+    place.write("s3", "file", b"newer")
+    subprocess.run(["cp", *paths, tmp_path], check=True, timeout=120)
+    assert [(tmp_path / path.name).read_bytes() for path in paths] == [b"newer"] * 2
+    assert numbers.isdisjoint(path.stat().st_ino for path in paths)
+
+
+def test_a_lock_shows_no_other_file_to_a_reader_beside_it(site: Site) -> None:
+    """They share their pages. Nor may the holder of the replaced file overwrite the new one."""
+    place = Place(site)
+    place.write("A", "f", b"old old")
+    with FileIO(place.on("B") / "f") as reader, FileIO(place.on("B") / "f", "r+") as holder:
+        assert reader.read(4) == b"old "
+        place.write("A", "next", b"new new")
+        place.rename("A", "next", "f")
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        assert (holder.read(7), reader.read(3)) == (b"old old", b"old")
+        with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
+            holder.write(b"outdated")
+    assert place.stored() == {"f": b"new new"}
+
+
+def test_a_lock_leaves_working_directories_alone_on_older_kernels(site: Site, tmp_path: Path) -> None:
+    """Before Linux 6.2, a name that the mount drops counts as deleted. Newer kernels do that without the flag."""
+    (tmp_path / "sitecustomize.py").write_text(
+        "from pyalluxio.fuse.kernel import protocol\nprotocol.EXPIRE_ONLY, protocol.MINOR_WITH_EXPIRE_ONLY = 0, 999"
+    )
+    folder, place = site.host.new_folder(), Place(site)
+    site.host.run(f"PYTHONPATH={tmp_path} alluxio fuse mount -o entry_timeout=600 /data {folder}")
+    older = dataclasses.replace(site, mounts={**site.mounts, "C": site.host.seen_here(folder)})
+    assert running.differences(older, PROGRAMS["a holder follows the new link"]) == []
+    script = f"cd {folder / place.name}; flock lock true; flock lock readlink /proc/self/cwd"
+    assert site.host.run(script) == f"{folder / place.name}\n"
+
+
+def test_the_manual_has_the_allowed_differences() -> None:
+    """A difference that only the test knows would surprise users."""
+    page = (mounted.ROOT / "docs/operate/guarantees.md").read_text()
+    section = page.partition("## Several mounts and a local disk")[2].partition("\n## ")[0]
+    assert re.findall(r"^\| (\w.*?) \|", section, re.MULTILINE)[1:] == [each.value for each in Allowed]
+
+
+@pytest.fixture(scope="module")
+def old_site(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    source = older_program.source_of("6d7f78d7", tmp_path_factory.mktemp("release"))
+    with sites.running(tmp_path_factory.mktemp("differential"), s3, "ASYNC_THROUGH", source) as made:
+        yield made
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", FAULTS_OF_0_4)
+def test_the_faults_of_an_older_release_are_found(old_site: Site, name: str) -> None:
+    """A test that never fails could be one that never looks."""
+    kinds, calls, pattern = FAULTS_OF_0_4[name]
+    for seed in range(40):
+        program = generate(seed, kinds, calls, length=24)
+        for failed, difference in running.differences(old_site, program):
+            if re.search(pattern, str(difference)):
+                print(f"seed {seed}: {difference}")
+                if name == "two creators":
+                    assert [len(each.steps) for each in running.shrunk(old_site, program, failed, difference)] == [1]
+                return
+    pytest.fail(f"No program has shown {pattern}")
