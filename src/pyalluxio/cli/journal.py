@@ -10,6 +10,7 @@ import click
 
 from pyalluxio.cli.cluster import cluster_folder
 from pyalluxio.cli.cluster.formatting import check_option, content_of, format_roles, yes_option
+from pyalluxio.cli.confirmation import confirm
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import FailedPrecondition
@@ -118,7 +119,7 @@ def force_quorum(invocation: Invocation, yes: bool) -> None:
 
 def _ask(plan: Plan) -> None:
     try:
-        agreed = click.confirm(f"Make {plan.own_address} the only member?", default=False, err=True)
+        agreed = confirm(f"Make {plan.own_address} the only member?")
     except click.Abort:
         # Without a terminal or piped input, a script has to confirm with --yes.
         click.echo("", err=True)

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 import click
 
 from pyalluxio.cli.cluster import cluster_folder
+from pyalluxio.cli.confirmation import confirm
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.processes import installation
@@ -73,5 +74,5 @@ def ask(lost: Mapping[str, Sequence[str]]) -> None:
             click.echo(f"    {content}", err=True)
     if not sys.stdin.isatty():
         raise NeedsConfirmation("Nothing was formatted: there is no terminal to confirm on. Add -y to delete all this.")
-    if not click.confirm("Continue?", default=False, err=True):
+    if not confirm("Continue?"):
         raise FailedPrecondition("Nothing was formatted. Answer y, or add -y to format without confirmation.")

@@ -18,6 +18,7 @@ import click
 
 from pyalluxio.cli.cluster.formatting import yes_option
 from pyalluxio.cli.cluster.process import installed_process, report
+from pyalluxio.cli.confirmation import confirm
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 
@@ -175,7 +176,7 @@ def command(
     if process.running() is None:
         raise FailedPrecondition("No master is running on this host. Start it with `alluxio process start master`.")
     if not yes:
-        click.confirm("This kills the master of this host several times. Continue?", abort=True, err=True)
+        confirm("This kills the master of this host several times. Continue?", abort=True)
     asyncio.run(_test(invocation, {CREATE: creates, DELETE: deletes, RENAME: renames}, test_dir, max_alive, total_time))
 
 

@@ -55,6 +55,7 @@ def load_options(function: Callable[..., Any]) -> Callable[..., Any]:
             "--format",
             "form",
             type=click.Choice(["TEXT", "JSON"], case_sensitive=False),
+            metavar="[text|json]",
             help="Format of the progress report.",
         ),
         click.option("--verbose", is_flag=True, help="Also show the files that failed."),
