@@ -224,7 +224,8 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
         assert writer is not None
         if self._on_error.is_inherited:
             return True
-        data = self.buffer.getbuffer()
+        # This copies nothing. If an error kept a view of `getbuffer`, Python 3.13 would complain when it frees both.
+        data = memoryview(self.buffer.getvalue())
         if not final or not self.autocommit:
             self.fs.run(writer.write, data)
         elif self.offset:

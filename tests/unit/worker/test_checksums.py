@@ -171,6 +171,7 @@ async def test_two_damaged_replicas_mend_each_other(workers: Workers) -> None:
     assert counts(one) == counts(other) == (2, 2)
 
 
+@pytest.mark.filterwarnings("error:(?s).*Existing exports of data")  # which Python 3.13 would print in the log
 async def test_damage_without_a_good_copy_is_an_error_and_the_block_stays(workers: Workers) -> None:
     """Both replicas have the same bad piece. The rest can be saved, and nothing passes the piece on."""
     one, other, empty = await workers.add(), await workers.add(), await workers.add(has_block=False)

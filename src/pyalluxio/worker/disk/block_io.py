@@ -12,6 +12,7 @@ from typing import TypeVar
 
 from pyalluxio import system_calls
 from pyalluxio.errors import AlluxioError, DataLoss, DiskFull, InvariantViolated, OutOfRange, Unavailable
+from pyalluxio.wire.blocks.buffers import blank
 from pyalluxio.wire.blocks.checksums import Checksums, Mismatch, chunk_checksum
 from pyalluxio.wire.blocks.frames import TRAILER_BYTES, read_response, read_response_header, read_response_trailer
 from pyalluxio.worker.disk.disk import Disk
@@ -70,7 +71,7 @@ class ReadFile:
             return response_with(await self.read(offset, length), is_summed=is_summed)
         header, layout = read_response_header(length), (length, TRAILER_BYTES if is_summed else 0)
         if layout != self._layout:
-            self._response, self._layout = io.BytesIO(bytes(len(header) + sum(layout))), layout
+            self._response, self._layout = blank(len(header) + sum(layout)), layout
             self._response.write(header)
         view = self._response.getbuffer()[len(header) : len(header) + length]
         if self.disk.is_in_memory or not self._fill_from_cache(view, offset):
