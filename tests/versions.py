@@ -40,6 +40,8 @@ def make_environment(name: str) -> Path:
     python = _virtual_environment(folder, version)
     tools = [tool for tool in PROJECT["optional-dependencies"]["dev"] if not UNUSED_TOOLS.match(tool)]
     tools.append("pip")  # some tests install libraries
+    if name == "lowest":
+        tools.append("pandas<3")  # later ones refuse the lowest fsspec, but only at run time
     if name in RESOLUTIONS:
         # The program's libraries are resolved alone, since the ranges of the tools would silently move some of them.
         resolved = _resolve(python, PROJECT["dependencies"], f"--resolution={RESOLUTIONS[name]}")

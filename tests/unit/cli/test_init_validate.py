@@ -31,7 +31,7 @@ def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, alluxio: Run) -> Fake
 def answers(fake: FakeSsh, host: str, *findings: Finding, version: str = __version__) -> None:
     """Let a host have this version, and answer with these findings and its clock."""
     text = answer(list(findings), 0).replace('"nowMs": 0', '"nowMs": $(date +%s000)').replace('"', '\\"')
-    fake.does(f'case $1 in *version*) echo {version};; *) echo "{text}";; esac', host)
+    fake.does(f'case $1 in *" info version"*) echo {version};; *) echo "{text}";; esac', host)
 
 
 def test_all_is_well(alluxio: Run, hosts: FakeSsh) -> None:
