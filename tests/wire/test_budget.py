@@ -8,7 +8,9 @@ import tracemalloc
 from collections.abc import Callable
 from typing import Any
 
+import grpc
 import pytest
+from packaging.version import Version
 
 from pyalluxio.errors import Status, Unauthenticated
 from pyalluxio.wire import budget as limits
@@ -233,8 +235,10 @@ async def test_a_direct_link_keeps_to_the_budget(start_server: Callable[..., Any
     ],
 )
 async def test_a_call_is_refused_before_its_message_is_read(
-    server: Server, path: str, length: int, status: Status
+    server: Server, engine: str, path: str, length: int, status: Status
 ) -> None:
+    if engine == "grpcio" and status is Status.RESOURCE_EXHAUSTED and Version(grpc.__version__) < Version("1.83"):
+        pytest.skip("this grpcio checks the length of a message only when it has arrived, as the manual says")
     peer = Peer()
     peer.reader, peer.writer = await asyncio.open_connection("127.0.0.1", server.port)
     stream_id = peer.begin(path)

@@ -131,3 +131,11 @@ async def test_a_private_file_is_private_while_it_is_downloaded(tmp_path: Path) 
     async with one_file(OLD) as (_, fs):
         await asyncio.to_thread(fs.get_file, "/f", str(tmp_path / "private"), Watching())
     assert modes == [0o600, 0o600]
+
+
+async def test_several_loops_log_no_errors(caplog: pytest.LogCaptureFixture) -> None:
+    """fsspec has its own loop. With an old grpcio, a program that had another one printed many tracebacks."""
+    async with one_file(OLD) as (_, fs):
+        for _ in range(30):
+            assert await asyncio.to_thread(fs.cat, "/f") == OLD
+    assert [record.message for record in caplog.records if record.name == "asyncio"] == []

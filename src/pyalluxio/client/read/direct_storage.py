@@ -77,7 +77,7 @@ def load(file: Path) -> Saved:
     """Return what was saved; nothing if the file is missing or damaged."""
     try:
         return msgspec.json.decode(file.read_bytes(), type=Saved)
-    except (OSError, msgspec.DecodeError):
+    except (OSError, UnicodeDecodeError, msgspec.DecodeError):
         return Saved()
 
 

@@ -12,6 +12,7 @@ in progress continue if the token was replaced in time.
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import uuid
 import weakref
@@ -60,6 +61,18 @@ TASKS_ARE_CANCELLED: ContextVar[bool] = ContextVar("tasks_are_cancelled", defaul
 _CANCELLED_WITHIN_S = 0.005
 # Of a stream, before it uses gRPC. An idle link may have lost its process, or its calls belong to another by now.
 LINK_ATTEMPTS = 3
+
+
+def _is_worth_logging(record: logging.LogRecord) -> bool:
+    """Return False for the harmless error that older versions of grpcio raise in a process with several event loops.
+
+    One byte on a shared socket wakes all loops. The first reads it and delivers every event, and the others fail to.
+    """
+    is_empty_socket = bool(record.exc_info and record.exc_info[0] is BlockingIOError)
+    return not (is_empty_socket and "PollerCompletionQueue" in str(record.msg))
+
+
+logging.getLogger("asyncio").addFilter(_is_worth_logging)
 
 
 class ChannelOptions(NamedTuple):

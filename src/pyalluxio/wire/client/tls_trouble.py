@@ -13,7 +13,7 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.wire.auth.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, client_context, complaint
 
 LOOK_TIMEOUT_S: Final = 2.0
-_SIGNS: Final = ("andshake", "Verification", "Socket closed", "reset by peer")
+_SIGNS: Final = ("andshake", "Verification", "peer certificate", "Socket closed", "reset by peer")
 # The ssl module's errors for the first bytes of a server without TLS.
 _NO_TLS: Final = ("WRONG_VERSION_NUMBER", "PACKET_LENGTH_TOO_LONG", "RECORD_LAYER_FAILURE", "HTTP_REQUEST")
 

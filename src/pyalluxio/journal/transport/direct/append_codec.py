@@ -59,7 +59,7 @@ def decode_request(data: bytes | bytearray, sender: PeerId, to: PeerId) -> Appen
             else Entry(term, index, kind, content, None, commit_index, client_id, call_id)
             for term, index, kind, content, commit_index, client_id, call_id in rows
         ]
-    except (DecodeError, record.DamagedRecord) as error:
+    except (DecodeError, UnicodeDecodeError, record.DamagedRecord) as error:
         raise RemoteProtocolError(f"Invalid append of {sender}: {error}.") from None
     previous = None if position is None else LogPosition(*position)
     check_entries(sender, leader_term, previous, entries)
@@ -87,7 +87,7 @@ def decode_reply(data: bytes | bytearray, sender: PeerId, to: PeerId) -> AppendR
     """Return a reply. Raises RemoteProtocolError: it is invalid."""
     try:
         term, result, next_index, match_index, call_id, commit, promise_ms, recovery, level = _REPLY.decode(data)
-    except DecodeError as error:
+    except (DecodeError, UnicodeDecodeError) as error:
         raise RemoteProtocolError(f"Invalid reply of {sender}: {error}.") from None
     promise = promise_ms // TICK_MS
     return AppendReply(

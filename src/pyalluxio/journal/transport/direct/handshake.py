@@ -52,7 +52,7 @@ def dial(own_id: PeerId, peer: Peer, options: TransportOptions) -> socket.socket
         with options.connect(peer.address) as channel:
             offer = channel.unary_unary(f"/{SERVICE}/offer")(b"", timeout=TIMEOUT_S)
         version, port, secret = msgpack.decode(offer, type=tuple[int, int, bytes])
-    except (grpc.RpcError, DecodeError) as error:
+    except (grpc.RpcError, DecodeError, UnicodeDecodeError) as error:
         log.debug("%s offers no direct link: %s", peer.address, error)
         return None
     if version != VERSION or not port:

@@ -293,7 +293,10 @@ class _Client(asyncio.BufferedProtocol):
     def _dismiss(self) -> None:
         """Close a connection without calls; its client connects again when it has one."""
         self.go_away()
-        self._transport.abort()
+        if self._transport.get_write_buffer_size():  # older versions of uvloop write at the end of the loop's turn
+            self._loop.call_later(0.001, self._transport.abort)
+        else:
+            self._transport.abort()
 
     def close(self, status: Status, text: str, end_s: float = 0.0) -> None:
         """End the calls with an error, and disconnect; a slow client has until `end_s` to get the last replies."""
