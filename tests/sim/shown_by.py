@@ -18,6 +18,8 @@ from pathlib import Path
 from tests.sim import mutants as of_quorum
 from tests.sim.cluster import mutants as of_cluster
 
+# A bug of the cluster that needs more has lost its place in the product, or needs other faults and calls.
+RUNS_MAX = 12
 FILE = Path(__file__).with_suffix(".json")
 SHOWN_BY: dict[str, int] = json.loads(FILE.read_text())
 
@@ -33,8 +35,7 @@ def main() -> None:
     if names == ["cluster"]:
         names = [name for name in seeds if name in of_cluster.MUTANTS]
     for name in names:
-        # The gate runs the seed without the bug anyway.
-        find = of_quorum.find if name in of_quorum.MUTANTS else partial(of_cluster.find, compares=False)
+        find = of_quorum.find if name in of_quorum.MUTANTS else partial(of_cluster.find, runs_max=RUNS_MAX)
         began_s, found = time.process_time(), find(name, first_seeds(name))
         result = "NOT FOUND" if found is None else f"seed {found[0]}"
         print(f"{name}: {result} ({time.process_time() - began_s:.0f} s)", flush=True)

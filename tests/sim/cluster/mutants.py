@@ -49,6 +49,7 @@ from pyalluxio.worker.rpc import cache_requests
 from pyalluxio.worker.store import BlockStore
 from pyalluxio.worker.ufs import known_files
 from pyalluxio.worker.ufs.publishing import Publication, Published
+from pyalluxio.worker.uploads.transfer import LocalTransfer
 from tests.sim.checker import Violation
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.faults import OUTAGES
@@ -132,13 +133,23 @@ def lost_file_hides_stored_version() -> list[Change]:
 # --- workers ---------------------------------------------------------------------------------------------------------
 
 
-@mutant(ONLY_COPY)
+class Crowded(Cluster):
+    """Caches are small, and files wait for a while until they are persisted."""
+
+    quotas = (1_200_000,)
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self.write_options = {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": 3000}
+
+
+@mutant(ONLY_COPY, run=Crowded)
 def pinned_blocks_evicted() -> list[Change]:
     """Eviction ignores all pins."""
     return [(BlockStore, "is_pinned", lambda self, block_id: False)]
 
 
-@mutant(ONLY_COPY)
+@mutant(ONLY_COPY, run=Crowded)
 def pin_released_when_complete() -> list[Change]:
     """A writer's pin ends when its file is complete, instead of when it is persisted."""
     real = WritersPins._judged
@@ -150,7 +161,7 @@ def pin_released_when_complete() -> list[Change]:
     return [(WritersPins, "_judged", judged)]
 
 
-@mutant(ONLY_COPY, "kill_some_worker")
+@mutant(ONLY_COPY, "kill_some_worker", run=Crowded)
 def pins_forgotten_at_restart() -> list[Change]:
     """A writer's pin is only kept in memory."""
     real = BlockFiles.create_temporary
@@ -197,7 +208,13 @@ def block_file_left_open() -> list[Change]:
 # --- checksums --------------------------------------------------------------------------------------------------------
 
 
-@mutant(WRONG_READ, "flip_bit")
+class OneWorker(Cluster):
+    """A client beside the worker finds every block on its host."""
+
+    worker_counts = (1,)
+
+
+@mutant(WRONG_READ, "flip_bit", calls=("read_whole",), run=OneWorker)
 def block_file_read_unverified() -> list[Change]:
     """A client that opens a block file on its host does not look for its checksums."""
     return [(block_reader, "stored_checksums", lambda descriptor, path: None)]
@@ -212,14 +229,14 @@ def replica_copied_unverified() -> list[Change]:
 
 @mutant("is persisted with damage", "flip_bit")
 def block_persisted_unverified() -> list[Change]:
-    """A worker does not verify the blocks that it reads for itself."""
-    real = BlockReader.read
+    """A worker does not verify the blocks that it uploads."""
+    real = LocalTransfer.append_file
 
-    async def read(self: BlockReader, *arguments: Any) -> bytes:
-        self.file.checksums = None
-        return await real(self, *arguments)
+    async def append_file(self: LocalTransfer, file: Any, *arguments: Any) -> None:
+        file.checksums = None
+        await real(self, file, *arguments)
 
-    return [(BlockReader, "read", read)]
+    return [(LocalTransfer, "append_file", append_file)]
 
 
 # --- masters and the bucket ------------------------------------------------------------------------------------------
@@ -236,7 +253,7 @@ class Interrupted(Cluster):
 
     def object_changed(self, key: str) -> None:
         super().object_changed(key)
-        if (master := self.serving_master()) is not None:
+        if self.clients and (master := self.serving_master()) is not None:
             with master.committed_state() as state:
                 if any(True for _ in state.scan(INTENTS)):
                     self.after(0.0, self.faults.kill, self.leader().process)
@@ -434,7 +451,7 @@ class Streaming(Cluster):
         self.clients[-1].uses_links = len(self.clients) % 2 == 0
 
 
-@mutant(WRONG_READ)
+@mutant(WRONG_READ, calls=("read_stream", "write_whole"))
 def replaced_file_read_on() -> list[Change]:
     """A reader that asks for the locations again continues in whichever file has the path by then."""
     return [(file_sources, "has_other_content", lambda opened, now: False)]
@@ -494,24 +511,31 @@ def source_deleted_before_copy_is_stored() -> list[Change]:
     return [(moving, "_write_type", lambda fs, path: "ASYNC_THROUGH"), (moving, "check_deletable", lambda *_: None)]
 
 
-def find(name: str, first: Iterable[int] = (), *, compares: bool = True) -> tuple[int, str] | None:
-    """Return the first seed that shows a bug, and its report; None if none does. `first` are tried before the others.
+def _run_until(cluster: Cluster, end_s: float) -> None:
+    """Run only the first seconds. Raises Violation."""
+    cluster.after(end_s, cluster.fail, end := TimeoutError(), "simulation")
+    try:
+        cluster.run()
+    except Violation:
+        if cluster.failure is not end:
+            raise
 
-    compares  that seed also runs without the bug
+
+def find(name: str, first: Iterable[int] = (), runs_max: int = RUNS_MAX) -> tuple[int, str] | None:
+    """Return the first seed that shows a bug, and its report; None if none does. `first` are tried before the others.
 
     Raises:  Violation: that seed fails without the bug, too, so it proves nothing.
     """
     bug = MUTANTS[name]
-    for seed in dict.fromkeys((*first, *range(1, RUNS_MAX + 1))):
+    for seed in dict.fromkeys((*first, *range(1, runs_max + 1))):
         try:
             with changed(*bug.changes()):
-                bug.cluster(seed).run()
+                (cluster := bug.cluster(seed)).run()
             continue
         except Violation as violation:
             report, cause = str(violation), str(violation.__cause__)
         if re.search(bug.symptom, cause):
-            if compares:
-                bug.cluster(seed).run()
+            _run_until(bug.cluster(seed), cluster.now_s)
             return seed, report.replace(f"{bug.run.module} {seed}", f"tests.sim.cluster.mutants {name}")
         print(f"{name}: another symptom, {report.splitlines()[0][:200]}", flush=True)
     return None
