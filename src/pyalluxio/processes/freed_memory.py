@@ -11,7 +11,7 @@ from pyalluxio.worker.disk.disk import in_own_thread
 
 # M_TRIM_THRESHOLD, M_TOP_PAD, M_MMAP_THRESHOLD (32 MB is its maximum), M_ARENA_MAX of <malloc.h>. Only the first
 # arena can be given back completely.
-_MALLOC_PARAMETERS = {-1: 128 << 20, -2: 16 << 20, -3: 32 << 20, -8: 1}
+_MALLOC_PARAMETERS = {-1: 256 << 20, -2: 16 << 20, -3: 32 << 20, -8: 1}
 CHECK_INTERVAL_S = 2.0
 # Below this share of a core, mapping a chunk's memory anew costs nothing that a client would notice.
 QUIET_SHARE = 0.05

@@ -316,10 +316,38 @@ async def test_a_stream_cannot_copy_from_another_users_unfinished_block(site: Se
         await source.write(memoryview(SECRET))
         await source.flush()
         target = await RemoteWriter.open(his, storing(file.ufsPath), WriteLimits())
-        await target.copy(memoryview(OWN), block, 0)
+        assert await target.copy_stored(block, len(SECRET)) == 0
+        await target.write(memoryview(OWN))
         await target.close()
         source.cancel()
         assert Path(file.ufsPath).read_bytes() == OWN
+
+
+@pytest.mark.parametrize("is_own", [False, True], ids=["another user's", "completed meanwhile"])
+async def test_a_stream_carries_only_blocks_that_its_caller_may_write(either, is_own, monkeypatch):
+    """Such a block is named in a later command, too."""
+    monkeypatch.setattr(Channel, "bulk_stream", Channel.stream)  # links would all go to the serving process
+    owner = "bob" if is_own else "alice"
+    async with client(either, owner) as fs, client(either, "bob") as bob, worker_channel(either, "bob") as his:
+        (other, block), (file, _) = await begun(fs, owner, "CACHE_THROUGH"), await begun(bob, "bob", "THROUGH")
+        stream = await RemoteWriter.open(his, storing(file.ufsPath), WriteLimits())
+        try:
+            await stream.confirm(30, beginsBlock=pb.WriteRequestCommand(id=block))
+            await stream.write(memoryview(OWN))
+            if is_own:
+                assert not stream.block_error
+                stored = await RemoteWriter.open(his, storing(other.ufsPath), WriteLimits())
+                await stored.write(memoryview(OWN))
+                await stored.close()
+                completing = files.CompleteFilePRequest(path=other.path, options={"ufsLength": len(OWN)})
+                await bob.context.master.call(method(FILES, "CompleteFile"), completing)
+            await stream.confirm(30, endsBlock=True)
+            refusal = stream.block_error
+        except PermissionDenied as error:
+            refusal = str(error)
+        stream.cancel()
+    assert ("complete file" if is_own else "bob") in refusal
+    assert not list(either.cluster.tier.rglob(str(block)))
 
 
 @pytest.mark.parametrize("write_type", ["MUST_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH"])

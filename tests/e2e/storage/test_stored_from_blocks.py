@@ -86,6 +86,13 @@ def test_the_cache_is_full_in_the_middle_of_a_block(served: Cluster, sent: list[
     assert (served.ufs / "large").read_bytes() == DATA * 4
 
 
+def test_a_file_may_be_larger_than_the_cache(served: Cluster, fs: FileSystem) -> None:
+    """Its first blocks are committed, and may be evicted, long before it is complete."""
+    fs.write_bytes("/larger", DATA * 4, block_size_bytes=4 * MB)
+    assert (served.ufs / "larger").read_bytes() == fs.read_bytes("/larger") == DATA * 4
+    fs.delete("/larger")
+
+
 def is_half_full(path):
     """Return whether a file is the second block of its file, and has 2 MB."""
     block_id = path.name.rpartition("-")[2]

@@ -94,8 +94,8 @@ class StreamedWrite:
         storage = await self.open_storage()
         if storage is None:
             return None
-        await self._caching(storage.end_block())
-        await storage.prepare()
+        # Either step shows that the worker answers.
+        await (self._caching(storage.end_block()) if storage.has_block else storage.prepare())
         self.state = State.PUBLISHING
         return await storage.publish()
 
@@ -279,7 +279,7 @@ class StorageStream:
         self.address = address
         self.has_failed = False  # itself, while it began or ended a block
         self._writer = writer
-        self._has_block = False
+        self.has_block = False
 
     @classmethod
     async def open(cls, attempt: Attempt) -> StorageStream:
@@ -300,12 +300,12 @@ class StorageStream:
     async def begin_block(self, command: Any) -> str:
         """Let the worker cache the following bytes as a block, too; return its reason if it cannot."""
         refusal = await self._ask(beginsBlock=command)
-        self._has_block = not refusal
+        self.has_block = not refusal
         return refusal
 
     async def end_block(self) -> None:
         """Commit the block that was begun, if any. Raises Unavailable if it has failed; the file can go on then."""
-        had_block, self._has_block = self._has_block, False
+        had_block, self.has_block = self.has_block, False
         if had_block and (reason := await self._ask(endsBlock=True)):
             raise Unavailable(reason)
 

@@ -10,8 +10,7 @@ import logging
 from typing import Any, Protocol
 from xml.sax.saxutils import escape
 
-import google_crc32c
-
+from pyalluxio.crc import joined
 from pyalluxio.errors import AlluxioError, UfsError
 from pyalluxio.retry import Retry
 from pyalluxio.ufs.attributes import Attributes
@@ -53,11 +52,6 @@ class GcsWriter(PartedWriter):
         self._upload: dict[str, str] = {}  # the query that names it
         self._length_bytes = self._crc32c = 0
 
-    async def write(self, data: bytes | memoryview) -> None:
-        self._length_bytes += len(data)
-        self._crc32c = google_crc32c.extend(self._crc32c, data)
-        await super().write(data)
-
     async def _begin_upload(self) -> None:
         await self._bucket.limiter.send("POST")
         headers = headers_of(self._attributes)
@@ -65,6 +59,8 @@ class GcsWriter(PartedWriter):
         self._upload = {"uploadId": begun.findtext("UploadId") or ""}
 
     async def _send_part(self, number: int, part: UploadBuffer) -> str:
+        self._length_bytes += part.length
+        self._crc32c = joined(self._crc32c, part.crc32c, part.length)
         query, retry = {"partNumber": str(number), **self._upload}, Retry(CONDITIONAL_RETRIES)
         while True:
             await self._bucket.limiter.send("PUT", part.length)

@@ -21,6 +21,8 @@ from collections.abc import AsyncIterator, Callable, Iterator, MutableSequence, 
 from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import BinaryIO, Final, cast
 
+import google_crc32c
+
 from pyalluxio.errors import ResourceExhausted
 from pyalluxio.ufs.interface import ConditionFailed
 from pyalluxio.ufs.objects.request_threads import stop_if_cancelled
@@ -105,7 +107,7 @@ class UploadBuffer:
     """The bytes of one request. Errors of its temporary file are raised as ResourceExhausted."""
 
     def __init__(self) -> None:
-        self.length = 0
+        self.length = self.crc32c = 0
         self._memory = OF_THIS_PROCESS
         self._chunks: list[bytearray | memoryview] = []
         self._file: BinaryIO | None = None  # has all bytes, once memory has run out
@@ -137,6 +139,7 @@ class UploadBuffer:
                     self._release()
                 await asyncio.to_thread(_append, self._file, [data])
         self.length += len(data)
+        self.crc32c = google_crc32c.extend(self.crc32c, data)
 
     def _keep(self, data: memoryview) -> None:
         if len(data) >= KEPT_CHUNK_BYTES_MIN:
@@ -209,6 +212,7 @@ class UploadBuffer:
     def discard(self) -> None:
         """Free the memory or the file; may be repeated."""
         file, self._file, self.length, self._md5 = self._file, None, 0, ""
+        self.crc32c = 0
         self._release()
         if file is not None:
             with suppress(OSError):  # it repeats a write that has failed

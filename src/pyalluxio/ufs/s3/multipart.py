@@ -19,9 +19,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-import google_crc32c
 from msgspec.structs import replace
 
+from pyalluxio.crc import joined
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
@@ -133,17 +133,14 @@ class PartSums:
     """The CRC32Cs of the parts of an upload and of its whole content, in base64."""
 
     def __init__(self) -> None:
-        self.of_parts: dict[int, str] = {}  # by number
+        self.of_parts: list[str] = []
         self._whole = 0
 
-    def add(self, data: memoryview) -> None:
-        self._whole = google_crc32c.extend(self._whole, data)
-
-    async def add_part(self, number: int, part: UploadBuffer) -> str:
-        checksum: Any = google_crc32c.Checksum()  # type: ignore[no-untyped-call]
-        await part.add_to(checksum.update)
-        self.of_parts[number] = base64.b64encode(checksum.digest()).decode()
-        return self.of_parts[number]
+    def add(self, part: UploadBuffer) -> str:
+        """Add the next part, and return its checksum."""
+        self._whole = joined(self._whole, part.crc32c, part.length)
+        self.of_parts.append(crc_in_base64(part.crc32c))
+        return self.of_parts[-1]
 
     @property
     def of_whole(self) -> str:
@@ -259,8 +256,6 @@ class S3Writer(PartedWriter):
             await self._appended.write(view)
         if self._length_bytes > SPARE_BYTES_MAX:
             self._spare.discard()
-        if self._sums is not None:
-            self._sums.add(view)
         await super().write(view)
 
     async def _begin_upload(self) -> None:
@@ -270,7 +265,7 @@ class S3Writer(PartedWriter):
             self._upload_id, self._sums = await self._objects.begin_upload(self._key, self._attributes), None
 
     async def _send_part(self, number: int, part: UploadBuffer) -> str:
-        summed = {} if self._sums is None else {"ChecksumCRC32C": await self._sums.add_part(number, part)}
+        summed = {} if self._sums is None else {"ChecksumCRC32C": self._sums.add(part)}
         # botocore sends a file in pieces, each with its own timeout, but other data as a whole.
         arguments = {"Key": self._key, "UploadId": self._upload_id, "PartNumber": number, "Body": part.rewound()}
         reply = await self._objects.ask("upload_part", self._key, **arguments, **summed)

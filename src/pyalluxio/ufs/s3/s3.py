@@ -725,8 +725,8 @@ class S3Objects(ObstoreObjects):
         parts = [{"ETag": tag, "PartNumber": number} for number, tag in enumerate(tags, start=1)]
         arguments: dict[str, Any] = {"UploadId": upload_id, "MultipartUpload": {"Parts": parts}}
         if sums is not None:
-            for number, part in enumerate(parts, start=1):
-                part["ChecksumCRC32C"] = sums.of_parts[number]
+            for part, crc in zip(parts, sums.of_parts, strict=True):
+                part["ChecksumCRC32C"] = crc
             arguments |= {"ChecksumCRC32C": sums.of_whole, "ChecksumType": _WHOLE_CRC32C["ChecksumType"]}
         content_hash = await self._writes.write("complete_multipart_upload", key, condition, find_own, **arguments)
         # Without a hash, the caller would take any object at the key for this one, also another program's.

@@ -23,11 +23,12 @@ import errno
 import os
 import struct
 from array import array
-from functools import cache, lru_cache
+from functools import cache
 
 from google_crc32c import extend
 
 from pyalluxio import system_calls
+from pyalluxio.crc import joined
 from pyalluxio.errors import DataLoss, Unavailable
 
 PIECE_BYTES = 16 << 10
@@ -44,7 +45,6 @@ LINK_BYTES_MAX = 60
 NO_GOOD_COPY = "neither another worker nor the under storage has a good copy"
 
 _LENGTH, _CHECKSUM = struct.Struct("=Q"), struct.Struct("=I")
-_POLYNOMIAL = 0x82F63B78  # of CRC32C; the highest bit stands for x^0
 _NO_ATTRIBUTE = frozenset({errno.ENODATA, errno.ENOTSUP})
 
 Bytes = bytes | bytearray | memoryview
@@ -64,33 +64,10 @@ def crc32c(data: Bytes, before: int = 0) -> int:
     return extend(before, data)  # type: ignore[no-any-return]
 
 
-def joined(first: int, second: int, second_bytes: int) -> int:
-    """Return the checksum of two runs of bytes, one after the other, from the checksum of each."""
-    return _product(first, _shift(second_bytes)) ^ second
-
-
-@lru_cache(maxsize=256)
-def _shift(length_bytes: int) -> int:
-    """Return x to the power of so many bytes' bits, modulo the polynomial."""
-    if length_bytes <= 1:
-        return 1 << 31 - 8 * length_bytes
-    half = _shift(length_bytes // 2)
-    return _product(_product(half, half), _shift(length_bytes % 2))
-
-
 @cache
 def _span_shifts(span_bytes: int) -> list[list[int]]:
     """Return `joined` for a whole span as tables: what each of the four bytes of the first checksum contributes."""
     return [[joined(byte << place, 0, span_bytes) for byte in range(256)] for place in (0, 8, 16, 24)]
-
-
-def _product(left: int, right: int) -> int:
-    product = 0
-    for bit in range(31, -1, -1):
-        if left >> bit & 1:
-            product ^= right
-        right = right >> 1 ^ (_POLYNOMIAL if right & 1 else 0)
-    return product
 
 
 def chunk_checksum(data: Bytes) -> int:

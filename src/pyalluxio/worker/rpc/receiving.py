@@ -22,6 +22,7 @@ from typing import Any, Protocol, runtime_checkable
 from google.protobuf.message import DecodeError
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, RemoteProtocolError
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.blocks.frames import data_of_write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -47,6 +48,10 @@ class Target(Protocol):
 class FileTarget(Protocol):
     """A file of the under storage."""
 
+    @property
+    def digest(self) -> Digest | None:
+        """Of the bytes that it was given, if its storage needs one."""
+
     async def copy_stored(self, file_id: int, length_bytes: int) -> None:
         """Begin with as much of the file that this one extends as the storage can copy."""
 
@@ -62,14 +67,17 @@ class BlockTarget(Protocol):
 class _StreamChecksum:
     """The checksum of all chunks so far. It reads only those that their target has not summed."""
 
-    def __init__(self, target: Target) -> None:
-        self._of_target = target.checksums if isinstance(target, BlockTarget) else Checksums()
+    def __init__(self, target: Target, file: FileTarget | None) -> None:
+        self._file = file
+        self._of_target = target.checksums if file is None and isinstance(target, BlockTarget) else Checksums()
         self._length_bytes = 0
         self._crc: int | None = None
 
     def add(self, written: memoryview) -> None:
         self._length_bytes += len(written)
-        if self._length_bytes > self._of_target.length_bytes:
+        if self._file is not None and (digest := self._file.digest) is not None:
+            self._crc = digest.crc32c
+        elif self._length_bytes > self._of_target.length_bytes:
             self._crc = crc32c(written, self.value())
 
     def value(self) -> int:
@@ -134,8 +142,8 @@ async def receive_block(
         opened_by = first_command(first)
         is_summed = opened_by.HasField("crc32c")
         async with opened(opened_by) as target, aclosing(_CarriedBlock(opened)) as carried:
-            checksum = _StreamChecksum(target)
             file = target if isinstance(target, FileTarget) else None
+            checksum = _StreamChecksum(target, file)
             async for payload in requests:
                 command, data = parse_request(payload)
                 if command is None:

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -284,6 +285,10 @@ class _StoredFile:
     def position(self) -> int:
         return self._transfer.position
 
+    @property
+    def digest(self) -> Digest | None:
+        return self._transfer.digest
+
     async def write(self, data: memoryview) -> None:
         await self._transfer.write(data)
         self._uncounted_bytes += len(data)
@@ -296,7 +301,8 @@ class _StoredFile:
     async def flush(self) -> None:
         """Wait for the main process, too: a client takes the answer for a sign that the file can be published."""
         received_bytes, self._uncounted_bytes = self._uncounted_bytes, 0
-        await _reply_to(self._exchange, messages.COUNT, received_bytes)
+        if self.position:  # before the first byte, it has just answered
+            await _reply_to(self._exchange, messages.COUNT, received_bytes)
 
     async def commit(self) -> str | None:
         return await _reply_to(self._exchange, messages.COMMIT, self._uncounted_bytes) or None

@@ -6,6 +6,7 @@ from typing import Any
 
 from pyalluxio.errors import AlreadyExists
 from pyalluxio.ufs import ConditionFailed, CreateOptions
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.worker.ufs.publishing import Publication
 from pyalluxio.worker.ufs.ufs_mounts import Mount, is_same_path
 from pyalluxio.worker.uploads.transfer import Destination, Transfer
@@ -41,6 +42,10 @@ class UfsFile:
     @property
     def position(self) -> int:
         return 0 if self._upload is None else self._upload.transfer.position
+
+    @property
+    def digest(self) -> Digest | None:
+        return None if self._upload is None else self._upload.transfer.digest
 
     async def upload(self) -> Upload:
         """Return the upload, which the first call begins."""

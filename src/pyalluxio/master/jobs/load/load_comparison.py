@@ -17,6 +17,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol
 
+from pyalluxio.crc import joined
 from pyalluxio.errors import AlluxioError, NotLeader, Status
 from pyalluxio.fairness.token_bucket import TokenBucket
 from pyalluxio.journal.entries import PERSISTED
@@ -32,7 +33,6 @@ from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.interface import UfsChecksums
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.md5_check import OBJECT_BYTES_MAX
-from pyalluxio.wire.blocks.checksums import joined
 
 log = logging.getLogger(__name__)
 
