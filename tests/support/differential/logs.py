@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import os
 from collections import Counter
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from io import FileIO
 
@@ -51,7 +52,8 @@ class Logs:
         if step.call in ("line", "sync", "reopen") or not log.exists():
             self._log(step)
         elif step.call in ("rotate", "rotate_and_create", "compress"):
-            place.rename(client, LOG, rotated := f"{LOG}.{step.number}")
+            with self._while_others_store(step):
+                place.rename(client, LOG, rotated := f"{LOG}.{step.number}")
             if step.call == "compress":  # by a client without a logger: on its own mount, the lines would vanish
                 self._cast_adrift()
                 self._compressed[rotated] = self._take(rotated)
@@ -60,7 +62,25 @@ class Logs:
                 place.append(client, LOG, b"")
                 log.touch()
         else:
-            self._empty(step)
+            with self._while_others_store(step):
+                self._empty(step)
+            self._note_emptied(client)
+
+    @contextlib.contextmanager
+    def _while_others_store(self, step: Step) -> Iterator[None]:
+        """Let every second rotation race with the loggers of the other mounts."""
+
+        def store(mount: str) -> None:
+            for _ in range(2):
+                self._write_line(mount)
+                os.fsync(self._loggers[mount][0])
+
+        others = [mount for mount in self._loggers if mount != step.client and step.number % 2]
+        with ThreadPoolExecutor(len(MOUNTS)) as threads:
+            results = [threads.submit(outcome, store, mount) for mount in others]
+            yield
+        for result in results:
+            self._place.compare("racing sync", result.result(), None, step)
 
     def _take(self, name: str) -> bytes:
         """Read and delete a file. Unlike `gzip`, lose no line that is stored in between."""
@@ -128,6 +148,9 @@ class Logs:
             os.truncate(place.on(client) / LOG, 0)
         else:
             place.write(client, LOG, b"")
+
+    def _note_emptied(self, client: str) -> None:
+        place = self._place
         if client not in MOUNTS:
             self._cast_adrift()
         place.allow(Allowed.UNSTORED)
