@@ -161,7 +161,7 @@ def pin_released_when_complete() -> list[Change]:
     return [(WritersPins, "_judged", judged)]
 
 
-@mutant(ONLY_COPY, "kill_some_worker", run=Crowded)
+@mutant(ONLY_COPY, "kill_some_worker", calls=("write_stream",), run=Crowded)
 def pins_forgotten_at_restart() -> list[Change]:
     """A writer's pin is only kept in memory."""
     real = BlockFiles.create_temporary
@@ -259,7 +259,7 @@ class Interrupted(Cluster):
                     self.after(0.0, self.faults.kill, self.leader().process)
 
 
-@mutant(f"{LEFT_IN_BUCKET}|is persisted and has|does not find", run=Interrupted)
+@mutant(f"{LEFT_IN_BUCKET}|is persisted and has|does not find|{BROKEN_PROMISE}", run=Interrupted)
 def intent_not_completed() -> list[Change]:
     """A new leader drops the changes that its predecessor has begun in the bucket."""
     return [(WholeChanges, "_resume", WholeChanges._forget)]
@@ -480,7 +480,7 @@ def abandoned_file_completed() -> list[Change]:
     return [(AsyncFileWriter, "__aexit__", leave), (DiscardOnError, "on_close", lambda self: OnClose.COMPLETE)]
 
 
-@mutant(f"{BROKEN_PROMISE}|{ONLY_COPY}", "ambush_message", "ambush_process")
+@mutant(f"{BROKEN_PROMISE}|{ONLY_COPY}", "ambush_message", "ambush_process", calls=("write_stream",))
 def failed_commit_ignored() -> list[Change]:
     """A streamed file is completed although a worker has not committed its block."""
     real = _Replica.commit
