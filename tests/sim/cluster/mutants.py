@@ -29,10 +29,10 @@ from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness import max_ages
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
-from pyalluxio.master.ops import conflicts, delete, lost_files, older_version, rename
+from pyalluxio.master.ops import complete_file, conflicts, delete, lost_files, older_version, rename
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.state.inode_tree import inode as inode_of
-from pyalluxio.master.state.tx import INTENTS
+from pyalluxio.master.state.tx import BLOCKS, INTENTS
 from pyalluxio.ufs import ABSENT, Condition
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.gen.file_system_master_pb2 import ASYNC_THROUGH
@@ -480,16 +480,20 @@ def abandoned_file_completed() -> list[Change]:
     return [(AsyncFileWriter, "__aexit__", leave), (DiscardOnError, "on_close", lambda self: OnClose.COMPLETE)]
 
 
-@mutant(f"{BROKEN_PROMISE}|{ONLY_COPY}", "ambush_message", "ambush_process", calls=("write_stream",))
+@mutant(f"{BROKEN_PROMISE}|{ONLY_COPY}", "ambush_message", "lose_messages", calls=("write_stream",))
 def failed_commit_ignored() -> list[Change]:
-    """A streamed file is completed although a worker has not committed its block."""
-    real = _Replica.commit
+    """A streamed file is completed although a worker has not committed its block; the leader accepts that."""
+    real, real_length = _Replica.commit, complete_file._length
+
+    def length(context: Any, inode: Any, request: Any) -> int:
+        committed = [block_id for block_id in inode.block_ids if context.tx.get(BLOCKS, block_id) is not None]
+        return real_length(context, replace(inode, block_ids=committed), request)
 
     async def commit(self: _Replica) -> None:
         with suppress(AlluxioError):
             await real(self)
 
-    return [(_Replica, "commit", commit)]
+    return [(_Replica, "commit", commit), (complete_file, "_length", length)]
 
 
 @mutant(BROKEN_PROMISE)
