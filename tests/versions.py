@@ -26,8 +26,8 @@ ROOT = Path(__file__).resolve().parents[1]
 FOLDER = ROOT / "build/versions"
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 STEP_TIMEOUT_S = 900
-# Tools that run no tests. grpcio-tools would also rule out the lowest grpcio and protobuf.
-UNUSED_TOOLS = re.compile(r"grpcio-tools|import-linter|mkdocs|ruff|uv\b")
+# Tools that the parts of `make full` do not need here. grpcio-tools would also rule out the lowest grpcio and protobuf.
+UNUSED_TOOLS = re.compile(r"grpcio-tools|mkdocs|ruff|uv\b")
 # Flask refuses the lowest click and jinja2, and datasets refuses each new fsspec for a while.
 OVERRIDDEN = ("click", "jinja2", "fsspec")
 RESOLUTIONS = {"lowest": "lowest-direct", "newest": "highest"}
