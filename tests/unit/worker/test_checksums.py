@@ -491,23 +491,17 @@ async def test_blocks_of_released_versions_are_adopted(tmp_path: Path, sample: P
     blocks.close()
 
 
-async def test_a_file_is_not_written_through_from_a_damaged_block(
-    workers: Workers, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The worker takes its bytes from the client's unfinished block, which has no stored checksums yet."""
+async def test_a_damaged_stream_leaves_neither_its_file_nor_its_block(workers: Workers) -> None:
+    """A carried block is committed before the end of its stream."""
     worker = await workers.add(has_block=False)
-    monkeypatch.setattr(worker.blocks, "is_unfinished_in_memory", lambda block_id: True)
-    block = await LocalBlockWriter.open(
-        worker.channel, A, tier=0, medium="", pin=False, space=Space(100), limits=LIMITS, count=lambda _: None
-    )
-    await block.write(memoryview(CONTENT))
-    flip(next(worker.folder.glob(".tmp_blocks/*/*")), 7)
     command = ufs_file_command(ufs_path=f"{worker.ufs}/new", mount_id=MOUNT_ID, owner="", group="", mode=0o644)
     file = await RemoteWriter.open(worker.channel, command, LIMITS)
-    with pytest.raises(Unavailable, match=f"block {A} were damaged"):
-        await file.copy(memoryview(CONTENT), A, 0)
-    block.cancel()
-    assert not (worker.ufs / "new").exists()
+    await file.confirm(30, beginsBlock=pb.WriteRequestCommand(id=A))
+    await file.write(memoryview(CONTENT))
+    file._crc ^= 1
+    with pytest.raises(Unavailable, match="were damaged"):
+        await file.confirm(30, endsBlock=True)
+    assert not (worker.ufs / "new").exists() and not worker.committed
 
 
 async def test_a_block_that_is_cached_again_has_its_new_checksums(

@@ -339,12 +339,14 @@ class CreateLocalBlockRequest(_message.Message):
     def __init__(self, block_id: _Optional[int] = ..., tier: _Optional[int] = ..., space_to_reserve: _Optional[int] = ..., only_reserve_space: _Optional[bool] = ..., cleanup_on_failure: _Optional[bool] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., plannedBytes: _Optional[int] = ..., fileBytes: _Optional[int] = ..., refusedBytes: _Optional[int] = ..., checksums: _Optional[bytes] = ..., uploadsEarly: _Optional[bool] = ...) -> None: ...
 
 class CreateLocalBlockResponse(_message.Message):
-    __slots__ = ("path", "takesChecksums")
+    __slots__ = ("path", "isSource", "takesChecksums")
     PATH_FIELD_NUMBER: _ClassVar[int]
+    ISSOURCE_FIELD_NUMBER: _ClassVar[int]
     TAKESCHECKSUMS_FIELD_NUMBER: _ClassVar[int]
     path: str
+    isSource: bool
     takesChecksums: bool
-    def __init__(self, path: _Optional[str] = ..., takesChecksums: _Optional[bool] = ...) -> None: ...
+    def __init__(self, path: _Optional[str] = ..., isSource: _Optional[bool] = ..., takesChecksums: _Optional[bool] = ...) -> None: ...
 
 class RemoveBlockRequest(_message.Message):
     __slots__ = ("block_id",)
