@@ -164,6 +164,7 @@ class Requests:
         if node is not None and node.shown_bytes is not None:
             await self._show_growth(node)
         if node is not None:
+            self.kernel_cache.note_lookup(node, request.pid)
             return self._entry(node)
         valid_s = self._tree.options.negative_timeout
         if valid_s and not self._tree.options.local_locks:

@@ -7,6 +7,9 @@ given, and a grant expires everything that was learned before the lock's last re
 Expiring attributes has a side effect: the kernel ignores the replies for that node that are under way, and a read that
 has waited for one goes on with the old length. So attributes are never cached, and hence never expired, for a node
 whose length the kernel may have wrong (`Node.was_resized`).
+
+A thread renews a known name without the directory's lock, whenever it next runs after the reply. That can undo an
+expiry. So the name that each thread has renewed last is compared with the cluster, and removed if it is wrong.
 """
 
 from __future__ import annotations
@@ -25,6 +28,8 @@ from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.refusals import Refused
 
 RETRY_S = 0.2
+# The last renewals of so many threads are kept, each for so long beyond the timeouts.
+RENEWALS_MAX, RENEWAL_LAG_S = 256, 30.0
 
 
 class KernelCache:
@@ -39,12 +44,22 @@ class KernelCache:
         self._tree = tree
         self.missing = MissingNames(tree.options.negative_timeout)
         self.expire: Callable[[int], None] = lambda _: None
-        self.drop_names: Callable[[Sequence[Name]], Awaitable[bool]] = lambda _: asyncio.sleep(0, True)
+        self.drop_names: Callable[[Sequence[Name], bool], Awaitable[bool]] = lambda *_: asyncio.sleep(0, True)
         self.can_expire_names: Callable[[], bool] = lambda: True
+        self._renewals: dict[int, tuple[Node, float]] = {}  # by thread, the oldest first
         options = tree.options
         self._longest_s = KERNEL_LAG_S + max(
             options.attr_timeout, options.entry_timeout, options.negative_timeout, options.open_timeout
         )
+
+    def note_lookup(self, node: Node, pid: int) -> None:
+        """Note the reply that a thread is about to get. Threads of other namespaces all have the id 0."""
+        if node.lookups > 0:
+            renewals, key = self._renewals, pid or -node.id
+            renewals.pop(key, None)
+            renewals[key] = node, monotonic()
+            if len(renewals) > RENEWALS_MAX:
+                del renewals[next(iter(renewals))]
 
     def lend_name(self, node: Node) -> float:
         """Return for how long the kernel may remember a node's name, and note that it does."""
@@ -78,11 +93,25 @@ class KernelCache:
     async def drop_outdated(self) -> None:
         """Make the kernel forget what is older than that change. It first waits for changes in these directories."""
         tree, missing, now_s = self._tree, self.missing, monotonic()
+        since_s = now_s - self._longest_s - RENEWAL_LAG_S
+        renewed = {node for node, replied_s in self._renewals.values() if replied_s > since_s}
         if now_s < tree.outdated_s + self._longest_s:
             names = missing.outdated(now_s)
             await self._drop(tree.nodes, tree.outdated_s, names)
             for name in filter(missing.is_outdated, names):  # the others were looked up again meanwhile
                 missing.remove(name)
+        await self._remove_wrong(renewed)
+
+    async def _remove_wrong(self, renewed: set[Node]) -> None:
+        await asyncio.gather(*(self._confirm(node) for node in renewed if node.known_s <= self._tree.outdated_s))
+        wrong, names = {node for node in renewed if not node.has_name}, []
+        for node in wrong:
+            if (parent := node.last_parent) is not None and node.lookups > 0 and not node.is_deleted:
+                successor = parent.children.get(node.name)
+                if successor is None or not _may_be_in_use(successor):
+                    names.append((parent.id, node.name.encode()))
+        await self._drop_names(names, removes=True)
+        self._renewals = {key: each for key, each in self._renewals.items() if each[0] not in wrong}
 
     async def drop_successor(self, node: Node) -> None:
         """After a node has stored changes, expire the other node to which its name leads by now, if there is one."""
@@ -102,22 +131,31 @@ class KernelCache:
         if not self.can_expire_names():
             named = {node: cached for node, cached in named.items() if not await self._must_keep_name(node)}
         names = [*missing, *((node.last_parent.id, node.name.encode()) for node in named if node.last_parent)]
-        with contextlib.suppress(TimeoutError):  # they have expired by themselves
-            async with asyncio.timeout(self._longest_s):
-                while names and not await self.drop_names(names):  # noqa: ASYNC110 - no event reports that
-                    await asyncio.sleep(RETRY_S)
+        await self._drop_names(names, removes=False)
         for node, cached in named.items():
             if node.cached_name is cached:
                 node.cached_name = None
+
+    async def _drop_names(self, names: Sequence[Name], *, removes: bool) -> None:
+        with contextlib.suppress(TimeoutError):  # they have expired by themselves
+            async with asyncio.timeout(self._longest_s):
+                while names and not await self.drop_names(names, removes):  # noqa: ASYNC110 - no event reports that
+                    await asyncio.sleep(RETRY_S)
 
     async def _must_keep_name(self, node: Node) -> bool:
         """Return whether a name may be in use, and is still right.
 
         Before Linux 6.2, a dropped name counts as deleted: `getcwd` fails there, and mounts below it are detached.
         """
-        if node.attributes.kind != stat.S_IFDIR and not node.handles:
-            return False
+        return _may_be_in_use(node) and await self._confirm(node)
+
+    async def _confirm(self, node: Node) -> bool:
+        """Return whether a node still has its name."""
         with contextlib.suppress(AlluxioError, Refused):
             async with self._tree.gate.using(node):
                 await self._tree.make_current(node)
         return node.has_name
+
+
+def _may_be_in_use(node: Node) -> bool:
+    return node.attributes.kind == stat.S_IFDIR or node.handles > 0

@@ -60,11 +60,15 @@ class Invalidation:
         """Put a few bytes into the page cache, which makes the file at least that long; return whether that is done."""
         return await self._notify(protocol.NOTIFY_STORE, protocol.STORE_OUT.pack(node_id, offset, len(data)) + data)
 
-    async def drop_names(self, names: Sequence[tuple[int, bytes]]) -> bool:
-        """Have names, each with the node id of its directory, looked up again; return whether that is done."""
+    async def drop_names(self, names: Sequence[tuple[int, bytes]], removes: bool) -> bool:
+        """Have names, each with the node id of its directory, looked up again; return whether that is done.
+
+        removes  they count as deleted, and no reply that is under way can renew them
+        """
+        flags = 0 if removes else protocol.EXPIRE_ONLY
         for start in range(0, len(names), NAMES_AT_ONCE):
             bodies = (
-                protocol.INVAL_ENTRY_OUT.pack(parent_id, len(name), protocol.EXPIRE_ONLY) + name + b"\0"
+                protocol.INVAL_ENTRY_OUT.pack(parent_id, len(name), flags) + name + b"\0"
                 for parent_id, name in names[start : start + NAMES_AT_ONCE]
             )
             if not await self._notify(protocol.NOTIFY_INVAL_ENTRY, *bodies):
