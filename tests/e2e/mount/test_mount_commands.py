@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import configparser
 import os
+import shlex
 import signal
 import socket
 import subprocess
@@ -59,6 +60,16 @@ def test_a_mount_is_listed_and_unmounted_unless_it_is_in_use(host: Host) -> None
         assert "is in use" in host.run("alluxio fuse unmount 'a folder'", code=1)
     host.run("alluxio fuse unmount 'a folder'")
     assert (host.folders(), mount.process.is_alive()) == ([], False)
+
+
+def test_unmount_reports_a_copy_in_another_namespace(host: Host) -> None:
+    """The namespace of a test keeps no such copy, or it would disturb the other mounts of its machine."""
+    mount = host.mount()
+    with host.start(shlex.join(mounted.HOLDER)) as test, host.start("unshare --mount sh -c 'echo; cat'") as other:
+        assert all(each.stdout is not None and each.stdout.readline() == "\n" for each in (test, other))
+        assert "still used elsewhere" in host.run(f"alluxio fuse unmount --wait 1 {mount.folder}", code=1)
+        mounted.finish(other)
+        assert mount.process.wait(60)
 
 
 def test_a_crashed_mount_is_reported_and_replaced(host: Host, fs: FileSystem) -> None:

@@ -29,6 +29,8 @@ ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = shlex.join([sys.executable, "-P", "-m", "pyalluxio"])
 Run = Callable[[str], str]
 _UNSHARE = ("unshare", "--mount", "--propagation", "private")
+# A new namespace has copies of the machine's mounts, which would keep their processes running after an unmount.
+HOLDER = (*_UNSHARE, "sh", "-c", f"umount --all --lazy --no-canonicalize --types {mount_table.TYPE}; echo; exec cat")
 
 
 def why_impossible() -> str | None:
@@ -140,8 +142,7 @@ def finish(process: subprocess.Popen[str], *, code: int = 0, timeout_s: float = 
 def host(folder: Path, client: Mapping[str, str]) -> Iterator[Host]:
     """Make the namespace; at the end kill the processes of its mounts, with which it disappears."""
     folder.mkdir(parents=True, exist_ok=True)
-    command = [*_UNSHARE, "sh", "-c", "echo; exec cat"]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+    with subprocess.Popen(HOLDER, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout is not None and holder.stdout.readline()
         made = Host(folder.resolve(), client, holder.pid)
         try:
