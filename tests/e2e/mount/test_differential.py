@@ -54,11 +54,26 @@ PROGRAMS = {
         for shared in ("", "python line, A sync, B sync,")
         for rotation in ("A truncate", "python empty", "python rotate", "B compress")
     ],
+    "a logger outlasts the next file at its name": [
+        group("log", f"C sync, {rotation}, C {removal}, C line, C sync")
+        for rotation in ("B rotate_and_create", "C line, python empty")
+        for removal in ("delete", "replace", "rotate")
+    ],
     "the last close of a new file wins": [
         group("unlocked", "A overlap a, A overlap b, A overlap c, A overlap d"),
         Group("unlocked", [Step("A", "overlap", size=LARGE_BYTES)]),
     ],
 }
+ROTATING_BEFORE_DELETIONS = """
+from pyalluxio.client.path_calls import PathCalls
+
+async def delete(fs, path, usual=PathCalls.delete):
+    await fs.rename(path, path + ".1")
+    await fs.write_bytes(path, b"")
+    await usual(fs, path)
+
+PathCalls.delete = delete
+"""
 # The groups and calls of random programs, and a difference that they show on mounts of release 0.4.
 FAULTS_OF_0_4 = {
     "short read": (["counter"] * 8, "get set", "^get: b"),
@@ -125,6 +140,43 @@ def test_logrotate_loses_no_line(site: Site, tmp_path: Path, mount: str, way: st
     whole = b"".join(gzip.decompress(data) if name.endswith(".gz") else data for name, data in files.items() if data)
     assert sorted(whole.split()) == [b"accepted", b"later", b"stored"]
     assert {b"stored", b"later"} & {*files["job.log"].split()} == {b"later"}
+
+
+def test_a_log_that_is_rotated_during_its_deletion_keeps_its_lines(site: Site, tmp_path: Path) -> None:
+    """The rotation comes after the mount's last look at the name."""
+    (tmp_path / "sitecustomize.py").write_text(ROTATING_BEFORE_DELETIONS)
+    folder, place = site.host.new_folder(), Place(site)
+    site.host.run(f"PYTHONPATH={tmp_path} alluxio fuse mount /data {folder}")
+    path = site.host.seen_here(folder) / place.name / "job.log"
+    with FileIO(path, "a") as log:
+        log.write(b"before ")
+        path.unlink()
+        log.write(b"after")
+    assert place.stored() == {"job.log.1": b"before after"}
+
+
+@pytest.mark.parametrize("name", ["job.log.1", "job.log"], ids=["renamed", "replaced"])
+def test_a_rotated_log_keeps_its_lines_after_an_upgrade(site: Site, name: str) -> None:
+    """The new process knows neither that the descriptor appends, nor that the masters can."""
+    mount, place = site.host.mount("entry_timeout=600", "/data"), Place(site)
+    with FileIO(path := mount.here / place.name / "job.log", "a") as log:
+        site.host.run(f"alluxio fuse upgrade {mount.folder}")
+        if name != path.name:
+            place.rename("python", "job.log", name)
+        place.write("python", "job.log", b"")
+        path.unlink()
+        log.write(b"after")
+    assert place.stored() == {name: b"after"}
+
+
+def test_a_log_that_its_own_mount_deletes_stays_deleted(site: Site) -> None:
+    place = Place(site)
+    with FileIO(place.on("C") / "job.log", "a+") as log:
+        log.write(b"before ")
+        place.unlink("C", "job.log")
+        log.write(b"after")
+        assert os.pread(log.fileno(), 99, 0) == b"before after"
+    assert place.stored() == {}
 
 
 def test_cp_copies_a_file_that_was_replaced_earlier(site: Site, tmp_path: Path) -> None:

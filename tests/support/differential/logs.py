@@ -61,6 +61,8 @@ class Logs:
             if step.call == "rotate_and_create":
                 place.append(client, LOG, b"")
                 log.touch()
+        elif step.call in ("delete", "replace"):
+            self._remove(step)
         else:
             with self._while_others_store(step):
                 self._empty(step)
@@ -81,6 +83,23 @@ class Logs:
             yield
         for result in results:
             self._place.compare("racing sync", result.result(), None, step)
+
+    def _remove(self, step: Step) -> None:
+        """Delete the file at the log's name, or rename an empty one onto it."""
+        place, log = self._place, self._place.local / LOG
+        client = step.client if step.client in MOUNTS else "python"
+        if self._has_log(client) and client not in self._adrift:  # its lines would vanish, so it first gets rotated
+            self._run_step(step._replace(client="python", call="rotate_and_create"))
+        if step.call == "delete":
+            place.unlink(client, LOG)
+        else:
+            place.write(client, "next", b"")
+            place.rename(client, "next", LOG)
+        self._cast_adrift()
+        self._note_emptied(client)
+        log.rename(log.with_name(f"removed.{step.number}"))  # it collects the lines that are still due
+        if step.call == "replace":
+            log.touch()
 
     def _take(self, name: str) -> bytes:
         """Read and delete a file. Unlike `gzip`, lose no line that is stored in between."""

@@ -11,12 +11,13 @@ CLIENTS = (*MOUNTS, "python", "s3")
 _OF_FILES = "write write read read append patch truncate unlink rename publish list copy overlap create"
 _OF_LOCKED = "get get set set add cut watch keep"
 _OF_DESCRIPTORS = "open open pread pread pwrite ftruncate close"
+_OF_ROTATIONS = "rotate rotate_and_create compress delete replace empty truncate ftruncate burst"
 # By the kind of group; a repeated call is more frequent.
 CALLS = {
     "locked": f"{_OF_FILES} {_OF_LOCKED} {_OF_DESCRIPTORS} mkdir rmdir point point link stat stat chmod walk",
     "counter": _OF_LOCKED,
     "unlocked": _OF_FILES,
-    "log": "line line line line sync reopen rotate rotate_and_create compress empty truncate ftruncate burst",
+    "log": f"line line line line line sync reopen {_OF_ROTATIONS}",
     "race": "write write publish read append create mkdir count",
 }
 _NAMES = {"locked": ("a", "b", "d", "e", "d/a", "d/b", "e/a"), "unlocked": ("a", "b", "c"), "race": ("a", "b")}

@@ -108,7 +108,8 @@ class MasterClient:
     ) -> None:
         self.suspect_after_s = suspect_after_s
         self.finder = finder
-        self.keeps_permissions = False  # the leader of the last creation passes them on to new versions of a file
+        # Whether the leader of the last creation passes them on to new versions of a file; None before the first one.
+        self.keeps_permissions: bool | None = None
         self.policy = policy or RetryPolicy()
         self._options = options
         self._clock = clock

@@ -96,6 +96,7 @@ class Files:
         self.cached_reads = CachedReads()
         self.lockers: set[int] = set()  # the handles that have asked for a lock
         self._appending: set[int] = set()  # the handles that were opened with O_APPEND
+        self._restored: set[int] = set()  # the writers of the mount's last process, whose flags are unknown
         self._locked_empty: set[Node] = set()  # open files that were incomplete when their lock was granted
 
     async def open(self, node: Node, flags: int, pid: int) -> int:
@@ -142,7 +143,7 @@ class Files:
         Otherwise a logger that opens its file again would get the old one.
         """
         tree, draft = self._tree, self._drafts.get(node)
-        if draft is not None and draft.only_appends and tree.fs.context.master.keeps_permissions:
+        if draft is not None and draft.only_appends and tree.fs.context.master.keeps_permissions is not False:
             origin_id, path = node.attributes.origin_id, tree.nodes.find_path(node)
             status = None if path is None else await tree.status(path)
             is_rotated = status is None or status.origin_id != node.attributes.version.origin_id
@@ -179,8 +180,11 @@ class Files:
             raise
 
     def _is_open_log(self, node: Node, draft: Draft) -> bool:
-        is_appended_to = draft.only_appends or any(self._handles[each].node is node for each in self._appending)
-        return (is_appended_to or self.is_log(node)) and draft.may_be_stored_early
+        return self._is_appended_to(node, draft) and draft.may_be_stored_early
+
+    def _is_appended_to(self, node: Node, draft: Draft) -> bool:
+        has_flag = any(self._handles[each].node is node for each in self._appending)
+        return has_flag or draft.only_appends or self.is_log(node)
 
     async def _catch_up_log(self, node: Node, draft: Draft) -> None:
         """Bring a log that is about to be truncated to its latest version. Raises ESTALE if it has left its path."""
@@ -220,6 +224,7 @@ class Files:
         """Take over a handle of the mount's last process. Its file is opened again by its first read."""
         draft = self._draft(node) if writes else None
         if draft is not None:
+            self._restored.add(handle_id)
             draft.writers += 1
             draft.state.is_published |= is_published
         reading = Reading(self._tree, node, follows=draft is None)
@@ -527,6 +532,18 @@ class Files:
         detached = (each for each in self._drafts if each.parent is None and each is not node)
         return [each for each in detached if (each.last_parent, each.name, each.attributes.origin_id) == place]
 
+    async def confirm_logs(self, parent: Node, name: str) -> None:
+        """Before a name is removed, take it from the open logs that have left it: the kernel may not have asked."""
+        for node in filter(self._follows_rotation, parent.at(name)):
+            if not rotation.is_file_of(node, await self._tree.status(self._tree.path_in(parent, name))):
+                self._tree.nodes.detach(node)
+
+    def _follows_rotation(self, node: Node) -> bool:
+        draft = self._drafts.get(node)
+        if draft is None or (node.is_dirty and not draft.only_appends):
+            return False
+        return self._is_appended_to(node, draft) or any(self._handles[one].node is node for one in self._restored)
+
     @contextlib.asynccontextmanager
     async def deleting(self, parent: Node, name: str) -> AsyncIterator[None]:
         """Let descriptors of a file outlive its name, which the body removes from the cluster."""
@@ -537,7 +554,7 @@ class Files:
 
     @contextlib.asynccontextmanager
     async def _deleting(self, node: Node) -> AsyncIterator[None]:
-        draft = None
+        draft, is_log = None, self._follows_rotation(node)
         if node.handles:
             # The deleting user may not be allowed to read the file.
             openers = (each.user for each in self._handles.values() if each.node is node)
@@ -545,9 +562,9 @@ class Files:
                 draft = self._draft(node)
             await draft.keep_here()
         yield
-        node.is_deleted = True
+        node.is_deleted = not (is_log and await rotation.has_escaped(self._tree, node))
         self._tree.nodes.detach(node)
-        if draft is not None:
+        if draft is not None and node.is_deleted:
             await draft.deleted()
 
     async def close(self, *, is_unused: bool, unmounted_s: float | None) -> None:
@@ -683,6 +700,7 @@ class Files:
         node, reading, _, user, *_ = handle = self._handles.pop(handle_id)
         self.lockers.discard(handle_id)
         self._appending.discard(handle_id)
+        self._restored.discard(handle_id)
         node.readers -= handle.draft is None
         if node.former is not None:
             node.former.note_close(handle_id)

@@ -23,6 +23,7 @@ from pyalluxio.fuse.kernel.connection import Handler
 from pyalluxio.fuse.kernel.protocol import NUMBER, Op, Request
 from pyalluxio.fuse.kernel.refusals import Refused, errno_of
 from pyalluxio.fuse.ops.names import existing_name
+from pyalluxio.fuse.write import rotation
 
 CREATING = frozenset({Op.CREATE, Op.MKDIR})
 _HARMLESS = CREATING | {Op.OPEN, Op.OPENDIR, Op.RELEASE, Op.RELEASEDIR, Op.FLUSH, Op.FSYNC, Op.SETATTR}
@@ -59,7 +60,7 @@ async def _delete(tree: Tree, usual: Handler, request: Request) -> bytes:
         except (AlluxioError, OSError) as error:
             if errno_of(error) != errno.ENOENT:  # else the first call has reached the master only now
                 raise
-    _note_deleted(tree, parent, name)
+    await _note_deleted(tree, parent, name)
     parent.changed_s = monotonic()
     return b""
 
@@ -79,7 +80,7 @@ async def _rename(tree: Tree, usual: Handler, request: Request) -> bytes:
             failure = error
     if not await _has(tree, new_parent, new, node):
         raise failure
-    _note_deleted(tree, new_parent, new)
+    await _note_deleted(tree, new_parent, new)
     tree.nodes.rename(node, new_parent, new)
     parent.changed_s = new_parent.changed_s = node.known_s = monotonic()
     return b""
@@ -104,7 +105,7 @@ async def _has(tree: Tree, parent: Node, name: str, node: Node) -> bool:
     return status is not None and status.file_id == node.attributes.file_id
 
 
-def _note_deleted(tree: Tree, parent: Node, name: str) -> None:
+async def _note_deleted(tree: Tree, parent: Node, name: str) -> None:
     for node in parent.at(name):
-        node.is_deleted = True
+        node.is_deleted = not (node.handles > node.readers and await rotation.has_escaped(tree, node))
         tree.nodes.detach(node)

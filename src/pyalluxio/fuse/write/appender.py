@@ -191,7 +191,8 @@ class Appender:
             self._renamed_to = status.path
             return status
         self._renamed_to = None
-        if (status := await tree.status(self._path())) is None and tree.fs.context.master.keeps_permissions:
+        may_append = tree.fs.context.master.keeps_permissions is not False
+        if (status := await tree.status(self._path())) is None and may_append:
             if tree.options.whole_appends or await tree.status(paths.parent(self._path())) is None:
                 raise replaced(node.name)
             with contextlib.suppress(FileIncomplete):

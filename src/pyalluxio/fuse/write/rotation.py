@@ -10,7 +10,7 @@ import contextlib
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.errors import NotDirectory, NotFound, PermissionDenied
+from pyalluxio.errors import AlluxioError, NotDirectory, NotFound, PermissionDenied
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
@@ -47,6 +47,14 @@ async def find_renamed(tree: Tree, node: Node, file_id: int) -> FileInfo | None:
             if not has_more:
                 break
     return None
+
+
+async def has_escaped(tree: Tree, node: Node) -> bool:
+    """After a deletion at a node's name, return whether another client had renamed its file just before."""
+    try:
+        return await find_renamed(tree, node, node.attributes.file_id) is not None
+    except AlluxioError:
+        return True  # in doubt, further lines are stored
 
 
 async def _path_of(tree: Tree, file_id: int) -> str:
