@@ -176,6 +176,9 @@ def test_a_folder_keeps_its_settings_in_a_wider_storage() -> None:
         planned("s3://b/a,b/c", whole, is_read_only=False)
     with pytest.raises(AlluxioError, match="kms applies to all of s3://b:"):
         planned("s3://b/c", whole, kms="2")
+    with pytest.raises(AlluxioError, match="--name other applies to all of s3://b:"):
+        planned("s3://b/c", whole, name="other")
+    assert planned("s3://b/a,b", whole, name="mine").named.path == "/mine/a,b", "the first command can be repeated"
     with pytest.raises(AlluxioError, match="another kms"):
         planned("s3://b/", part, planned("s3://b/c", kms="2").storage)
 

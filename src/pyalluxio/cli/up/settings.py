@@ -66,6 +66,8 @@ def _same(request: Request, before: Storage, prepare: Prepare) -> Plan:
 
 def _folder(request: Request, whole: Storage, prepare: Prepare) -> Plan:
     given, path = _given(whole, request), whole.path_of(request.uri)
+    if request.name not in (None, whole.path.split("/")[1]):
+        raise InvalidArgument(f"--name {request.name} applies to all of {whole}: name that instead of its folder.")
     for key, value in request.options.items():
         if key not in AGES and whole.options.get(key, "") != value:
             raise InvalidArgument(f"{key} applies to all of {whole}: name that instead of its folder.")
