@@ -23,11 +23,12 @@ AS_OF, WRITTEN = "s3_as_of", b"written"
 
 KEPT_HEADERS = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 USER_PREFIX = "x-amz-meta-"
-# Names of user metadata with a checksum, time or length of the content, such as rclone's `md5chksum` and `mtime`. Words
-# that may mean something else, as in `batch-size` or `git-hash`, count only alone or for "content" and "file".
+# Names of user metadata with a checksum, time or length of the content, such as rclone's `md5chksum` and `mtime`. The
+# whole name must say so: `batch-size`, `git-sha1` and `modified-by` mean something else.
 _OF_CONTENT = re.compile(
-    r"md5|sha[-_]?(1|224|256|384|512)|crc[-_]?(32|64)|checksum|mtime|modified|modification|^(s3cmd|mc)-attrs$"
-    r"|(^|(content|file|compressed)[-_]?)(hash|digest|etag|size|length)$"
+    r"(s3cmd|mc)-attrs|(.*(content|file|compressed)[-_]?)?((x|s3b|src|original|object|last|date)[-_]?)*"
+    r"((md5|sha[-_]?(1|224|256|384|512)|crc[-_]?(32c?|64(nvme)?)|(check|chk)sum|hash|digest|etag|size|length"
+    r"|mtime|modified|modification)[-_]?)+(sum|hex|base64|b64|at|on|date|time|timestamp|millis|ms|ns)?"
 )
 _HEADER_NAME = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+")
 _HEADER_VALUE = re.compile("[\t -~\x80-\xff]*")
@@ -77,7 +78,7 @@ def for_new_content(xattr: Mapping[str, bytes], *, is_append: bool) -> dict[str,
     kept = {
         name: value
         for name, value in headers_of({HEADERS: xattr[HEADERS]}).items()
-        if not _OF_CONTENT.search(name.removeprefix(USER_PREFIX)) and (is_append or name != "content-encoding")
+        if not _OF_CONTENT.fullmatch(name.removeprefix(USER_PREFIX)) and (is_append or name != "content-encoding")
     }
     others = {name: value for name, value in xattr.items() if name != HEADERS}
     return others | ({HEADERS: json.dumps(kept).encode()} if kept else {})
