@@ -277,6 +277,7 @@ class Requests:
             uid if fields & protocol.SET_UID else None,
             gid if fields & protocol.SET_GID else None,
             modified_ns if fields & protocol.SET_MTIME and not fields & protocol.SET_SIZE else None,
+            is_now=bool(fields & protocol.SET_MTIME_NOW),
         )
         node = self._nodes[request.node_id] if wanted.size_bytes is None else self._node(request.node_id, stat.S_IFREG)
         try:

@@ -21,7 +21,7 @@ from tests.support.waiting import wait_until
 pytestmark = [pytest.mark.e2e, mounted.needs_fuse]
 
 OF_CONTENT = dict.fromkeys(("mtime", "md5chksum", "sha256", "s3cmd-attrs", "file-size"), "1600000000")
-OF_FILE = {"team": "data", "batch-size": "8", "git-hash": "abc"}
+OF_FILE = {"team": "data", "batch-size": "8", "git-hash": "abc", "git-sha1": "abc", "modified-by": "ann"}
 
 
 class Site(NamedTuple):
@@ -95,12 +95,13 @@ def test_times_advance_at_every_interface(site: Site, s3: S3Server) -> None:
             found.append(site.spec.modified(f"/{site.bucket}/{key}").timestamp())
         return found
 
-    markers = ("job/_SUCCESS", "job/_OWN")
+    markers = ("job/_SUCCESS", "job/_OWN", "job/_TOUCHED", "job/_EMPTIED")
     for key in ("lib/one.py", markers[0]):
         s3.put(site.bucket, key, b"")
     site.endpoint.put_object(Bucket=site.bucket, Key=markers[1], Body=b"")
     site.fs.list_status(f"/{site.bucket}", sync_interval_ms=0)
-    site.host.run("ls now/lib")
+    site.host.run("ls now/lib && cd now/job && touch _TOUCHED && : > _EMPTIED && : > _EMPTIED")
+    wait_until(lambda: set(markers) <= set(s3.keys(site.bucket)), 60, "the uploads")
     before = times()
     wait_until(lambda: time.time() > max(before) + 3, 60, "a later time in the bucket")
     for key in ("lib/two.py", *markers):

@@ -6,7 +6,8 @@ The cluster has no symbolic links, its modes have nine bits, and its clients can
     fuse.sticky    only their owners may delete the entries of this directory; the master enforces that
     fuse.lineage   of a version that a mount has made by changing a file in place: the id of that file's first version
     fuse.mtime     nanoseconds since the epoch. For a directory `@` and the master's own time follow: the value is void
-                   once that time has changed, which it does with the directory's entries.
+                   once that time has changed, which it does with the directory's entries. For a file, a bare `@`
+                   follows if the program asked for "now": any later write of its object ends such a time.
 """
 
 from __future__ import annotations
@@ -144,9 +145,11 @@ class Attributes(Struct, array_like=True, gc=False):
             if getattr(self, name) == getattr(before, name):
                 setattr(self, name, getattr(theirs, name))
 
-    def mtime_value(self, modified_ns: int) -> bytes:
+    def mtime_value(self, modified_ns: int, *, is_now: bool = False) -> bytes:
         """Return the value of `MTIME` for a time."""
-        return (f"{modified_ns}@{self.modified_ms}" if self.kind == stat.S_IFDIR else str(modified_ns)).encode()
+        if self.kind == stat.S_IFDIR:
+            return b"%d@%d" % (modified_ns, self.modified_ms)
+        return (b"%d@" if is_now else b"%d") % modified_ns
 
     def is_continued_by(self, now: Attributes) -> bool:
         """Return whether a later status of the same path is that of this file with further bytes."""

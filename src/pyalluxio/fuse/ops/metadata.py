@@ -37,6 +37,7 @@ class Wanted(NamedTuple):
     uid: int | None
     gid: int | None
     modified_ns: int | None
+    is_now: bool = False  # the program named no time, as `touch` does
 
 
 class Metadata:
@@ -60,7 +61,7 @@ class Metadata:
             if wanted.mode is not None:
                 facts.set_mode(wanted.mode)
             if wanted.modified_ns is not None:
-                facts.xattr = {**facts.xattr, MTIME: facts.mtime_value(wanted.modified_ns)}
+                facts.xattr = {**facts.xattr, MTIME: facts.mtime_value(wanted.modified_ns, is_now=wanted.is_now)}
 
         async with self._tree.gate.using(node):
             if wanted.size_bytes is not None:

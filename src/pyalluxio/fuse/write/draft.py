@@ -691,7 +691,7 @@ class Draft:
             if self.state.is_new:
                 await self._commit()
             elif await self.merge_attributes() and self._unchanged.is_complete:
-                facts.xattr = {MTIME: facts.mtime_value(facts.modified_ns), **facts.xattr}
+                facts.xattr = {MTIME: facts.mtime_value(facts.modified_ns, is_now=True), **facts.xattr}
                 await changes.apply(tree, tree.nodes.path(node), self._unchanged, facts)
         except (AlluxioError, OSError) as error:
             if not (isinstance(error, NotFound) or is_stale(error)):

@@ -16,8 +16,9 @@ from pyalluxio.master.state.mount_table import is_local
 from pyalluxio.master.state.object_times import ROUNDING_MS, known_upto_ms, stored_at_ms
 
 SET_ON_MOUNT = "fuse.mtime"
-# A bucket whose clock is ahead makes every write look like a rewrite, and a time that a program has set must survive
-# that. S3 refuses requests beyond this difference.
+SET_TO_NOW = b"@"  # ends the value if the program named no time
+# A bucket whose clock is ahead makes every write look like a rewrite, and a time that a program has named must
+# survive that. S3 refuses requests beyond this difference.
 SKEW_MAX_MS = 15 * 60_000
 
 
@@ -45,9 +46,9 @@ def adopt_time(context: OpContext, inode: Inode, object_ms: int) -> None:
         context.emit_from_storage(_stored_at(inode, object_ms))
         return
     context.emit_from_storage(UpdateInodeEntry(id=inode.id, last_modification_time_ms=object_ms))
-    if SET_ON_MOUNT in (inode.xattr or ()):
+    if inode.xattr and SET_ON_MOUNT in inode.xattr:
         own_ms = max(own_ms, stored_at_ms(inode.xattr) or inode.last_modified_ms)
-        if object_ms > own_ms + SKEW_MAX_MS:
+        if inode.xattr[SET_ON_MOUNT].endswith(SET_TO_NOW) or object_ms > own_ms + SKEW_MAX_MS:
             strategy = XAttrStrategy.DELETE_KEYS
             context.emit(UpdateInodeEntry(id=inode.id, xattr={SET_ON_MOUNT: b""}, xattr_update_strategy=strategy))
         else:  # for the next rewrite: the file's time no longer says when the cluster wrote it

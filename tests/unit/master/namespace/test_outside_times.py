@@ -93,7 +93,8 @@ async def test_a_file_follows_a_rewrite_with_the_same_content(finder: str, tmp_p
 
 
 @pytest.mark.parametrize("write", ["upload", "rename", "rename of the folder", "by an older release"])
-async def test_own_writes_keep_the_time_and_later_ones_do_not(write: str) -> None:
+@pytest.mark.parametrize("is_named", [True, False])
+async def test_own_writes_keep_the_time_and_later_ones_do_not(write: str, is_named: bool) -> None:
     """`make` and `rsync` would take a file for changed a minute after it was stored or moved."""
     bucket, path = MemoryBucket(["d/f"]), "/d/f"
     async with bucket.disk().master() as master:
@@ -101,7 +102,7 @@ async def test_own_writes_keep_the_time_and_later_ones_do_not(write: str) -> Non
         if write == "upload":
             file_id = (await master.create(path := "/d/g", write_type=ASYNC_THROUGH)).fileId
             await master.complete(path)
-        await master.set(path, xattr={"fuse.mtime": b"7"})
+        await master.set(path, xattr={"fuse.mtime": b"7" if is_named else b"7@"})
         before_ms = await time_of(master, path)
         master.clock.ms += HOUR_MS
         if write == "upload":
@@ -121,4 +122,4 @@ async def test_own_writes_keep_the_time_and_later_ones_do_not(write: str) -> Non
             master.clock.ms = own_ms + later_ms + 60_000
             info = await master.status(path)
             seen.append((info.lastModificationTimeMs, "fuse.mtime" in info.xattr))
-        assert seen == [(before_ms, True), (own_ms + 600_000, True), (own_ms + 1_200_000, False)]
+        assert seen == [(before_ms, True), (own_ms + 600_000, is_named), (own_ms + 1_200_000, False)]
