@@ -43,6 +43,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.hits import hit_log
 from pyalluxio.worker.leases import renewals
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
+from pyalluxio.worker.uploads import early_uploads
 from tests.sim.cluster.bucket import SCHEME
 from tests.sim.cluster.disks import SimThreads, WorkerDisk
 from tests.sim.cluster.process import CURRENT, Process, current
@@ -104,6 +105,7 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (session, "os", StandIn(os, getpid=lambda: 1)),
         (listener, "_listeners", _SetOfProcess()),
         (read_links, "_ALL", set()),
+        (early_uploads, "START_BYTES", 100_000),  # files and parts are small here
         (read_links, "_links_max", lambda: read_links.LINKS_MAX),
         (open_files, "limit", lambda: 1 << 30),  # above all simulated descriptors
         (read_link.ReadLink, "__hash__", serial),
