@@ -205,6 +205,9 @@ class UfsWriter(ABC):
     async def write(self, data: bytes | memoryview) -> None:
         """Append; the caller may reuse `data` after the call."""
 
+    def watch_parts(self, on_begun: Callable[[str], None]) -> None:  # noqa: B027 - most stores have no parts
+        """Report the id of each upload in parts before its first part, for `ObjectUfs.drop_parts`. Call it first."""
+
     def use_parts(self, part_bytes: int) -> None:  # noqa: B027 - most stores have no parts
         """Upload in parts of this size if possible, even a single one: the hash depends on them. Call it first."""
 

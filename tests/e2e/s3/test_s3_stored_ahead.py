@@ -99,12 +99,14 @@ def test_a_bucket_gets_one_upload_at_the_final_key(s3: Any, fs: FileSystem) -> N
         bucket = service.new_bucket()
         fs.mount("/cloud", f"s3://{bucket}/", properties=service.options)
         named = upload(s3, "cloud", "d/k", PARTS)
-        assert (service.unfinished_uploads(bucket), service.keys(bucket)) == (["d/k"], [])
+        wait_until(lambda: service.unfinished_uploads(bucket) == ["d/k"])
+        assert service.keys(bucket) == []
         s3.complete_multipart_upload(**named)
         assert (content(service.client, bucket, "d/k"), service.unfinished_uploads(bucket)) == (WHOLE, [])
 
         named = upload(s3, "cloud", "d/k", {1: PARTS[2], 2: PARTS[1]})
-        assert service.unfinished_uploads(bucket) == [], "the key that it will be stored under is not known yet"
+        wait_until(lambda: service.unfinished_uploads(bucket) == ["d/k"])
+        assert content(service.client, bucket, "d/k") == WHOLE
         s3.complete_multipart_upload(**named)
         assert content(service.client, bucket, "d/k") == content(s3, "cloud", "d/k") == PARTS[2] + PARTS[1]
 

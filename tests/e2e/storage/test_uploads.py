@@ -163,6 +163,27 @@ def test_a_discarded_file_leaves_the_old_version_and_no_parts(front, write_type)
     assert front.content("f") == b"old"
 
 
+def test_a_file_that_is_deleted_under_its_writer_leaves_no_parts(front):
+    with pytest.raises(AlluxioError), front.fs.open(f"/{front.name}/f", "wb") as file:
+        write_two_parts(front, file)
+        front.fs.delete(f"/{front.name}/f")
+    wait_until(lambda: not front.service.unfinished_uploads(front.name), 60, "the end of its upload")
+
+
+def test_limits_and_metrics_cover_the_serving_processes(front):
+    """Operators would see no request and no wait for any but the smallest files."""
+
+    def total(name):
+        ports = [worker.properties["alluxio.worker.web.port"] for worker in front.servers.workers]
+        pages = [urlopen(f"http://127.0.0.1:{port}/metrics/prometheus/", timeout=30).read().decode() for port in ports]
+        return sum(float(line.split()[-1]) for page in pages for line in page.splitlines() if line.startswith(name))
+
+    limit = front.service.options | {"alluxio.underfs.bandwidth.max": "2MB"}
+    front.fs.mount("/limited", f"s3://{front.service.new_bucket()}/", properties=limit)
+    front.fs.write_bytes("/limited/f", DATA[: 5 * MB], write_type="THROUGH")
+    assert total("alluxio_ufs_limit_wait_seconds_total") > 1
+
+
 def test_a_refused_part_fails_the_write_with_its_reason(front):
     front.service.put(front.name, "f", b"old")
     front.recorder.answer(
@@ -202,5 +223,4 @@ def test_an_asynchronous_file_outlives_the_process_that_uploads_it(front):
     front.fs.write_bytes(f"/{front.name}/f", DATA, write_type="MUST_CACHE")
     front.fs.persist(f"/{front.name}/f", wait_s=120)
     assert front.content("f") == DATA
-    # Only a rule of the bucket removes the parts of a killed process.
-    front.service.client.abort_multipart_upload(Bucket=front.name, Key="f", UploadId=killed[0])
+    assert killed

@@ -205,7 +205,7 @@ async def running_worker(
         for block in made:
             await commit(block)
 
-    hosts = TransferHosts(mount_info, None, partial(metrics.add, BYTES_WRITTEN_PER_UFS))
+    hosts = TransferHosts(mounts, partial(metrics.add, BYTES_WRITTEN_PER_UFS))
     uploader = Uploader(blocks, mounts, metrics, ChannelOptions(user="tester"), hosts.anywhere)
     service = BlockWorkerService(
         blocks,

@@ -44,7 +44,7 @@ def pool_of_one(hits: SharedHits | None = None) -> ServingPool:
     return ServingPool(
         1,
         settings,
-        Lender([], NO_STREAMS, NO_STREAMS, pytest.fail, hits=hits, hosts=TransferHosts(None, None, None)),
+        Lender([], NO_STREAMS, NO_STREAMS, pytest.fail, hits=hits, hosts=TransferHosts(None, None)),
         CallTimes(),
         dict,
     )  # type: ignore[arg-type]

@@ -210,6 +210,11 @@ class PersistQueue:
             if turn is not None:
                 yield turn
 
+    def last_worker_of(self, file_id: int) -> int | None:
+        """Return the worker to which a file was assigned last."""
+        task = self._task(file_id)
+        return None if task is None else task.ordered_from
+
     def offer(self, file_id: int, worker_id: int) -> None:
         """Offer a file to a worker that can write it, at its next call."""
         task = self._task(file_id)

@@ -656,6 +656,8 @@ class Persistence:
             return able
         if with_all and all(one not in self._asked_ms and self._is_python(one) for one in with_all):
             return set()  # one of them is about to ask; if they are silent, no peer could read them either
+        if inode.id in self._reasons:  # its worker may be unable to reach a peer
+            return self._reading_peers - {self._queue.last_worker_of(inode.id)} or self._reading_peers
         return next(filter(None, map(self._reading_peers.intersection, holders)), self._reading_peers)
 
     def _is_able(self, worker_id: int, inode: Inode) -> bool:

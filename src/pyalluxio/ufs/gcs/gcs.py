@@ -12,7 +12,7 @@ from functools import cache, partial
 from typing import Any
 
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import UfsError
+from pyalluxio.errors import AlluxioError, UfsError
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.gcs.credentials import fetch_token, hidden_from_obstore
 from pyalluxio.ufs.gcs.kms_upload import KmsUpload
@@ -110,6 +110,12 @@ class GcsObjects(ObstoreObjects):
         self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
     ) -> UfsWriter:
         return GcsWriter(self, self._keys, key, attributes)
+
+    async def abort_upload(self, key: str, upload_id: str) -> None:
+        try:
+            await self._keys.send("DELETE", key, {"uploadId": upload_id})
+        except AlluxioError as error:
+            log.warning("Parts of %s stay in the bucket %s until a rule removes them: %s", key, self._bucket, error)
 
     async def create_grown(
         self, key: str, length_bytes: int | None, attributes: Attributes, old_hash: str

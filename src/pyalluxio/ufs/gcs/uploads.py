@@ -6,12 +6,11 @@ Source:   https://cloud.google.com/storage/docs/multipart-uploads
 from __future__ import annotations
 
 import base64
-import logging
 from typing import Any, Protocol
 from xml.sax.saxutils import escape
 
 from pyalluxio.crc import joined
-from pyalluxio.errors import AlluxioError, UfsError
+from pyalluxio.errors import UfsError
 from pyalluxio.retry import Retry
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.gcs.requests import GcsRequests
@@ -22,8 +21,6 @@ from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
 from pyalluxio.ufs.objects.obstore_objects import CONDITIONAL_RETRIES, UPLOADED_BYTES, upload_timeout_s
 from pyalluxio.ufs.objects.parted_writer import GROWING, PartedWriter
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
-
-log = logging.getLogger(__name__)
 
 PARTS_MAX = 10_000
 
@@ -36,6 +33,7 @@ class Bucket(Protocol):
     async def put(
         self, key: str, data: bytes, *, condition: Condition | None, attributes: Attributes
     ) -> str | None: ...
+    async def abort_upload(self, key: str, upload_id: str) -> None: ...
     async def compare_instead(self, key: str, condition: Condition) -> None: ...
     async def hash_of_upload(self, key: str, length_bytes: int, crc32c: int) -> str | None: ...
 
@@ -56,7 +54,10 @@ class GcsWriter(PartedWriter):
         await self._bucket.limiter.send("POST")
         headers = headers_of(self._attributes)
         begun = await self._requests.post(self._key, {"uploads": ""}, "InitiateMultipartUploadResult", headers=headers)
-        self._upload = {"uploadId": begun.findtext("UploadId") or ""}
+        if not (upload_id := begun.findtext("UploadId")):  # requests without it would change the object itself
+            raise UfsError(f"The service has begun the upload of {self._key} without an id. Check its address.")
+        self._upload = {"uploadId": upload_id}
+        self._on_begun(upload_id)
 
     async def _send_part(self, number: int, part: UploadBuffer) -> str:
         self._length_bytes += part.length
@@ -90,11 +91,8 @@ class GcsWriter(PartedWriter):
     async def abort(self) -> None:
         await super().abort()
         upload, self._upload = self._upload, {}
-        try:
-            if upload:
-                await self._requests.send("DELETE", self._key, upload)
-        except AlluxioError as error:
-            log.warning("Parts of %s stay in its bucket until a rule removes them: %s", self._key, error)
+        if upload:
+            await self._bucket.abort_upload(self._key, upload["uploadId"])
 
 
 def headers_of(attributes: Attributes) -> dict[str, str]:

@@ -364,6 +364,10 @@ class ObjectUfs(Ufs):
             return await self._objects.create_grown(key, options.length_bytes, kept, options.extended_hash)
         return await self._objects.create(key, options.length_bytes, kept)
 
+    async def drop_parts(self, path: str, upload_id: str) -> None:
+        """Abort an upload whose writer has ended with its process."""
+        await self._objects.abort_upload(key_of(path), upload_id)
+
     async def has_encryption_key(self, path: str) -> bool:
         return await self._objects.has_encryption_key(key_of(path))
 

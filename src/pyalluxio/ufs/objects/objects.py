@@ -173,6 +173,9 @@ class Objects(ABC):
         await writer.keep_encryption(old_hash)
         return writer
 
+    async def abort_upload(self, key: str, upload_id: str) -> None:  # noqa: B027 - Azure drops unused blocks itself
+        """Drop the parts of an upload; a failure is only logged, since something else failed before."""
+
     async def has_encryption_key(self, key: str) -> bool:
         """Return whether an object names a KMS key or an encryption scope, which a new one need not get."""
         return False

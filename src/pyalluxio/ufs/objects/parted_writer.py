@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import abstractmethod
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from pyalluxio.errors import InvalidArgument
@@ -82,6 +82,10 @@ class PartedWriter(UfsWriter):
         self._beginning: asyncio.Task[None] | None = None
         self._in_order = asyncio.Lock()
         self._sending: set[asyncio.Task[None]] = set()  # a part that has failed stays here
+        self._on_begun: Callable[[str], None] = lambda upload_id: None
+
+    def watch_parts(self, on_begun: Callable[[str], None]) -> None:
+        self._on_begun = on_begun
 
     @abstractmethod
     async def _begin_upload(self) -> None:

@@ -231,6 +231,7 @@ class S3Writer(PartedWriter):
         if source is None or (source.length_bytes, source.content_hash) != (length_bytes, content_hash):
             return 0
         upload_id = await objects.begin_upload(self._key, self._attributes)
+        self._on_begun(upload_id)
         copy = functools.partial(_copy_part, objects, source, self._key, upload_id)
         ranges = enumerate(cut.ranges(count * cut.first_bytes), start=1)
         try:
@@ -263,6 +264,7 @@ class S3Writer(PartedWriter):
             self._upload_id = await self._objects.begin_summed_upload(self._key, self._attributes)
         if self._upload_id is None:
             self._upload_id, self._sums = await self._objects.begin_upload(self._key, self._attributes), None
+        self._on_begun(self._upload_id)
 
     async def _send_part(self, number: int, part: UploadBuffer) -> str:
         summed = {} if self._sums is None else {"ChecksumCRC32C": self._sums.add(part)}

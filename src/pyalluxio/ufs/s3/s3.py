@@ -742,7 +742,6 @@ class S3Objects(ObstoreObjects):
             log.warning("%s is stored in the bucket %s, but may lack its tags: %s", key, self._bucket, error)
 
     async def abort_upload(self, key: str, upload_id: str) -> None:
-        """Drop an upload; a failure is only logged, since something else failed before."""
         try:
             await self.ask("abort_multipart_upload", key, Key=key, UploadId=upload_id)
         except AlluxioError as error:

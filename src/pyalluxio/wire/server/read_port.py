@@ -349,6 +349,8 @@ class ReadLink:
     def _login_ended(self, error: AlluxioError) -> None:
         # The logins of a stopping worker end with its serving processes, while this reply still has its time.
         if not self._port.is_stopping:
+            if self in self._port.calls:  # its writer would take a closed link for a dead worker
+                self._end(error.status, str(error))
             self.drop("its login has ended")
 
     # --- replies that wait ------------------------------------------------------------------------------------------

@@ -93,7 +93,7 @@ class Lender:
             await self._store(exchange, call, self._hosts)
         elif subject == messages.TRANSFERS and self._hosts is not None:
             await self._hosts.keep(exchange, *unpacked(await _next(exchange)))
-        elif subject == messages.LEADER and self._hosts is not None:
+        elif subject == messages.MOUNT and self._hosts is not None:
             exchange.post(await self._hosts.answer(await _next(exchange)))
         elif subject == messages.MEND:
             await self._reads.mend(*unpacked(await _next(exchange)))

@@ -8,7 +8,7 @@
     HITS     see `hit_sharing`
     WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
     STORE    S: its pid, command   M: the number of a transfer S: COUNT or COPY  M: nothing  …  S: COMMIT  M: a hash
-    TRANSFERS, LEADER  see `transfers`
+    TRANSFERS, MOUNT  see `transfers`
     MEND     S: block id, start, end                           M ends the exchange when these bytes are mended
     LOGIN    M: an empty message, once it knows the login; S cancels the exchange when the login ends
     WHO      M: the identity of a channel, if it knows one; M ends the exchange when the login ends
@@ -30,7 +30,7 @@ from pyalluxio.wire.server.handlers import Call
 
 READ, PART, PATH, WRITE, UPKEEP = "read", "part", "path", "write", "upkeep"
 LOGIN, WHO, MEND, RIGHT, HITS, SILENT = "login", "who", "mend", "right", "hits", "silent"
-STORE, TRANSFERS, LEADER, COUNT, COPY = "store", "transfers", "leader", "count", "copy"
+STORE, TRANSFERS, MOUNT, COUNT, COPY = "store", "transfers", "mount", "count", "copy"
 RESERVE, CLEAR, CHUNK, COMMIT, DISCARD = "reserve", "clear", "chunk", "commit", "discard"
 
 

@@ -3,11 +3,15 @@
 A serving process begins one exchange for all of them. The main process then calls their methods by name:
 
     M: number, user, method, arguments [+ descriptor]      S: number, position, digest, result or error
-                                                           S: URI, bytes written          for the metrics
+                                                           S: bytes and requests, for the metrics
+                                                           S: number, the id of its upload in parts
 
 A transfer exists from its `open` to its `abort`, which also cancels a call that is still running. The bytes of a
 client's stream never cross this link: its serving process writes them to the transfer itself. Messages are pickled,
 so errors keep their classes; both sides are the same program.
+
+The main process grants the limits of mounts, and aborts the uploads of a process that has ended, whose parts would else
+be billed forever.
 """
 
 from __future__ import annotations
@@ -18,21 +22,23 @@ import logging
 import os
 import pickle
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.obs.request_id import count_for, current_user
 from pyalluxio.ufs import Condition, CreateOptions
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.limits import REQUESTS, UNLIMITED, Limiter, limits_of
+from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.disk.block_io import ReadFile, failed
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link, Message
 from pyalluxio.worker.serving.messages import LentFile, opening, packed
-from pyalluxio.worker.ufs.allowances import AskLeader
 from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
 from pyalluxio.worker.uploads.transfer import CountSent, Destination, LocalTransfer, Transfer
 
@@ -44,6 +50,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 COUNTED_BYTES = 8 << 20  # are reported at a time
+DROP_WITHIN_S = 3.0
 CLOSE_WITHIN_S = 1.5  # less than the main process waits for the end of this one
 
 
@@ -63,16 +70,25 @@ class _Outcome(NamedTuple):
     result: Any
 
 
+class _Counts(NamedTuple):
+    bytes_by_uri: dict[str, int]
+    requests: dict[str, int]
+
+
+class _Parts(NamedTuple):
+    number: int
+    upload_id: str
+
+
 # --- in the main process --------------------------------------------------------------------------------------------
 
 
 class TransferHosts:
-    """The serving processes that take transfers, and the answers to what their storages ask of the leader."""
+    """The serving processes that take transfers; `close` it after they have ended."""
 
-    def __init__(
-        self, mount_info: Callable[[int], Awaitable[MountInfo]], take_allowance: AskLeader, count_sent: CountSent
-    ) -> None:
-        self._questions: dict[str, Callable[[Any], Awaitable[Any]]] = {"mount": mount_info, "allowance": take_allowance}
+    def __init__(self, mounts: UfsMounts, count_sent: CountSent) -> None:
+        self._mounts = mounts
+        self._dropping: set[asyncio.Task[None]] = set()
         self._count_sent = count_sent
         self._hosts: dict[int, tuple[Exchange, dict[int, RemoteTransfer]]] = {}  # by process id
         self._numbers = itertools.count(1)
@@ -94,23 +110,52 @@ class TransferHosts:
         exchange.post(b"")
         try:
             while (message := await exchange.receive()) is not None:
-                if not isinstance(news := pickle.loads(message.payload), _Outcome):
-                    self._count_sent(*news)
+                if isinstance(news := pickle.loads(message.payload), _Counts):
+                    self._count(news)
                 elif news.number in transfers:
                     transfers[news.number].take(news)
         finally:
             del self._hosts[pid]
             for transfer in transfers.values():
                 transfer.lose()
+                if transfer.upload_id:
+                    self._dropping.add(task := asyncio.create_task(self._drop_parts(transfer)))
+                    task.add_done_callback(self._dropping.discard)
 
     async def answer(self, question: bytes) -> bytes:
-        """Ask the leader for a storage of a serving process."""
-        name, argument = pickle.loads(question)
-        return pickle.dumps(await self._questions[name](argument))
+        """Return the record of a mount, or wait for a part of one of its limits."""
+        mount_id, user, is_bytes, amount = pickle.loads(question)
+        if not amount:
+            return pickle.dumps(await self._mounts.ask_master(mount_id))
+        count_for(user)
+        limiter = (await self._mounts.get(mount_id)).limiter
+        await (limiter.transfer(amount) if is_bytes else limiter.request())
+        return pickle.dumps(None)
+
+    async def close(self) -> None:
+        if self._dropping:
+            await asyncio.wait(self._dropping, timeout=DROP_WITHIN_S)
+
+    def _count(self, counts: _Counts) -> None:
+        for uri, length_bytes in counts.bytes_by_uri.items():
+            self._count_sent(length_bytes, uri)
+        for kind, count in counts.requests.items():
+            REQUESTS[kind] += count
+
+    async def _drop_parts(self, transfer: RemoteTransfer) -> None:
+        mount_id, path, *_ = transfer.destination
+        try:
+            if isinstance(ufs := (await self._mounts.get(mount_id)).ufs, ObjectUfs):
+                await ufs.drop_parts(path, transfer.upload_id)
+        except AlluxioError as error:
+            log.warning("Parts of %s stay in its bucket until a rule removes them: %s", path, error)
 
 
 class RemoteTransfer(Transfer):
     """A transfer in a serving process. After a cancelled call it can only be aborted."""
+
+    destination: Destination
+    upload_id = ""  # of its parts in a bucket
 
     def __init__(self, number: int, exchange: Exchange, of_process: dict[int, RemoteTransfer]) -> None:
         self.number = number
@@ -121,6 +166,7 @@ class RemoteTransfer(Transfer):
         of_process[number] = self
 
     async def open(self, destination: Destination) -> bool:
+        self.destination = destination
         return bool(await self._call("open", destination))
 
     async def write(self, data: bytes | memoryview) -> None:
@@ -150,13 +196,17 @@ class RemoteTransfer(Transfer):
         return await self._call("close", condition=condition) or None
 
     async def abort(self) -> None:
-        try:
-            if self._method not in ("", "abort"):
-                await self._call("abort")
-        finally:
+        if not self._method:
             self._of_process.pop(self.number, None)
+        elif self._method != "abort" and not self.is_lost:
+            await self._call("abort")
 
-    def take(self, outcome: _Outcome) -> None:
+    def take(self, outcome: _Outcome | _Parts) -> None:
+        if isinstance(outcome, _Parts):
+            self.upload_id = outcome.upload_id
+            return
+        if outcome.method == "abort" and not self.is_lost:
+            del self._of_process[self.number]
         if outcome.method == self._method and self._result is not None and not self._result.done():
             self.position, self.digest = outcome.position, outcome.digest
             self._result.set_result(outcome.result)
@@ -194,7 +244,7 @@ class HostedTransfers:
     def __init__(self, link: Link, conf: Configuration | None, peer_options: Callable[[], ChannelOptions]) -> None:
         self._link = link
         self._peer_options = peer_options
-        self._mounts = UfsMounts(lambda id_: self._ask("mount", id_), conf, lambda one: self._ask("allowance", one))
+        self._mounts = _BorrowedMounts(link, conf)
         self._transfers: dict[int, Transfer] = {}
         self._calls: dict[int, asyncio.Task[None]] = {}  # the latest of each transfer
         self._uncounted: Counter[str] = Counter()
@@ -213,7 +263,8 @@ class HostedTransfers:
         while (message := await self._exchange.receive()) is not None:
             order: _Order = pickle.loads(message.payload)
             if order.method == "open":
-                self._transfers[order.number] = LocalTransfer(self._mounts, self._peer_options, self._count)
+                on_parts = partial(self._report_parts, order.number)
+                self._transfers[order.number] = LocalTransfer(self._mounts, self._peer_options, self._count, on_parts)
             carrying_out = self._carry_out(order, message.descriptor, open_lent, self._calls.get(order.number))
             self._calls[order.number] = asyncio.create_task(carrying_out)
 
@@ -258,13 +309,48 @@ class HostedTransfers:
             self._report_counts()
 
     def _report_counts(self) -> None:
-        while self._uncounted:
-            uri, length_bytes = self._uncounted.popitem()
-            self._exchange.post(pickle.dumps((length_bytes, uri)))
+        if self._uncounted or any(REQUESTS.values()):
+            self._exchange.post(pickle.dumps(_Counts(dict(self._uncounted), REQUESTS)))
+            self._uncounted.clear()
+            REQUESTS.update(dict.fromkeys(REQUESTS, 0))
 
-    async def _ask(self, name: str, argument: Any) -> Any:
-        with closing(self._link.begin(opening(messages.LEADER, Call(ANONYMOUS)))) as exchange:
-            exchange.post(pickle.dumps((name, argument)))
-            reply = await exchange.receive()
-            assert reply is not None, "the main process replies or fails"
-            return pickle.loads(reply.payload)
+    def _report_parts(self, number: int, upload_id: str) -> None:
+        self._exchange.post(pickle.dumps(_Parts(number, upload_id)))
+
+
+class _BorrowedMounts(UfsMounts):
+    """Mounts whose records and limits are those of the main process."""
+
+    def __init__(self, link: Link, conf: Configuration | None) -> None:
+        super().__init__(partial(_ask, link), conf)
+        self._link = link
+
+    def _limiter(self, mount_id: int, info: MountInfo) -> Limiter:
+        if self._conf is None:
+            return UNLIMITED
+        requests_per_s, bytes_per_s, _ = limits_of(info.properties, self._conf)
+        return Limiter(
+            [_BorrowedAllowance(self._link, mount_id, False)] if requests_per_s else [],
+            [_BorrowedAllowance(self._link, mount_id, True)] if bytes_per_s else [],
+        )
+
+
+class _BorrowedAllowance(NamedTuple):
+    link: Link
+    mount_id: int
+    is_bytes: bool
+
+    def spend(self, amount: int) -> None:
+        raise AssertionError("no request of an upload is urgent")
+
+    async def take(self, user: str, amount: int) -> None:
+        await _ask(self.link, self.mount_id, user, self.is_bytes, amount)
+
+
+async def _ask(link: Link, mount_id: int, user: str = "", is_bytes: bool = False, amount: int = 0) -> Any:
+    """See `TransferHosts.answer`."""
+    with closing(link.begin(opening(messages.MOUNT, Call(ANONYMOUS)))) as exchange:
+        exchange.post(pickle.dumps((mount_id, user, is_bytes, amount)))
+        reply = await exchange.receive()
+        assert reply is not None, "the main process replies or fails"
+        return pickle.loads(reply.payload)

@@ -35,7 +35,11 @@ class Mount(Struct, frozen=True):
 
     uri: str
     ufs: Ufs
-    is_limited: bool = False
+    limiter: Limiter = UNLIMITED
+
+    @property
+    def is_limited(self) -> bool:
+        return self.limiter.is_limited
 
     def block_path(self, block_id: int) -> str:
         """Return the path of a block that did not fit into any worker."""
@@ -93,7 +97,7 @@ class UfsMounts:
         ask_allowance: AskLeader | None = None,
     ) -> None:
         self._ask_allowance = ask_allowance
-        self._ask_master = ask_master
+        self.ask_master = ask_master
         self._conf = conf
         self._mounts: dict[int, Mount] = {}
         self._locks: dict[int, asyncio.Lock] = {}
@@ -106,11 +110,11 @@ class UfsMounts:
         async with self._locks.setdefault(mount_id, asyncio.Lock()):
             mount = self._mounts.get(mount_id)
             if mount is None:
-                info = await self._ask_master(mount_id)
+                info = await self.ask_master(mount_id)
                 if not info.uri:
                     raise NotFound(f"Mount {mount_id} no longer exists: it was unmounted.")
-                limiter = self._limiter(info)
-                mount = Mount(info.uri, limited(self._open(mount_id, info), limiter), limiter.is_limited)
+                limiter = self._limiter(mount_id, info)
+                mount = Mount(info.uri, limited(self._open(mount_id, info), limiter), limiter)
                 self._mounts[mount_id] = mount
         self._locks.pop(mount_id, None)
         return mount
@@ -119,7 +123,7 @@ class UfsMounts:
         """Return whether the readers of a mount may have to wait for its limits; raises as `get`."""
         return (await self.get(mount_id)).is_limited
 
-    def _limiter(self, info: MountInfo) -> Limiter:
+    def _limiter(self, mount_id: int, info: MountInfo) -> Limiter:
         if self._ask_allowance is None or self._conf is None:
             return UNLIMITED
         ask, (requests_per_s, bytes_per_s, _) = self._ask_allowance, limits_of(info.properties, self._conf)
@@ -130,7 +134,7 @@ class UfsMounts:
 
     def _open(self, mount_id: int, info: MountInfo) -> Ufs:
         async def ask() -> MastersFolder:
-            return (await self._ask_master(mount_id)).folder
+            return (await self.ask_master(mount_id)).folder
 
         storage = ufs.open(info.uri, dict(info.properties), self._conf)
         if isinstance(storage, LocalUfs):

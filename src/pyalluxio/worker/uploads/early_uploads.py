@@ -32,6 +32,7 @@ START_BYTES = PART_BYTES
 IDLE_S = 300.0
 # A file that has not grown is looked at again after a quarter of that time, within these bounds.
 PAUSE_S_MIN, PAUSE_S_MAX = 0.02, 1.0
+CHECK_S = 2.0  # between the questions whether a finished file still exists
 CLOSE_WITHIN_S = 3.0
 
 
@@ -135,7 +136,7 @@ class EarlyUploads:
 
     async def _follow(self, file_id: int, file: _Followed) -> bool:
         """Upload what arrives; return True when the upload is wanted, and False if it is of no use."""
-        store, grown_s = self._blocks.store, now_s()
+        store, grown_s, asked_s = self._blocks.store, now_s(), now_s()
         while not file.is_wanted.is_set():
             is_committed = store.committed(file.first_block_id) is not None
             if now_s() - grown_s > IDLE_S or not (is_committed or store.temporary(file.first_block_id)):
@@ -144,6 +145,10 @@ class EarlyUploads:
                 self._on_committed()
                 if file.upload is None:
                     return False
+                if now_s() - max(grown_s, asked_s) > CHECK_S:
+                    info, asked_s = await self._place_of(file_id), now_s()
+                    if info is None or info.ufsPath != file.upload.destination.path:
+                        return False
             number, begin = divmod(file.upload.transfer.position, file.block_bytes) if file.upload else (0, 0)
             block_id = BlockId(file.first_block_id + number)
             with ExitStack() as opened:

@@ -70,7 +70,15 @@ class LocalTransfer(Transfer):
     _writer: UfsWriter
     _ufs: Ufs
 
-    def __init__(self, mounts: UfsMounts, peer_options: Callable[[], ChannelOptions], count_sent: CountSent) -> None:
+    def __init__(
+        self,
+        mounts: UfsMounts,
+        peer_options: Callable[[], ChannelOptions],
+        count_sent: CountSent,
+        on_parts: Callable[[str], None] | None = None,
+    ) -> None:
+        """on_parts  see `UfsWriter.watch_parts`"""
+        self._on_parts = on_parts
         self._mounts = mounts
         self._peer_options = peer_options
         self._count_sent = count_sent
@@ -84,6 +92,8 @@ class LocalTransfer(Transfer):
         self._writer = await mount.ufs.create(destination.path, destination.options)
         self._ufs, self._uri, self._is_open = mount.ufs, mount.uri, True
         self.digest = Digest() if mount.ufs.is_object_store else None
+        if self._on_parts is not None:
+            self._writer.watch_parts(self._on_parts)
         if destination.part_bytes is not None:
             self._writer.use_parts(destination.part_bytes)
         return self._writer.is_beside

@@ -143,6 +143,8 @@ class Audited:
             gone = self._permissions(message.alluxioPath) if handler.method.name == "Unmount" else None
             if handler.method.name == "CreateFile":  # the record shows the new file's owner and mode
                 request.options.mayBeDeferred = request.options.mayAwaitPublication = False
+            if handler.method.name == "CompleteFile" and not request.options.HasField("ufsLength"):
+                request.options.ClearField("nextRename")  # the writer then sends Rename, which gets its record
             if handler.method.name == "GetStatus" and message.options.takesContent:
                 message.options.takesContent = False  # likewise
                 request = message.SerializeToString() if type(request) is bytes else message
