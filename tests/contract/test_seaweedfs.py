@@ -136,13 +136,21 @@ async def test_the_first_listing_is_complete(s3: S3Server, odd: OddService, trai
             assert found == [at for at in positions if at > after and (recursive or "/" not in at[:-1])]
 
 
-async def test_emptied_folders_hide_no_files(store: Ufs, s3: S3Server, bucket: str) -> None:
+@pytest.mark.parametrize("first", ["status", "may_exist", "tree"])
+async def test_emptied_folders_hide_no_files(
+    store: Ufs, s3: S3Server, odd: OddService, bucket: str, first: str
+) -> None:
     """Without a delimiter they use up the page, which then is empty and claims to be the last."""
     s3.put(bucket, "d/z/f")
     for number in range(5):
         s3.put(bucket, f"d/{number}/f")
         s3.client.delete_object(Bucket=bucket, Key=f"d/{number}/f")
-    assert await store.status("/d") is not None and await store.may_exist("/d")
+    hide_name(odd)
+    if first == "tree":
+        assert "d/z/f" in [at async for page in store.tree("/") for at, _ in page.entries]
+    else:
+        assert await getattr(store, first)("/d")
+    assert not store.has_current_pages
     with pytest.raises(DirectoryNotEmpty):
         await store.delete_directory("/d")
     await store.rename_directory("/d", "/e")
@@ -151,8 +159,11 @@ async def test_emptied_folders_hide_no_files(store: Ufs, s3: S3Server, bucket: s
     assert await store.list("/") == []
 
 
-async def test_a_marker_at_the_end_of_a_page_hides_no_files(store: Ufs, s3: S3Server, bucket: str) -> None:
+async def test_a_marker_at_the_end_of_a_page_hides_no_files(
+    store: Ufs, s3: S3Server, odd: OddService, bucket: str
+) -> None:
     """Without a delimiter that page claims to be the last, and a rename or a deletion left the rest behind."""
+    hide_name(odd)
     s3.put(bucket, "d/z/", b"")
     s3.put_many(bucket, [*(f"d/{name}" for name in IMAGES[:999]), "d/z/f"])
     assert [name async for name, _ in store.list_recursive("/d")] == [*IMAGES[:999], "z", "z/f"]

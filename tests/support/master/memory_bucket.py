@@ -141,18 +141,27 @@ class UnknownBucket(MemoryBucket):
         super().__init__(keys, page_keys=page_keys)
         self.order = order
         self.sorts_pages = False
+        self.emptied: set[str] = set()  # folders without keys; as in SeaweedFS, they end a listing without a delimiter
 
     async def promises_key_order(self) -> bool:
         return False
+
+    async def names_behind(self, prefix: str, after: str) -> AsyncIterator[list[str]]:
+        async for page in self._pages(prefix, True, self._page_keys, after):
+            yield [*(each.key for each in page.objects), *page.prefixes]
 
     async def _pages(self, prefix: str, delimited: bool, page_max: int, after: str) -> AsyncIterator[Page]:
         while True:
             await self._request("LIST", prefix)
             below = self._keys[bisect_left(self._keys, prefix) : bisect_left(self._keys, prefix + LAST)]
+            emptied = [folder for folder in self.emptied if folder.startswith(prefix) and folder != prefix]
+            below += emptied if delimited else []
             folders = {key[:end] for key in below if delimited and (end := key.find("/", len(prefix)) + 1)}
             files = {key for key in below if not delimited or "/" not in key[len(prefix) :]}
             rest = [key for key in folders | files if not after or self.order(key) > self.order(after)]
             rest.sort(key=self.order)
+            if emptied and not delimited:
+                del rest[max(0, page_max - len(emptied)) :]
             page, is_last = sorted(rest[:page_max]) if self.sorts_pages else rest[:page_max], len(rest) <= page_max
             objects = [self.objects[key] for key in page if key in files]
             yield Page(objects, [key for key in page if key in folders], is_last)

@@ -11,21 +11,25 @@ sorted. So unless a service promises the order, it has to show it before anythin
   with a dot or a dash, gives such a position; a page without any is right in both orders.
 - Until then, a listing begins at a position on which the orders agree, and skips what the caller did not ask for.
 
+Without a delimiter, SeaweedFS 4.18 also silently leaves out keys behind emptied folders, and behind a marker at the end
+of a page. A proxy may hide its name. So every listing has a delimiter until the service has shown that it does not walk
+folders. That gives the same answer at the same price until a subfolder appears, and the first one allows the probe.
+
 A service that fails is read folder by folder from then on, each from its start. That also goes for renames, deletions
-and the question whether a folder exists: without a delimiter, SeaweedFS 4.18 silently leaves out keys behind emptied
-folders, and behind a marker at the end of a page.
+and the question whether a folder exists.
 """
 
 from __future__ import annotations
 
 import logging
 import re
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterable
 from enum import IntEnum
 
 from pyalluxio.errors import UfsError
 from pyalluxio.ufs.interface import UnsortedListing
 from pyalluxio.ufs.key_order import LAST, just_before
+from pyalluxio.ufs.objects.key_tree import is_name
 from pyalluxio.ufs.objects.objects import Objects, Page, Stored
 
 log = logging.getLogger(__name__)
@@ -60,6 +64,7 @@ class BucketListings:
         self._on_other_order = on_other_order
         self._order = _Order.UNKNOWN
         self._is_unsorted = False
+        self._is_flat = False  # it has shown that it does not walk folders
 
     def distrust(self, reason: object) -> None:
         """Read the bucket folder by folder from now on."""
@@ -74,6 +79,34 @@ class BucketListings:
             self.distrust("The under storage keeps a tree of folders, and does not list in the order of keys.")
         return self._is_unsorted
 
+    async def _may_omit_delimiter(self) -> bool:
+        if self._order is _Order.UNKNOWN and await self._objects.promises_key_order():
+            self._order = _Order.BY_KEY
+        return not self._reads_by_folder() and (self._is_flat or self._order is _Order.BY_KEY)
+
+    async def _probe_folder(self, prefix: str, folder: str) -> None:
+        """Learn from a listed folder whether the service walks folders; nothing if it has been deleted since."""
+        if self._reads_by_folder() or await self._may_omit_delimiter():
+            return
+        # `train/` follows `train.`, but a walk has left that folder by then.
+        async for keys in self._objects.names_behind(prefix, f"{folder[:-1]}.{LAST}"):
+            if folder in keys:
+                self._is_flat = True
+                return
+            if any(key > folder for key in keys):
+                break
+        async for keys in self._objects.names_behind(prefix, ""):
+            if folder in keys:
+                self._objects.walks_folders = True
+                return
+
+    async def _require_flat(self, prefix: str, folder: str) -> None:
+        await self._probe_folder(prefix, folder)
+        if self._reads_by_folder():
+            raise OtherOrder
+        if not await self._may_omit_delimiter():
+            raise UfsError(f"{folder} was deleted while its parent was being listed. List it again.")
+
     # --- in the order of keys --------------------------------------------------------------------------------------
 
     async def in_order(self, prefix: str, after: str, *, delimited: bool) -> AsyncIterator[Page]:
@@ -81,13 +114,29 @@ class BucketListings:
 
         Raises:   OtherOrder.  UnsortedListing: earlier pages, also of other calls, may have lacked keys.
         """
-        if self._order is _Order.UNKNOWN and await self._objects.promises_key_order():
-            self._order = _Order.BY_KEY
+        for probe in (self._probe_folder, self._require_flat):  # the first folder may be deleted during its probe
+            if await self._may_omit_delimiter() or delimited:
+                break
+            if self._reads_by_folder():
+                raise OtherOrder
+            start = just_before(after.partition("/")[0]) if "/" in after else after
+            async for page in self._in_order(prefix, start, delimited=True):
+                if folder := _subfolder(prefix, page.prefixes):
+                    await probe(prefix, folder)
+                    break
+                yield _behind(page, prefix + after) if after else page
+                after = max([after, *(key[len(prefix) :] for key in _keys(page))])
+            else:
+                return
+        async for page in self._in_order(prefix, after, delimited=delimited):
+            yield page
+
+    async def _in_order(self, prefix: str, after: str, *, delimited: bool) -> AsyncIterator[Page]:
         while (order := self._order) is not _Order.BY_KEY:
             start = "" if order is _Order.UNKNOWN else just_before(_stem(after))
             async for page in self._checked(prefix, start, delimited, is_relied_on=order is _Order.BY_NAME):
                 if not page.is_last:
-                    await self._probe(prefix, _keys(page), delimited)
+                    await self._probe(prefix, page, delimited)
                 yield _behind(page, prefix + after) if after else page
                 if page.is_last:
                     return
@@ -126,27 +175,18 @@ class BucketListings:
                 last, page = keys[-1], Page(())
         yield Page(page.objects, page.prefixes, is_last=True)
 
-    async def _probe(self, prefix: str, keys: list[str], delimited: bool) -> None:
+    async def _probe(self, prefix: str, page: Page, delimited: bool) -> None:
         """Learn as much about the order as the keys of a page allow, with two requests in all if it is that of keys."""
-
-        async def has_behind(position: str, name: str) -> bool:
-            page = await anext(self._checked(prefix, position, delimited))
-            return any(key.startswith(prefix + name) for key in _keys(page))
-
+        keys = _keys(page)
         if self._order is _Order.UNKNOWN:
             # A service may sort only within each page, or ignore the position.
             await anext(self._checked(prefix, keys[-1][len(prefix) :], delimited))
             self._order = max(self._order, _Order.BY_NAME)
-        if self._order is _Order.BY_KEY:
-            return
+        if folder := _subfolder(prefix, page.prefixes):
+            await self._require_flat(prefix, folder)
         # Requests cannot name all characters.
-        positions = [at for key in reversed(keys) if (at := key[len(prefix) :]).isprintable() and at[:1] != "/"]
-        if folder := next((at.partition("/")[0] for at in positions if "/" in at), None):
-            # `train/` follows `train.`, but a walk has left that folder by then.
-            if not await has_behind(f"{folder}.{LAST}", f"{folder}/"):
-                if await has_behind(just_before(folder), f"{folder}/"):
-                    raise OtherOrder(f"The under storage does not list {prefix + folder!r} in the order of keys.")
-                raise UfsError(f"{prefix}{folder} was deleted while its parent was being listed. List it again.")
+        positions = [at for key in reversed(keys) if (at := key[len(prefix) :]).isprintable() and "/" not in at]
+        if await self._may_omit_delimiter():
             self._order = _Order.BY_KEY
         elif name := next((at for at in positions if _stem(at) != at), None):
             # `train.csv` precedes `train/`, but a walk returns it, which fails the check.
@@ -157,14 +197,24 @@ class BucketListings:
 
     async def below(self, prefix: str, page_max: int = PAGE_KEYS) -> AsyncIterator[Page]:
         """Yield all objects whose keys begin with `prefix`, in pages of up to `page_max`."""
-        if not self._reads_by_folder():
-            pages = self._objects.pages(prefix, page_max=page_max)
-            first = await anext(pages, Page(()))
-            if not self._reads_by_folder():  # the first reply may name the service
-                yield first
-                async for page in pages:
-                    yield page
+        has_own_files = False  # those that are in no subfolder have been yielded
+        if not await self._may_omit_delimiter() and not self._reads_by_folder():
+            has_folders = False
+            async for page in self._objects.folder_pages(prefix, page_max):
+                if not has_folders and (folder := _subfolder(prefix, page.prefixes)):
+                    await self._probe_folder(prefix, folder)
+                has_folders = has_folders or bool(page.prefixes)
+                if has_folders and not has_own_files:
+                    break
+                has_own_files = has_own_files or bool(page.objects)
+                yield Page(page.objects)
+            if not has_folders:
                 return
+        is_flat = await self._may_omit_delimiter()
+        async for page in self._objects.pages(prefix, page_max=page_max) if is_flat else self._walked(prefix, page_max):
+            yield Page([each for each in page.objects if "/" in each.key[len(prefix) :]]) if has_own_files else page
+
+    async def _walked(self, prefix: str, page_max: int) -> AsyncIterator[Page]:
         objects: list[Stored] = []
         async for _, page in self._walk(prefix, max(page_max, SAMPLE_KEYS)):
             objects += page.objects
@@ -177,7 +227,7 @@ class BucketListings:
         """Yield each folder's prefix with each of its pages, depth first."""
 
         def opened(folder: str) -> tuple[str, AsyncIterator[Page]]:
-            return folder, self._objects.pages(folder, delimited=True, page_max=page_max)
+            return folder, self._objects.folder_pages(folder, page_max)
 
         stack = [opened(prefix)]
         while stack:
@@ -201,6 +251,11 @@ class BucketListings:
 
 def _keys(page: Page) -> list[str]:
     return sorted([*(each.key for each in page.objects), *page.prefixes])
+
+
+def _subfolder(prefix: str, common_prefixes: Iterable[str]) -> str | None:
+    """Return the first folder with a valid name. The others are not shown, and requests cannot name them all."""
+    return next((each for each in common_prefixes if each != prefix and is_name(each[:-1].rpartition("/")[2])), None)
 
 
 def _behind(page: Page, key: str) -> Page:

@@ -67,7 +67,7 @@ class Objects(ABC):
 
     type_name: str
     lists_any_prefix = False  # also one that does not end with a slash
-    walks_folders = False  # a reply has named a service that lists by walking a tree of folders
+    walks_folders = False  # its name or a probe has shown that the service lists by walking a tree of folders
     limiter: Limiter = UNLIMITED  # each request waits for it
 
     @abstractmethod
@@ -123,6 +123,14 @@ class Objects(ABC):
         again.
         """
         return None
+
+    def folder_pages(self, prefix: str, page_max: int) -> AsyncIterator[Page]:
+        """Yield the pages of a listing with a delimiter, including the folder's own marker."""
+        return self.pages(prefix, delimited=True, page_max=page_max)
+
+    def names_behind(self, prefix: str, after: str) -> AsyncIterator[list[str]]:
+        """Yield the keys and common prefixes of each page behind a position; needed unless `promises_key_order`."""
+        raise NotImplementedError
 
     async def promises_key_order(self) -> bool:
         """Return whether `in_order` can be trusted; otherwise `bucket_listings.py` tests it."""

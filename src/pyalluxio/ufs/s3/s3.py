@@ -382,14 +382,22 @@ class S3Objects(ObstoreObjects):
             return None
         return _headed(key, found)
 
-    async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
+    def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
+        return self._with_markers(prefix, page_max, delimited=delimited, needs_own=not delimited)
+
+    def folder_pages(self, prefix: str, page_max: int) -> AsyncIterator[Page]:
+        return self._with_markers(prefix, page_max, delimited=True, needs_own=True)
+
+    async def _with_markers(
+        self, prefix: str, page_max: int, *, delimited: bool, needs_own: bool
+    ) -> AsyncIterator[Page]:
         suffix, is_empty = self._settings.folder_suffix, True
         async for page in self._pages(prefix, delimited=delimited, page_max=page_max):
             found = page if suffix == USUAL else with_folders(page, suffix, delimited=delimited)
             is_empty = is_empty and not found.objects and not found.prefixes
             yield found
         # The marker of the directory itself is not below the prefix then.
-        is_whole = (not delimited or self.walks_folders) and page_max > 1
+        is_whole = needs_own and page_max > 1
         if prefix and suffix != USUAL and (is_empty or is_whole):
             try:
                 own = await self._head(real_key(prefix, suffix))
@@ -407,7 +415,19 @@ class S3Objects(ObstoreObjects):
         await self._store()  # which finds the service
         return self._service.sorts_keys
 
+    async def names_behind(self, prefix: str, after: str) -> AsyncIterator[list[str]]:
+        async for page in self._listing(prefix, delimited=True, page_max=1000, after=after):
+            yield [*(each.key for each in page.objects), *page.prefixes]
+
     async def _pages(self, prefix: str, *, delimited: bool, page_max: int, after: str = "") -> AsyncIterator[Page]:
+        async for page in self._listing(prefix, delimited=delimited, page_max=page_max, after=after):
+            # A page of one object only shows whether a directory exists.
+            if page_max > 1 and await self._are_opaque(page.objects):
+                yield replace(page, objects=[replace(each, is_hash_opaque=True) for each in page.objects])
+            else:
+                yield page
+
+    async def _listing(self, prefix: str, *, delimited: bool, page_max: int, after: str) -> AsyncIterator[Page]:
         arguments: dict[str, Any] = {"Prefix": prefix, "MaxKeys": page_max}
         if delimited:
             arguments["Delimiter"] = "/"
@@ -422,9 +442,6 @@ class S3Objects(ObstoreObjects):
             self.walks_folders |= _headers_of(found).get("server", "").startswith("SeaweedFS")
             objects = found.get(PARSED) or [_listed(item) for item in found.get("Contents", ())]
             prefixes = [item["Prefix"] for item in found.get("CommonPrefixes", ())]
-            # A page of one object only shows whether a directory exists.
-            if page_max > 1 and await self._are_opaque(objects):
-                objects = [replace(each, is_hash_opaque=True) for each in objects]
             yield Page(objects, prefixes, is_last=not found.get("IsTruncated"))
             if not found.get("IsTruncated"):
                 return

@@ -105,6 +105,38 @@ async def test_the_first_call_of_a_leader_sees_everything(order: str, age: str) 
             assert not bucket.objects, seed
 
 
+@each_order
+async def test_the_first_use_of_a_service_finds_every_file(order: str) -> None:
+    """Behind emptied folders, SeaweedFS ends a listing early and calls it complete. A proxy may hide its name."""
+    for seed in range(rounds("PYALLUXIO_ORDER_SEEDS", 100, 1500)):
+        rng = random.Random(seed)
+        bucket = bucket_of(order, random_keys(rng), rng.choice([7, SAMPLE_KEYS]))
+        if order == "folder":
+            bucket.emptied = {f"d/{rng.choice(['', 'b', 't/e'])}{number}/" for number in range(rng.randrange(5))}
+        files = sorted(key[2:] for key in bucket.objects if key[-1] != "/")
+        for use in ("status", "tree", "keys", "rename"):
+            store, bucket.walks_folders = ObjectUfs(bucket.uri, bucket), False
+            if use == "status":
+                assert await store.status("/d"), seed
+                continue
+            if use == "tree":
+                found = await listed(store)
+            elif use == "keys":
+                found = [at async for at, status in store.list_recursive("/d") if not status.is_directory]
+            else:
+                await store.rename_directory("/d", "/e")
+                found = [key.removeprefix("e/") for key in bucket.objects]
+            assert sorted(at for at in found if at and at[-1] != "/") == files, (seed, use)
+
+
+async def test_lookups_pay_for_one_probe_in_all() -> None:
+    bucket = bucket_of("key", ["flat/f", "d/e/f"])
+    store = ObjectUfs(bucket.uri, bucket)
+    for path, request_count in (("/none", 1), ("/flat", 1), ("/d", 3), ("/d", 1), ("/none", 1)):
+        assert bool(await store.status_without_object(path)) == (path != "/none")
+        assert methods(bucket) == {"LIST": request_count}
+
+
 async def test_thousands_of_folders_in_the_order_of_hashes() -> None:
     """A mount showed 1,004 of 2,500 classes, without an error."""
     classes = [f"n{number:05}" for number in range(2500)]
@@ -118,7 +150,7 @@ async def test_thousands_of_folders_in_the_order_of_hashes() -> None:
         assert len(await master.names("/classes")) == 2500
 
 
-@pytest.mark.parametrize(("form", "probe_count"), [("d/{:03}", 1), ("d/{:03}.jpg", 2), ("d/t/{:03}", 2)])
+@pytest.mark.parametrize(("form", "probe_count"), [("d/{:03}", 1), ("d/{:03}.jpg", 2), ("d/t/{:03}", 3)])
 async def test_a_sorted_service_is_probed_once(form: str, probe_count: int) -> None:
     bucket = bucket_of("key", map(form.format, range(100)))
     store = ObjectUfs(bucket.uri, bucket)
@@ -127,13 +159,20 @@ async def test_a_sorted_service_is_probed_once(form: str, probe_count: int) -> N
         assert methods(bucket) == {"LIST": request_count}
 
 
+async def test_a_small_tree_is_listed_although_the_probed_folder_vanishes() -> None:
+    bucket = bucket_of("key", ["d/a/f", "d/b/f"])
+    store = ObjectUfs(bucket.uri, bucket)
+    bucket.on_request = lambda: len(bucket.requests) == 2 and bucket.remove("d/a/f")
+    assert await listed(store) == ["b/", "b/f"] and store.has_current_pages
+
+
 async def test_a_deletion_during_the_probe_is_not_taken_for_disorder() -> None:
     """A huge bucket would be read folder by folder until the master restarts."""
     bucket = bucket_of("key", ["d/a/f", *(f"d/b{number}" for number in range(40))])
     store = ObjectUfs(bucket.uri, bucket)
     bucket.on_request = lambda: len(bucket.requests) == 2 and bucket.remove("d/a/f")
     with pytest.raises(UfsError, match="List it again"):
-        await listed(store)
+        await listed(store, recursive=False)
     assert len(await listed(store)) == 40 and store.has_current_pages
 
 
