@@ -18,6 +18,7 @@ from pyalluxio.fuse.inodes.kernel_cache import KernelCache
 from pyalluxio.fuse.inodes.links import is_unclear
 from pyalluxio.fuse.inodes.local_users import ClusterUser, LocalUsers, acting_as
 from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.openers import for_caller
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import protocol
 from pyalluxio.fuse.kernel.connection import Answering, Handler, is_unlock
@@ -44,6 +45,7 @@ CAPACITY_VALID_S = 5.0
 _BLOCK_BYTES = 4096
 _FILES_FREE = 1 << 32
 _UNKNOWN_KIND = 0  # DT_UNKNOWN: programs that need the type ask for the status
+_GIVING_ACCESS = frozenset({Op.OPEN, Op.CREATE, Op.SETATTR})
 # A descriptor may be handed to a process of any user.
 _OF_OPEN_FILES = frozenset(
     {Op.READ, Op.WRITE, Op.FALLOCATE, Op.FLUSH, Op.FSYNC, Op.RELEASE, Op.READDIRPLUS, Op.RELEASEDIR} | protocol.LOCKING
@@ -99,6 +101,8 @@ class Requests:
             return None
         if users and request.uid not in users and request.op not in _OF_OPEN_FILES:
             return _refuse_user
+        if request.op in _GIVING_ACCESS and self._tree.options.separates_users:
+            handler = partial(for_caller, handler)
         handler = self.continuation.handler(request, handler)
         if self._interrupted.pending:
             handler = self._interrupted.handler(request, handler)

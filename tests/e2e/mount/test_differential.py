@@ -20,7 +20,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.differential import running
+from tests.support.differential import running, takeovers
 from tests.support.differential import site as sites
 from tests.support.differential.programs import LARGE_BYTES, Group, Step, generate
 from tests.support.differential.site import Allowed, Place, Site
@@ -117,6 +117,59 @@ def test_random_programs_get_the_answers_of_a_local_disk(site: Site, write_type:
     print(f"compared and allowed: {dict(site.seen)}")
 
 
+def test_descriptors_reach_only_files_that_their_user_could_open(site: Site, write_type: str) -> None:
+    mount = site.host.mount("allow_other", "/data").here
+    assert takeovers.of_users(site, mount, next(seeds(write_type))) == []
+
+
+def test_no_lock_is_granted_over_old_bytes(site: Site, write_type: str) -> None:
+    assert takeovers.under_locks(site, next(seeds(write_type))) == []
+
+
+def test_a_holder_sees_all_lines_of_a_log_with_unstored_ones(site: Site) -> None:
+    place = Place(site)
+    with FileIO(place.on("C") / "f", "a") as log, FileIO(place.on("C") / "lock", "a") as lock:
+        log.write(b"mine ")
+        subprocess.run("flock lock printf 'theirs ' >> f", shell=True, cwd=place.on("B"), check=True, timeout=120)
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        assert sorted(place.read("C", "f").split()) == [b"mine", b"theirs"]
+
+
+@pytest.mark.parametrize(
+    ("script", "name"),
+    [
+        ("mkdir d/old; mv d/f d/old", "d/old/f"),
+        ("mv d/f g; rmdir d", "g"),
+        ("mv d e; mkdir d", "e/f"),
+        ("rm -r d; ! ls $0/d; mkdir d", "d/f"),
+        ("rm -r d", r"f\.recovered-\w+"),
+        ("cp d/f d/g; ln -sf g d/f", r"d/f\.recovered-\w+"),
+    ],
+)
+def test_lines_are_stored_wherever_a_shared_log_has_gone(site: Site, script: str, name: str) -> None:
+    place = Place(site)
+    (place.on("A") / "d").mkdir()
+    with FileIO(place.on("A") / "d/f", "a") as log:
+        words = ["sh", "-ec", f"echo theirs >> d/f; {script}", str(place.on("A"))]
+        subprocess.run(words, cwd=place.on("B"), check=True, timeout=120)
+        list(place.on("A").iterdir())
+        log.write(b"accepted")
+    (found,) = (key for key, data in place.stored().items() if b"accepted" in (data or b""))
+    assert re.fullmatch(name, found)
+
+
+def test_a_change_in_place_keeps_the_metadata_of_an_object(site: Site) -> None:
+    place, client = Place(site), site.storage.client
+    where = {"Bucket": site.bucket, "Key": f"{place.name}/f"}
+    client.put_object(**where, Body=b"old", Metadata={"team": "a", "mtime": "1"}, Tagging="kind=b")
+    site.fs.list_status(place.path, sync_interval_ms=0)
+    with FileIO(place.on("A") / "f", "r+") as file:
+        file.write(b"O")
+    assert place.stored() == {"f": b"Old"}
+    assert client.head_object(**where)["Metadata"] == {"team": "a"}
+    assert client.get_object_tagging(**where)["TagSet"] == [{"Key": "kind", "Value": "b"}]
+
+
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_programs_that_once_differed(site: Site, name: str) -> None:
     assert [str(difference) for _, difference in running.differences(site, PROGRAMS[name])] == []
@@ -195,14 +248,15 @@ def test_cp_copies_a_file_that_was_replaced_earlier(site: Site, tmp_path: Path) 
 
 
 def test_a_lock_shows_no_other_file_to_a_reader_beside_it(site: Site) -> None:
-    """They share their pages. Nor may the holder of the replaced file overwrite the new one."""
+    """They share their pages, so the lock fails. Nor may a change of the replaced file overwrite the new one."""
     place = Place(site)
     place.write("A", "f", b"old old")
     with FileIO(place.on("B") / "f") as reader, FileIO(place.on("B") / "f", "r+") as holder:
         assert reader.read(4) == b"old "
         place.write("A", "next", b"new new")
         place.rename("A", "next", "f")
-        fcntl.flock(holder, fcntl.LOCK_EX)
+        with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
+            fcntl.flock(holder, fcntl.LOCK_EX)
         assert (holder.read(7), reader.read(3)) == (b"old old", b"old")
         with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
             holder.write(b"outdated")

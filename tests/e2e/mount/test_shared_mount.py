@@ -181,3 +181,13 @@ def test_a_client_acts_for_another_user_only_by_a_rule(shared: Shared) -> None:
         fs.read_bytes("/all/for-ann")
     with pytest.raises(Unauthenticated, match=RULE), FileSystem(properties=properties | {IMPERSONATED: "root"}) as fs:
         fs.get_status("/")
+
+
+@pytest.mark.parametrize(("name", "redirection"), [("appended", ">>"), ("emptied", ">")])
+def test_a_descriptor_does_not_move_to_a_file_of_another_user(shared: Shared, name: str, redirection: str) -> None:
+    """Bob may replace files in this folder, but not write this one."""
+    shared.root.write_bytes(f"/all/{name}.next", b"of root", mode=0o644, write_type="MUST_CACHE")
+    other = f"../{shared.host.mount('impersonate,umask=000', '/all').folder.name}/{name}"
+    script = f"echo old > {name}; exec 3{redirection} {name}; mv -f {other}.next {other}; echo x | dd conv=fsync >&3"
+    assert "Stale file handle" in shared.run(BOB, script, code=1)
+    assert shared.root.read_bytes(f"/all/{name}") == b"of root"

@@ -129,7 +129,7 @@ class Appender:
             elif not new.length:
                 return Appended(old.file_id, old.origin_id, old.length)
             else:
-                old = await self._with_attributes(old)
+                old = await with_attributes(self._fs, old)
                 extension = Extension(self._fs, old, new, *await self._plan(old, new, options, failures))
                 try:
                     return Appended(await extension.run(mark), old.origin_id, old.length + new.length)
@@ -147,21 +147,6 @@ class Appender:
         if not old.mode & 0o200 or (not new.length and permissions != self._permitted):
             await self._fs.check_access(old.path, "rw-")
             self._permitted = permissions
-
-    async def _with_attributes(self, old: FileInfo) -> FileInfo:
-        """Add the content type, user metadata and tags of an object to its status, before its first append.
-
-        That fails while the bucket is down, unless the cluster has written them: the next upload would drop them.
-        """
-        if not old.is_persisted or old.origin_id != old.stable_id or old.xattr.get(AS_OF) == WRITTEN:
-            return old
-        options = request_options.get_status(self._fs._defaults_at(old.path))
-        options.withObjectAttributes = options.withObjectTags = options.needsObjectAttributes = True
-        with suppress(NotFound):  # the attempt finds that out
-            found = await self._fs._master.get_status(old.path, options)
-            if found.file_id == old.file_id:
-                return found
-        return old
 
     def _has_taken_place(self, status: FileInfo, mark: Mark) -> bool:
         if mark.writer_id != self._last_mark.writer_id:
@@ -244,6 +229,22 @@ class Appender:
             self._repairs_after_s.clear()
         self._repairs_after_s[file.origin_id] = now_s() + REPAIR_PAUSE_S
         return True
+
+
+async def with_attributes(fs: PathCalls, old: FileInfo) -> FileInfo:
+    """Add the content type, user metadata and tags of an object to its status, before its first change.
+
+    That fails while the bucket is down, unless the cluster has written them: the next upload would drop them.
+    """
+    if not old.is_persisted or old.origin_id != old.stable_id or old.xattr.get(AS_OF) == WRITTEN:
+        return old
+    options = request_options.get_status(fs._defaults_at(old.path))
+    options.withObjectAttributes = options.withObjectTags = options.needsObjectAttributes = True
+    with suppress(NotFound):  # the attempt finds that out
+        found = await fs._master.get_status(old.path, options)
+        if found.file_id == old.file_id:
+            return found
+    return old
 
 
 def _holders(file: FileInfo) -> list[WorkerAddress]:

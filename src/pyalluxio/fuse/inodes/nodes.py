@@ -45,6 +45,7 @@ class Node:
     is_pinned   this host has a copy of exactly this version, so the node cannot follow appends
     shown_bytes the size that the kernel is given while it may have the old last page; see `Tree.settle_pages`
     was_resized the kernel may have another length for it; see `kernel_cache`
+    has_moved   its descriptors may have gone on with another file, whose owner the kernel need not know
     readers     how many of its `handles` only read
     cached_name, cached_attributes  when the kernel's copy was learned, and when it expires; see `kernel_cache`
     locked      the directory's open files for which a lock was asked, also those to which no lookup leads
@@ -54,7 +55,7 @@ class Node:
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
         *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
         *("former", "is_pinned", "leased", "locked", "read_bytes", "readers", "shown_bytes", "was_resized"),
-        *("cached_attributes", "cached_name"),
+        *("cached_attributes", "cached_name", "has_moved"),
     )
 
     def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
@@ -74,6 +75,7 @@ class Node:
         self.handles = self.readers = self.read_bytes = 0
         self._is_dirty = False
         self.is_deleted = self.was_listed = self.was_read = self.is_pinned = self.was_resized = False
+        self.has_moved = False
         self.shown_bytes: int | None = None
         self.cached_name: tuple[float, float] | None = None
         self.cached_attributes: tuple[float, float] | None = None
@@ -185,6 +187,16 @@ class Nodes:
         """Return the path that a node has, or had before it was detached. Raises ESTALE if its directory has none."""
         return self._root_path if node.last_parent is None else paths.join(self.path(node.last_parent), node.name)
 
+    def former_path(self, node: Node) -> str:
+        """Like `last_path`, also if directories above it are detached."""
+        names: list[str] = []
+        while node.last_parent is not None and len(names) <= len(self):
+            names.append(node.name)
+            node = node.last_parent
+        if node is not self.root:
+            raise stale()
+        return paths.join(self._root_path, "/".join(reversed(names)))
+
     def successor(self, node: Node, attributes: Attributes, known_s: float) -> Node:
         """Return a node for the file that has taken a detached node's path. No lookup leads to it."""
         successor = Node(next(self._ids), attributes, known_s, self.unsaved)
@@ -247,7 +259,7 @@ class Nodes:
         if not self._follows(node, latest):
             node.shown_bytes = None
         node.attributes, node.known_s, node.parent = latest, asked_s, node.last_parent
-        node.leased, node.was_read = None, False
+        node.leased, node.was_read, node.has_moved = None, False, True
         self.unsaved.add(node)
 
     def add(self, parent: Node, name: str, attributes: Attributes, known_s: float) -> Node:

@@ -30,6 +30,7 @@ from pyalluxio.fuse.inodes.links import Links, is_unclear
 from pyalluxio.fuse.inodes.local_users import ACTING, ClusterUser
 from pyalluxio.fuse.inodes.lookups_ahead import LookupsAhead, Run
 from pyalluxio.fuse.inodes.nodes import Node, Nodes
+from pyalluxio.fuse.inodes.openers import Openers
 from pyalluxio.fuse.inodes.path_gate import PathGate
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
@@ -72,6 +73,7 @@ class Tree:
         self._permissions_changed_s = -math.inf  # of a directory, through this mount
         self._ahead = LookupsAhead(min(options.attr_timeout, options.entry_timeout))
         self.gate = PathGate()
+        self.openers = Openers()
         self.links = Links(lambda: self.fs, root.path)
         self.device: str | None = None  # as in the table of mounts, once it is mounted
         self.users = owners.users(self.own.name, options.uid)
@@ -345,12 +347,10 @@ class Tree:
     def stat(self, node: Node) -> Stat:
         """Return what stat(2) shows for a node."""
         facts = node.attributes
-        # The kernel knows no ACL here, and would grant the whole mask to the owning group.
-        is_kernel_alone = self.options.kernel_checks_permissions and not self.options.impersonate
         return Stat(
             self._shared_inodes.get(node, node.inode),
             facts.size_bytes if node.shown_bytes is None else node.shown_bytes,
-            self.options.shown_mode(facts.mode_without_acl if is_kernel_alone else facts.full_mode),
+            self.shown_mode(facts),
             0 if node.is_deleted else 1,  # also for directories: it makes `find` stop counting on their subdirectories
             self.users.id_of(facts.owner),
             self.groups.id_of(facts.group),
@@ -359,6 +359,11 @@ class Tree:
             facts.modified_ms * 1_000_000,
             self._buffer_bytes(facts),
         )
+
+    def shown_mode(self, facts: Attributes) -> int:
+        """Return st_mode. The kernel knows no ACL here, and would grant the whole mask to the owning group."""
+        is_kernel_alone = self.options.kernel_checks_permissions and not self.options.impersonate
+        return self.options.shown_mode(facts.mode_without_acl if is_kernel_alone else facts.full_mode)
 
     def _buffer_bytes(self, facts: Attributes) -> int:
         """Return st_blksize. Python reads that much after every seek, and writes in pieces of that size."""

@@ -62,6 +62,16 @@ def _lineage(pid: int) -> set[int]:
     return pids
 
 
+def is_in_group(pid: int, uid: int, gid: int) -> bool | None:
+    """Return whether a thread still belongs to a user, and has a supplementary group."""
+
+    def has_group(shown: int) -> bool:
+        status = _status(shown)
+        return status["Uid"].split()[-1] == str(uid) and str(gid) in status["Groups"].split()
+
+    return _ask(pid, has_group)
+
+
 def is_being_killed(pid: int) -> bool | None:
     """Return whether a thread has got a fatal signal, or is closing its files because of one."""
     return _ask(pid, _is_being_killed)

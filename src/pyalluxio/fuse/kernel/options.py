@@ -85,6 +85,11 @@ class MountOptions:
         """Whether the kernel checks modes. By default it does if other users have access: the cluster sees only one."""
         return self.default_permissions or (self.allow_other and not self.cluster_permissions)
 
+    @property
+    def separates_users(self) -> bool:
+        """Whether a program may have fewer rights than the mount."""
+        return self.kernel_checks_permissions or self.impersonate
+
     def check_for_secure_cluster(self, user: str) -> None:
         """Raise InvalidArgument if other local users would get the rights of `user` without an option that says so."""
         if self.allow_other and not (self.all_squash or self.impersonate):

@@ -34,6 +34,7 @@ from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.inodes.local_users import ClusterUser, acting_as
 from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.openers import CALLER, Opener
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.connection import SENT
@@ -45,8 +46,8 @@ from pyalluxio.fuse.read.page_cache import PageCache
 from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.rules import drafts, logs, versions
 from pyalluxio.fuse.rules.drafts import AtClose, Write
-from pyalluxio.fuse.rules.versions import AfterLock
-from pyalluxio.fuse.write import rotation
+from pyalluxio.fuse.rules.versions import NO_FILE_ID, AfterLock
+from pyalluxio.fuse.write import admission, rotation
 from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget
 from pyalluxio.fuse.write.draft import Draft
 from pyalluxio.fuse.write.staging import Staging
@@ -125,6 +126,7 @@ class Files:
             reading = Reading(tree, node, file, follows=draft is None)
             await reading.confirm_version()
             handle_id = self._add(Handle(node, reading, draft, tree.acting, pid, [], set()))
+            self._note_opener(node, handle_id, flags)
             if file is not None:
                 self._readers[handle_id] = monotonic(), node.read_bytes
                 self._page_cache.held_bytes += len(reading.content)
@@ -140,15 +142,19 @@ class Files:
     async def notice_rotation(self, node: Node) -> None:
         """Take its name from a log with unstored bytes, if that has another file now. The caller is inside the gate.
 
-        Otherwise a logger that opens its file again would get the old one.
+        Otherwise a logger that opens its file again would get the old one. Once this mount has had a lock, other hosts'
+        appends count, too, and the own ones are stored after them: a holder has to see both.
         """
         tree, draft = self._tree, self._drafts.get(node)
-        if draft is not None and draft.only_appends and tree.fs.context.master.keeps_permissions is not False:
-            origin_id, path = node.attributes.origin_id, tree.nodes.find_path(node)
-            status = None if path is None else await tree.status(path)
-            is_rotated = status is None or status.origin_id != node.attributes.version.origin_id
-            if is_rotated and draft.only_appends and origin_id == node.attributes.origin_id:
-                tree.nodes.detach(node)
+        if draft is None or not draft.only_appends or tree.fs.context.master.keeps_permissions is False:
+            return
+        origin_id, path = node.attributes.origin_id, tree.nodes.find_path(node)
+        status = None if path is None else await tree.status(path)
+        is_rotated = status is None or status.origin_id != node.attributes.version.origin_id
+        if is_rotated and draft.only_appends and origin_id == node.attributes.origin_id:
+            tree.nodes.detach(node)
+        if tree.outdated_s > -math.inf and (status is None or status.file_id != node.attributes.file_id):
+            await draft.catch_up()
 
     def open_created(self, node: Node, writer: AsyncFileWriter | None, pid: int) -> int:
         """Return the handle of a file that was just created."""
@@ -164,6 +170,7 @@ class Files:
         """
         node, _, draft, *_ = self.handle(handle_id)
         assert draft is not None
+        self._note_opener(node, handle_id, flags)
         if flags & os.O_APPEND:
             self._appending.add(handle_id)
         try:
@@ -178,6 +185,19 @@ class Files:
         except BaseException:
             await self._release(handle_id)
             raise
+
+    def _note_opener(self, node: Node, handle_id: int, flags: int) -> None:
+        if (caller := CALLER.get()) is not None:
+            opener = Opener(self._tree.acting, caller.pid, flags, caller.uid, caller.gid)
+            self._tree.openers.add(node, handle_id, opener)
+
+    async def _admit(self, node: Node, status: FileInfo) -> bool:
+        """Like `admission.require`, before a node is switched. An overtaken log may have moved without its readers."""
+        is_other = not rotation.is_file_of(node, status)
+        if not is_other and node.attributes.file_id != NO_FILE_ID:
+            return True
+        ask = partial(admission.restricted, self._tree, node, os.R_OK | (os.W_OK if is_other else 0))
+        return await admission.require(self._tree, openers := ask(), status.path, status) and {*ask()} <= {*openers}
 
     def _is_open_log(self, node: Node, draft: Draft) -> bool:
         return self._is_appended_to(node, draft) and draft.may_be_stored_early
@@ -195,7 +215,7 @@ class Files:
             if node.is_dirty or node.is_deleted:
                 return
             asked_s, status = monotonic(), await tree.status(tree.nodes.last_path(node))
-            if status is None or not rotation.is_file_of(node, status):
+            if status is None or not rotation.is_file_of(node, status) or not await self._admit(node, status):
                 tree.nodes.detach(node)
                 raise replaced(node.name)
             if status.file_id != node.attributes.file_id or node.parent is None:
@@ -349,7 +369,8 @@ class Files:
             await self._check_writable(node, replaces=size_bytes == 0)
         if size_bytes:
             await self._require_content(node)
-        draft = self._join_draft(node)
+        draft, call_id = self._join_draft(node), next(self._handle_ids)
+        self._note_opener(node, call_id, os.O_WRONLY)
         try:
             if is_log := is_open and self._is_open_log(node, draft):
                 await self._catch_up_log(node, draft)
@@ -357,6 +378,7 @@ class Files:
             if is_log:  # or its commit would undo what other hosts append until then
                 await draft.commit()
         finally:
+            self._tree.openers.remove(node, call_id)
             await self._leave_draft(node, draft)
 
     async def extend(self, handle_id: int, size_bytes: int) -> None:
@@ -410,12 +432,19 @@ class Files:
             draft.keep()
 
     async def catch_up(self, handle_id: int) -> None:
-        """Let a handle that has just got a lock see what the last holder has stored. The caller is outside the gate."""
-        node, ends_s = self.handle(handle_id).node, monotonic() + READERS_WAIT_S
-        while await self._switch_version(node) is AfterLock.WAIT:
-            if monotonic() > ends_s:
+        """Let a handle that has just got a lock see what the last holder has stored. The caller is outside the gate.
+
+        Raises ESTALE if it cannot, since the holder would act on old bytes.
+        """
+        node = self.handle(handle_id).node
+        if node.is_dirty:
+            async with self._tree.gate.using(node):
+                await self.notice_rotation(node)
+        ends_s = monotonic() + READERS_WAIT_S
+        while (step := await self._switch_version(node)) in (AfterLock.WAIT, AfterLock.FAIL):
+            if step is AfterLock.FAIL or monotonic() > ends_s:
                 self._tree.nodes.detach(node)  # so that no change of the old file replaces the new one
-                break
+                raise replaced(node.name)
             await asyncio.sleep(CREATION_POLL_S)
         await self._tree.settle_pages(node)  # perhaps for another holder of a shared lock
         if handle_id in self._appending and node.was_resized and not node.is_dirty:
@@ -440,9 +469,11 @@ class Files:
         async with tree.gate.using(node), contextlib.nullcontext() if draft is None else draft.lock:
             asked_s, status = monotonic(), await tree.status(tree.nodes.last_path(node))
             latest = None if status is None else Attributes.of(status)
-            if draft is not self._drafts.get(node):
+            is_file = latest is not None and latest.kind == stat.S_IFREG
+            is_admitted = status is None or not is_file or await self._admit(node, status)
+            if not is_admitted or draft is not self._drafts.get(node):
                 return AfterLock.WAIT
-            if latest is None or latest.kind != stat.S_IFREG:
+            if latest is None or not is_file:
                 latest = node.attributes
             readers = {key for key, each in self._handles.items() if each.node is node and each.draft is None}
             step = versions.after_lock(
@@ -451,6 +482,7 @@ class Files:
                 has_changes=node.is_dirty and not (draft is not None and draft.state.is_blank),
                 has_other_readers=not readers <= self.lockers,
                 is_in_place=node.attributes.lineage == latest.lineage,
+                is_copy=draft is not None and draft.state.is_copy and not draft.only_appends,
             )
             if step is AfterLock.SWITCH and tree.options.passthrough and node.is_pinned:
                 raise replaced(node.name)
@@ -459,6 +491,8 @@ class Files:
                     await draft.start_over()
                 tree.nodes.switch(node, latest, asked_s)
                 tree.renew_pages(node)
+            elif step is AfterLock.STAY and node.attributes.file_id == NO_FILE_ID:
+                tree.renew_pages(node)  # so that its reads fail
             if not node.attributes.is_complete:
                 self._locked_empty.add(node)
             return step
@@ -701,6 +735,7 @@ class Files:
         self.lockers.discard(handle_id)
         self._appending.discard(handle_id)
         self._restored.discard(handle_id)
+        self._tree.openers.remove(node, handle_id)
         node.readers -= handle.draft is None
         if node.former is not None:
             node.former.note_close(handle_id)
@@ -779,6 +814,7 @@ class Files:
         # A dirty one without writers is being committed by another task, which drops it afterwards.
         if draft is not None and not draft.writers and not (node.handles if node.is_deleted else node.is_dirty):
             del self._drafts[node]
+            self._tree.openers.forget_closed(node)
             await draft.close()
 
 

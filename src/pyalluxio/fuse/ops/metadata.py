@@ -18,7 +18,7 @@ from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.refusals import Refused, stale
 from pyalluxio.fuse.ops.files import Files
-from pyalluxio.fuse.write import changes
+from pyalluxio.fuse.write import admission, changes
 
 # Of one file. They are sent with its status, also in every listing.
 XATTR_BYTES_MAX = 64 << 10
@@ -158,6 +158,8 @@ class Metadata:
                 await self._tree.refresh(node)  # the call names a path, which may have another file by now
             stored, wanted = copy.copy(node.attributes), copy.copy(node.attributes)
             edit(wanted)
+            if wanted.mode != stored.mode:
+                await admission.require_owner(self._tree, node)
             if not is_here:
                 try:
                     await changes.apply(self._tree, self._tree.nodes.path(node), stored, wanted)
@@ -177,6 +179,8 @@ class Metadata:
                 group != facts.group and tree.groups.fixed is not None
             ):
                 raise Refused(errno.EPERM, "The mount shows all files with one uid or gid, which cannot be changed.")
+            if (owner, group) != (facts.owner, facts.group):
+                await admission.require_owner(tree, node, by_path=True)
             if not node.is_deleted:
                 await changes.change_owner(tree, tree.nodes.path(node), facts, owner, group)
             node.attributes.owner, node.attributes.group, node.known_s = owner, group, monotonic()

@@ -17,6 +17,7 @@ import asyncio
 import errno
 import logging
 import math
+import os
 from collections.abc import Iterable, Mapping
 from functools import partial
 from time import monotonic
@@ -28,6 +29,7 @@ from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.inodes.local_users import ClusterUser, LocalUsers, acting_as
 from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.openers import Opener
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import protocol
 from pyalluxio.fuse.kernel.connection import Handler, Reply, is_unlock
@@ -83,6 +85,7 @@ class _File(Struct, array_like=True, gc=False):
     is_lock_exclusive: bool | None = None  # its flock(2), for processes of formats 1 and 2; None: it has none
     is_published: bool = False  # see `Draft`
     backing_id: int = 0  # see `Passthrough`
+    opened_with: tuple[int, int, int] | None = None  # flags, uid and gid; see `Opener`
 
 
 class _Directory(Struct, array_like=True, gc=False):
@@ -215,6 +218,7 @@ class Continuation:
             writes = op == Op.CREATE or is_writing(*WORD.unpack_from(request.body))
             file = _File(handle_id, node_id, self._files.user_of(handle_id).name, request.pid, writes)
             file.backing_id = backing_id
+            file.opened_with = WORD.unpack_from(request.body)[0], request.uid, request.gid
             self._open_files[handle_id] = file
             record.files.append(file)
         elif op == Op.LINK:
@@ -298,6 +302,10 @@ class Continuation:
                     writes = file.writes and file.node_id not in lost
                     node = self._nodes[file.node_id]
                     self._files.restore(file.id, node, file.pid, writes=writes, is_published=file.is_published)
+                if self._tree.options.separates_users:
+                    node.has_moved = True
+                    how = file.opened_with or (os.O_RDWR if file.writes else os.O_RDONLY, None, None)
+                    self._tree.openers.add(node, file.id, Opener(users[file.user], file.pid, *how))
                 if file.is_lock_exclusive is not None:
                     name, whole = name_of(file.id, file.id), (Range(0, LAST_BYTE, file.is_lock_exclusive),)
                     locks.setdefault((name, True), SavedLock(file.id, True, name, file.id, file.pid, whole))

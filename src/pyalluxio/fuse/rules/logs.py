@@ -4,6 +4,7 @@ Rule 1: a close or an fsync stores the tail in one piece. So does a timer, once 
         leaves the first parts of a write(2) until they are due themselves.
 Rule 2: appends undo nothing, and no rotation drops them. The tail goes to the end of its file's latest version, also
         if that was emptied or renamed. If the file is gone, it goes to whatever file has the name now, or to a new one.
+        Its writers must be allowed to write that file.
 Rule 3: the tail is stored once. Each attempt has a mark, which is saved before it is sent and which the file remembers.
         If its outcome is unknown, exactly these bytes are sent again with that mark. A rewrite may drop the marks: then
         only the file's bytes can show that the attempt has succeeded, and in doubt the writer gets an error.

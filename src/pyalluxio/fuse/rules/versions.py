@@ -29,19 +29,29 @@ class AfterLock(Enum):
 
     STAY = auto()
     SWITCH = auto()  # to the latest version, for all its descriptors
-    WAIT = auto()  # until the other readers have closed it; if they do not, it keeps the replaced file
+    WAIT = auto()  # until the other readers have closed it; if they do not, the lock fails
+    FAIL = auto()
 
 
 def after_lock(
-    opened: Version, latest: Version, *, has_changes: bool, has_other_readers: bool, is_in_place: bool = False
+    opened: Version,
+    latest: Version,
+    *,
+    has_changes: bool,
+    has_other_readers: bool,
+    is_in_place: bool = False,
+    is_copy: bool = False,
 ) -> AfterLock:
     """Return what to do with a file whose lock was just granted.
 
-    has_changes        made without the lock. They stay, and their commit finds out whether they undo anything
+    has_changes        made without the lock. They stay
+    is_copy            they began with the bytes of the opened version, which a holder must not take for the latest
     has_other_readers  programs that read it without locks share its pages, and must not get parts of two files
     is_in_place        the file was changed and not replaced, which such readers would see on a local disk, too
     """
     is_own_creation = latest.file_id == opened.file_id and not latest.is_complete
+    if has_changes and is_copy and latest.file_id != opened.file_id:
+        return AfterLock.FAIL
     if latest == opened or is_own_creation or has_changes:
         return AfterLock.STAY
     would_mix = has_other_readers and opened.size_bytes > 0 and not (is_in_place or opened.is_continued_by(latest))

@@ -11,13 +11,13 @@ import contextlib
 import copy
 import errno
 import logging
+import os
 import random
 import secrets
 import stat
 from collections.abc import Awaitable, Callable
 from time import monotonic
 
-from pyalluxio import path as paths
 from pyalluxio.client.append import marks
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.errors import (
@@ -30,7 +30,7 @@ from pyalluxio.errors import (
     PermissionDenied,
     Unimplemented,
 )
-from pyalluxio.fuse.inodes.attributes import LINEAGE, Attributes
+from pyalluxio.fuse.inodes.attributes import LINEAGE, Attributes, kind_of
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
@@ -38,7 +38,7 @@ from pyalluxio.fuse.kernel.refusals import Refused, is_stale, replaced
 from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.rules.logs import Log, Mark, Step
 from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
-from pyalluxio.fuse.write import rotation
+from pyalluxio.fuse.write import admission, rotation
 from pyalluxio.fuse.write.content import CHUNK_BYTES, FILE_BYTES_MAX, Budget
 from pyalluxio.fuse.write.tail import Tail
 
@@ -155,10 +155,24 @@ class Appender:
             if not is_base_current and log.mark.sequence < goal:
                 await asyncio.sleep(random.uniform(0, PAUSE_S))
 
-    async def store_due(self) -> None:
-        """Store what the timer wants. Raises if the file or its lock is lost; after other errors it tries again."""
+    async def catch_up(self) -> None:
+        """Store the finished writes if other bytes have come first, or at least stop showing the file without those."""
+        log = self.log
+        if not log.length:
+            return
+        if not self._tree.options.whole_appends:
+            await self.store_due(log.bytes_to_free())
+        if log.length and not log.is_overtaken:
+            status, path = None, self._tree.nodes.find_path(self._node)
+            with contextlib.suppress(AlluxioError):
+                status = None if path is None else await self._tree.status(path)
+            log.is_overtaken = status is None or Attributes.of(status).version != log.base
+            self._update_node()
+
+    async def store_due(self, count: int | None = None) -> None:
+        """Store so many bytes, or what the timer wants. Raises if the file or its lock is lost; else it tries again."""
         try:
-            await self.store(self.log.take_due(monotonic()), None)
+            await self.store(self.log.take_due(monotonic()) if count is None else count, None)
             self._is_failing = False
         except (AlluxioError, OSError) as error:
             if is_stale(error) or isinstance(error, FailedPrecondition):
@@ -187,19 +201,26 @@ class Appender:
         if rotation.is_file_of(node, status):
             return status
         tree.nodes.detach(node)
-        if (status := await rotation.find_renamed(tree, node, self.log.base.file_id)) is not None:
+        status = await rotation.find_renamed(tree, node, self.log.base.file_id, folders_max=rotation.FOLDERS_MAX)
+        status = status or await self._find_other_file()
+        if status is not None:
             self._renamed_to = status.path
-            return status
-        self._renamed_to = None
-        may_append = tree.fs.context.master.keeps_permissions is not False
-        if (status := await tree.status(self._path())) is None and may_append:
-            if tree.options.whole_appends or await tree.status(paths.parent(self._path())) is None:
-                raise replaced(node.name)
-            with contextlib.suppress(FileIncomplete):
-                await tree.fs.append(self._path(), b"", mode=node.attributes.mode_without_acl & 0o777)
-        elif status is None:
-            raise replaced(node.name)
+            with contextlib.suppress(Refused):
+                self._renamed_to = None if status.path == tree.nodes.last_path(node) else status.path
         return status
+
+    async def _find_other_file(self) -> FileInfo | None:
+        """Like `_find_file`, if the log is gone."""
+        tree, node = self._tree, self._node
+        status = await tree.status(path := tree.nodes.former_path(node))
+        if status is not None and kind_of(status) == stat.S_IFREG:
+            if not status.is_completed:  # its permissions are not final
+                return None
+            is_there = await admission.require(tree, admission.restricted(tree, node, os.W_OK), path, status)
+            return status if is_there else None
+        if tree.options.whole_appends or tree.fs.context.master.keeps_permissions is False:
+            raise replaced(node.name)
+        return await rotation.create_again(tree, node, is_name_taken=status is not None)
 
     async def _find_base(self) -> bool:
         """Take one step with the file's latest version; return whether the tail can be sent now."""
@@ -225,6 +246,7 @@ class Appender:
         elif step is Step.SEND:
             log.rebase(facts.version)
             self._node.attributes.set_lineage(facts.xattr.get(LINEAGE))
+            self._node.attributes.merge_permissions(self._node.attributes, facts)
             self._update_node()
         return step is Step.SEND
 

@@ -36,7 +36,7 @@ from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.rules import drafts, logs
 from pyalluxio.fuse.rules.drafts import AtRestart, DraftState, Write
 from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
-from pyalluxio.fuse.write import changes, probes, replace_lock
+from pyalluxio.fuse.write import admission, changes, probes, replace_lock
 from pyalluxio.fuse.write.appender import Appender
 from pyalluxio.fuse.write.content import (
     CHUNK_BYTES,
@@ -214,6 +214,11 @@ class Draft:
         """Store the changes as a complete file. Raises the error that discarded them, if one did."""
         await self._change(self._store_changes)
 
+    async def catch_up(self) -> None:
+        """Do `Appender.catch_up`. If the appends are discarded, their writer's next call reports that."""
+        with contextlib.suppress(AlluxioError, OSError):
+            await self._change(lambda: self._appender.catch_up() if self._appender else asyncio.sleep(0))
+
     async def prepare_attributes(self) -> None:
         """Get ready for a change of the attributes, which has to win over earlier ones. Needs the lock."""
         if self._appender is not None and self.only_appends:
@@ -235,7 +240,7 @@ class Draft:
         found = None if self.state.is_new or path is None else await self._tree.status(path)
         if found is None or found.file_id != node.attributes.file_id:
             if found is not None and not (self.state.is_copy or self.state.is_blank):  # the commit rewrites that file
-                node.attributes.set_lineage(Attributes.of(found).lineage)
+                await admission.succeed(self._tree, node, self._unchanged, found)
             return False
         if found.is_completed and found.length and not self._unchanged.is_complete:  # its creator has filled it
             return False
@@ -356,6 +361,7 @@ class Draft:
             self.state.check()
             if not self._node.is_dirty:
                 self._unchanged = copy.copy(self._node.attributes)
+                self._tree.openers.forget_closed(self._node)
             try:
                 with acting_as(self.user):
                     await change()
@@ -441,6 +447,8 @@ class Draft:
         self.state.check_gap(offset, node.attributes.size_bytes)
         if node.parent is None and not node.is_deleted:
             raise self._replaced()
+        if self._content is None:
+            await probes.load_object_attributes(self._tree, node)
         content = self._content or await self._load(offset, keep_bytes=None if end else offset)
         if not isinstance(content, Streamed):
             try:
@@ -634,9 +642,14 @@ class Draft:
 
         reads_original  the stored version is yet to be copied
         """
-        fs, wanted, created, self._created = self._tree.fs, self._wanted(), self._created, None
-        if created is not None or not self.state.is_copy:
-            yield created or await fs.create_file(self._tree.nodes.path(self._node), **wanted, **more), wanted
+        fs, is_emptied = self._tree.fs, self._created is None and not self.state.is_copy
+        condition = await admission.condition(self._tree, self._node, self._unchanged) if is_emptied else {}
+        wanted, created, self._created = self._wanted(), self._created, None
+        if created is not None:
+            yield created, {**wanted, "overwrite": not admission.restricted(self._tree, self._node)}
+            return
+        if is_emptied:
+            yield await admission.create(self._tree, self._node, wanted, condition, **more)
             return
         path, conditional = self._tree.nodes.path(self._node), {**wanted, "if_file_id": self._node.attributes.file_id}
         try:
@@ -798,6 +811,8 @@ class Draft:
         if status is None:
             writer = await self._writer()
         else:
+            if not self.state.is_copy and not await admission.succeed(self._tree, self._node, self._unchanged, status):
+                return None
             # Even a file that may replace any version names one: masters that would delete it first refuse that.
             file_id = self._node.attributes.file_id if self.state.is_copy else status.file_id
             try:

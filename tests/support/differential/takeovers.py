@@ -1,0 +1,130 @@
+"""Another client takes the name of an open file, in random ways. Each function returns the cases that went wrong."""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import fcntl
+import itertools
+import os
+import random
+from collections.abc import Iterator
+from functools import partial
+from io import FileIO
+from pathlib import Path
+
+from tests.support.differential.site import Place, Site, outcome
+from tests.support.differential.turns import content, lock
+
+USER, OTHER = 54321, 54322
+_FLAGS = {
+    "append": os.O_WRONLY | os.O_APPEND,
+    "rewrite": os.O_WRONLY | os.O_TRUNC,
+    "create": os.O_WRONLY | os.O_TRUNC | os.O_CREAT,
+    "read": os.O_RDONLY,
+    "patch": os.O_RDWR,
+}
+# Owner, group and mode, by what USER may do.
+_PERMISSIONS = {
+    "": [(OTHER, OTHER, 0o600), (OTHER, OTHER, 0o660), (OTHER, USER, 0o606)],
+    "r": [(OTHER, OTHER, 0o644), (OTHER, USER, 0o640)],
+    "rw": [(OTHER, OTHER, 0o666), (OTHER, USER, 0o660), (USER, OTHER, 0o600)],
+}
+
+
+@contextlib.contextmanager
+def _as_user() -> Iterator[None]:
+    """This concerns only the calling thread."""
+    library = ctypes.CDLL(None)
+    gid, uid = library.setfsgid(USER), library.setfsuid(USER)
+    try:
+        yield
+    finally:
+        library.setfsuid(uid)
+        library.setfsgid(gid)
+
+
+def of_users(site: Site, mount: Path, seed: int) -> list[str]:
+    """Every use of a descriptor meets a file that its user may open, and others; or a folder without the file."""
+    print(f"seed {seed}")
+    rng, wrong = random.Random(seed), []
+    site.fs.set_attribute("/data", mode=0o755)
+    cases = [*itertools.product(_FLAGS, _PERMISSIONS), ("read", "hidden"), ("append", "gone")]
+    for use, rights in [*cases, ("append", "gone for good"), ("rewrite", "gone for good")]:
+        try:
+            _take_over(Place(site), mount, use, rights, rng)
+        except AssertionError as error:
+            wrong.append(f"{use} with {rights!r}: {error}")
+    return wrong
+
+
+def _put(place: Place, name: str, data: bytes, uid: int, gid: int, mode: int) -> None:
+    fs, path = place.site.fs, f"{place.path}/{name}"
+    fs.write_bytes(path, data, mode=mode)
+    fs.set_attribute(path, group=str(gid))
+    fs.set_attribute(path, owner=str(uid))
+
+
+def _take_over(place: Place, mount: Path, use: str, rights: str, rng: random.Random) -> None:
+    fs, permissions = place.site.fs, (USER, USER, 0o640)
+    fs.set_attribute(place.path, mode=0o777)
+    if use != "create":
+        _put(place, "f", b"old", *permissions)
+    folder = os.open(mount / place.name, os.O_PATH)
+    with _as_user():
+        descriptor = os.open("f", _FLAGS[use], 0o640, dir_fd=folder)
+    os.close(folder)
+    if is_gone := rights.startswith("gone"):
+        place.unlink("python", "f")
+    else:
+        permissions = rng.choice(_PERMISSIONS.get(rights, _PERMISSIONS["rw"]))
+        _put(place, "next", b"theirs", *permissions)
+        place.rename(rng.choice(["python", "B"]), "next", "f")
+    fs.set_attribute(place.path, mode={"hidden": 0o700, "gone for good": 0o755}.get(rights, 0o777))
+
+    def go_on() -> object:
+        with _as_user(), FileIO(descriptor, "r+") as file:
+            if use in ("read", "patch") or rng.random() < 0.3:
+                fcntl.flock(file, fcntl.LOCK_EX)
+            if permissions[0] != USER and use in ("read", "create"):
+                outcome(os.fchown, descriptor, -1, USER)
+                if use == "read":
+                    outcome(os.fchmod, descriptor, 0o777)
+            return content(file) if use == "read" else file.write(b"my own")
+
+    result, stored = outcome(go_on), place.stored()
+    expected: tuple[object, dict[str, bytes]] = "ESTALE", {} if is_gone else {"f": b"theirs"}
+    if use == "read" and rights in ("r", "rw"):
+        expected = b"theirs", {"f": b"theirs"}
+    elif rights in ("rw", "gone"):
+        expected = 6, {"f": b"theirsmy own" if (use, rights) == ("append", "rw") else b"my own"}
+    place.compare(use, (result, stored), expected, permissions)
+    if stored:
+        status = fs.get_status(f"{place.path}/f")
+        actual = status.owner, status.group, status.mode
+        place.compare("permissions", actual, (str(permissions[0]), str(permissions[1]), permissions[2]), use)
+
+
+def under_locks(site: Site, seed: int) -> list[str]:
+    """A holder changes a file that another mount has open. The next lock there shows that change, or it fails."""
+    print(f"seed {seed}")
+    rng, wrong = random.Random(seed), []
+    for beside, is_in_place in itertools.product(("nothing", "reader", "patch", "line"), (True, False)):
+        place, (here, there), variant = Place(site), rng.sample("ABC", 2), rng.randrange(2)
+        place.write(here, "f", b"old")
+        files = [FileIO(place.on(here) / "f", "a+" if beside == "line" else "r+")]
+        if beside == "reader":
+            files.append(FileIO(place.on(here) / "f"))
+        elif beside != "nothing":
+            files[0].write(b"!")
+        content(files[-1])
+        with FileIO(place.on(there) / "f", "r+") as holder:
+            lock(holder, variant, is_held=True)
+            place.write(there if is_in_place else rng.choice(["python", "s3"]), "f", b"new")
+        seen = outcome(partial(lock, files[0], variant, is_held=True)) or outcome(content, files[0])
+        must_fail = beside == "patch" or (beside == "reader" and not is_in_place)
+        if seen not in (["ESTALE"] if must_fail else [b"new", b"new!"]):
+            wrong.append(f"beside {beside}, {is_in_place=}: {seen!r}")
+        for file in files:
+            outcome(file.close)
+    return wrong
