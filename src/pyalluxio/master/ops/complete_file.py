@@ -22,7 +22,6 @@ from pyalluxio.master.ops import checks, limits, pin_quotas, write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.get_new_block_id import file_to_write
 from pyalluxio.master.ops.pin_ledger import pinner_of
-from pyalluxio.master.ops.stored_etag import ETAG, etag_of
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, ReadFingerprint, StepResult, UfsResults, UfsStep
 from pyalluxio.master.state.effects import PersistFile
 from pyalluxio.master.state.features import Feature, is_on
@@ -31,6 +30,7 @@ from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import EXTENDS, visible
 from pyalluxio.master.state.tx import BLOCKS, INODES
 from pyalluxio.ufs.registry import is_bucket
+from pyalluxio.ufs.stored_etag import ETAG, etag_of
 
 # As a word of the name: `_temporary` of Hadoop, `tmp-checkpoint-500`, `500.orbax-checkpoint-tmp`, `step-500.tmp`.
 TEMPORARY_FOLDER = re.compile(r"(?<![a-z])(?:tmp|temp|temporary)(?![a-z])", re.IGNORECASE)

@@ -31,7 +31,6 @@ from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.file_info import new_stable_id
 from pyalluxio.master.ops.persist_done import persist_ancestors
 from pyalluxio.master.ops.step_budget import StepBudget
-from pyalluxio.master.ops.stored_etag import ETAG, etag_of
 from pyalluxio.master.ops.stored_permissions import loaded_acl, recorded_acl, shared_mode
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import features, loaded
@@ -41,6 +40,7 @@ from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.mount_table import MountInfo, join_uri
 from pyalluxio.master.state.tx import BLOCKS, MOVED_IDS
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_reserved
+from pyalluxio.ufs.stored_etag import ETAG, etag_of
 
 FILE_MODE = 0o644
 # Clients cannot name these in a request: the rest of the path would be parsed as a query or as another component.

@@ -18,12 +18,12 @@ from pyalluxio.master.ops import older_version
 from pyalluxio.master.ops.context import Chunks, OpContext
 from pyalluxio.master.ops.object_attributes import is_stored
 from pyalluxio.master.ops.step_budget import StepBudget
-from pyalluxio.master.ops.stored_etag import ETAG, etag_of
 from pyalluxio.master.ops.sync_tree import WRITTEN_AT_ONCE
 from pyalluxio.master.ops.ufs_steps import NewHash
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs import fingerprint as fingerprints
+from pyalluxio.ufs.stored_etag import ETAG, etag_of
 
 
 def record(context: OpContext, path: str, hashes: Sequence[NewHash]) -> Chunks[None]:
