@@ -33,6 +33,7 @@ ADDITIONS = {
         "directSecret": 10003,
         "readPort": 10090,
         "callPort": 10091,
+        "linkPort": 10092,
         "rpcPort": 10004,
         "canRenew": 10010,
     },

@@ -33,7 +33,7 @@ from pyalluxio.wire.links import call_frames, direct_link
 from pyalluxio.wire.links.call_frames import FRAMING, frame
 from pyalluxio.wire.links.link_frames import FrameReader
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import direct_port
+from pyalluxio.wire.server import direct_port, first_bytes
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.wire.server.sasl_service import Authenticator
 from pyalluxio.wire.server.server import Server
@@ -379,7 +379,9 @@ async def test_nothing_is_served_before_a_valid_greeting(
     server.registry.register("login", Identity("alice", "alice"), 0)
     assert server.offer is not None
     reader, writer = await asyncio.open_connection("127.0.0.1", server.offer.port)
-    writer.write(first(server.offer.secret) + frame(1, call_frames.CALL, b"", GET_STATUS.path.encode()))
+    writer.write(
+        call_frames.PREFACE + first(server.offer.secret) + frame(1, call_frames.CALL, b"", GET_STATUS.path.encode())
+    )
     replies = FrameReader(FRAMING, 1000).feed(await asyncio.wait_for(reader.read(), 30))
     writer.close()
     assert ([reply[:2] for reply in replies], times.called) == ([(0, status)], {})
@@ -388,8 +390,19 @@ async def test_nothing_is_served_before_a_valid_greeting(
 async def test_a_silent_connection_is_closed(start_server: Callable[..., Any], monkeypatch: pytest.MonkeyPatch) -> None:
     """It would keep one of the limited places."""
     monkeypatch.setattr(direct_port, "GREETING_TIMEOUT_S", 0.05)
+    monkeypatch.setattr(first_bytes, "TIMEOUT_S", 0.05)
     server = await start_server([], direct_port=0)
     assert server.offer is not None
     reader, writer = await asyncio.open_connection("127.0.0.1", server.offer.port)
     assert await asyncio.wait_for(reader.read(), 30) == b""
     writer.close()
+
+
+async def test_a_configured_port_takes_the_links(start_server: Callable[..., Any], files: Files) -> None:
+    """A service mesh may let only HTTP/2 through to the RPC port."""
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    server = await start_server(all_handlers(files), direct_port=port)
+    channel = await linked(Channel(f"127.0.0.1:{server.port}"))
+    assert links_of(server)[0]._socket.transport.get_extra_info("sockname")[1] == port
+    await channel.close()

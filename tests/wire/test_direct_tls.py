@@ -111,7 +111,10 @@ async def test_mutual_tls_holds_on_the_direct_port(
     await (channel := alice(server)).connect()
     stranger = tls_of(Authority(tmp_path, "other").issue("eve"), authority.file)
     tls = {"without a certificate": Tls(str(authority.file)), "of another authority": stranger}.get(client)
-    reader, writer = await asyncio.open_connection(HOST, server.offer.port, ssl=tls and client_context(tls))
+    reader, writer = await asyncio.open_connection(HOST, server.offer.port)
+    writer.write(call_frames.PREFACE)
+    if tls is not None:
+        await writer.start_tls(client_context(tls), server_hostname=HOST)
     call = call_frames.frame(1, call_frames.CALL, b"", GET_STATUS.path.encode())
     writer.write(greeting(server.offer.secret, channel.channel_id) + call)
     with suppress(ConnectionError, ssl.SSLError):
@@ -135,7 +138,9 @@ async def test_a_new_link_uses_the_renewed_files_of_both_sides(serve: Any, alice
 async def test_a_handshake_has_a_deadline(serve: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(direct_port, "GREETING_TIMEOUT_S", 0.1)
     server = await serve()
-    await asyncio.gather(*[await stall(server.offer.port, sent) for sent in (b"", b"\x16", UNFINISHED_HELLO)])
+    await asyncio.gather(
+        *[await stall(server.offer.port, call_frames.PREFACE + sent) for sent in (b"", b"\x16", UNFINISHED_HELLO)]
+    )
     await until(lambda: held(server.budget) == (0, 0, 0, 0))
 
 
@@ -145,7 +150,7 @@ async def test_stalled_handshakes_are_bounded_and_lock_no_client_out(
     """Eleven bytes make OpenSSL allocate 150 kB."""
     monkeypatch.setattr(direct_port, "GREETING_TIMEOUT_S", 600)
     server = await serve(pool_bytes=8 * HANDSHAKE_BYTES + 100_000)
-    stalled = [await stall(server.offer.port, UNFINISHED_HELLO) for _ in range(30)]
+    stalled = [await stall(server.offer.port, call_frames.PREFACE + UNFINISHED_HELLO) for _ in range(30)]
     await until(lambda: sum(not each.done() for each in stalled) == 8)
     assert server.budget.small_bytes // HANDSHAKE_BYTES == 8
     assert await name_seen(await linked(alice(server))) == "alice"

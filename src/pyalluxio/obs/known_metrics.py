@@ -364,7 +364,7 @@ METRICS = (
     Metric(
         "alluxio_rpc_seconds", HISTOGRAM, BOTH, "duration of calls, and of streams from beginning to end", ("method",)
     ),
-    Metric("alluxio_rpc_direct_calls_total", COUNTER, BOTH, "calls that came to the direct port instead of by gRPC"),
+    Metric("alluxio_rpc_direct_calls_total", COUNTER, BOTH, "calls that came on a direct link instead of by gRPC"),
     Metric(
         "alluxio_rpc_queue_wait_seconds_total",
         COUNTER,

@@ -93,7 +93,14 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     verifier = worker_port.verifier_if_secure(conf)
     logins = LinkedLogins(link)
     server = await worker_port.listen(
-        conf, settings.port, handlers, group_mapping(conf), verifier, reporter.times, shared_logins=logins
+        conf,
+        settings.port,
+        handlers,
+        group_mapping(conf),
+        verifier,
+        reporter.times,
+        shared_logins=logins,
+        pass_link=hits.pass_link,
     )
     server.keep_silent = logins.keep_silent
     if settings.offer is not None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import PermissionDenied
-from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.auth.tls import CA, CERTIFICATE, KEY, Tls
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import process_pb2
 from pyalluxio.wire.links.direct_link import Connection, DirectLink
@@ -20,6 +20,7 @@ from tests.support.e2e.worker_processes import (
     DIRECT_CALLS,
     FIRST_SERVING,
     LOG_LEVEL,
+    MAIN,
     metric,
     port_of,
     steer,
@@ -99,3 +100,39 @@ def test_links_work_with_a_release(tmp_path: Path, older: str, release: str) -> 
         done = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=120, check=False)
         assert "user=alice" in done.stdout, done.stderr
         assert metric(worker, DIRECT_CALLS) == 1
+
+
+# Prints the ports of a direct link and of a read link.
+LINK_PORTS = """
+import asyncio, sys
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
+
+async def main(address, *files):
+    channel = Channel(address, ChannelOptions(tls=Tls(*files) if files else None))
+    await channel.connect()
+    while channel._link.connection_for(0) is None or (link := await channel.read_link()) is None:
+        await asyncio.sleep(0.01)
+    print(channel._link._offer.port, link._socket.getpeername()[1])
+    await channel.close(waits=True)
+
+asyncio.run(main(*sys.argv[1:]))
+"""
+
+
+@pytest.mark.parametrize("is_secure", [False, True])
+def test_links_need_only_the_rpc_port(tmp_path: Path, is_secure: bool) -> None:
+    """Behind a firewall, every read took the slow path. The kernel may give a link to any process of the worker."""
+    older = {"PYTHONPATH": str(source_of("6d7f78d7", tmp_path / "older"))}
+    with (secure if is_secure else cluster).running(tmp_path, worker={PROCESSES: "2"}) as site:
+        worker = (site.cluster if is_secure else site).worker
+        until_serving(worker, 1)
+        port = str(port_of(worker))
+        files = [worker.properties[key] for key in (CA, CERTIFICATE, KEY) if is_secure]
+        for process, variables in ((MAIN, {}), (FIRST_SERVING, {}), (FIRST_SERVING, older)):
+            steer(worker, process)
+            command = [sys.executable, "-P", "-c", LINK_PORTS, f"{HOST}:{port}", *files]
+            printed = subprocess.check_output(command, env=cluster.environment({}) | variables, text=True, timeout=60)
+            of_calls, of_reads = printed.split()
+            assert of_reads == port
+            assert (of_calls == port) is not (is_secure and variables is older)

@@ -204,6 +204,9 @@ class End:
             self.peer._make_room(bytes_max - left_bytes)
         return b"".join(pieces)
 
+    def peek(self, bytes_max: int) -> bytes:
+        return b"".join(self._received)[:bytes_max] or self.receive(bytes_max)
+
     def shut_down(self, how: int) -> None:
         if self.peer is not None and not self._has_sent_all:
             self._transmit(self.peer._receive_end)
@@ -382,7 +385,9 @@ class SimSocket:
     def send(self, data: bytes | memoryview, flags: int = 0) -> int:
         return self._open_end().send(data)
 
-    def recv(self, bytes_max: int) -> bytes:
+    def recv(self, bytes_max: int, flags: int = 0) -> bytes:
+        if flags & socket.MSG_PEEK:
+            return self._open_end().peek(bytes_max)
         return self._open_end().receive(bytes_max) if bytes_max else b""
 
     def recv_into(self, view: memoryview) -> int:

@@ -77,6 +77,7 @@ class Traffic:
                 self.carrier, parsers = READ_LINK, (self._read_replies(), self._read_requests())
             else:
                 self.carrier, parsers = DIRECT_LINK, (self._direct(), self._direct())
+                data = memoryview(bytes(data).removeprefix(call_frames.PREFACE))
             self._directions = [_Direction(parser) for parser in parsers]
         self._messages = []
         self._directions[is_from_client].feed(data)

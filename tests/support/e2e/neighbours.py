@@ -124,7 +124,9 @@ async def pipe(address: str, properties: Mapping[str, str]) -> AsyncIterator[Pip
         await channel.connect()
         link = channel._link
         assert link is not None, "the master offers its direct port"
-        reader, writer = await asyncio.open_connection(HOST, link._offer.port, ssl=client_context(tls), limit=1 << 20)
+        reader, writer = await asyncio.open_connection(HOST, link._offer.port, limit=1 << 20)
+        writer.write(call_frames.PREFACE)
+        await writer.start_tls(client_context(tls), server_hostname=HOST)
         try:
             opened = Pipe(channel, reader, writer)
             opened.send(call_frames.frame(0, call_frames.GREETING, link._greeting))

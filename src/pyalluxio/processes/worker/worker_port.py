@@ -21,6 +21,7 @@ from pyalluxio.wire.auth.verifier import Verifier
 from pyalluxio.wire.links.call_frames import Offer
 from pyalluxio.wire.server.access import Access
 from pyalluxio.wire.server.call_times import CallTimes
+from pyalluxio.wire.server.first_bytes import TakeLink
 from pyalluxio.wire.server.handlers import Handler
 from pyalluxio.wire.server.options import authenticator, server_options
 from pyalluxio.wire.server.sasl_service import SharedLogins
@@ -76,6 +77,7 @@ async def listen(
     times: CallTimes,
     direct_port: int | None = None,
     shared_logins: SharedLogins | None = None,
+    pass_link: TakeLink | None = None,
 ) -> Server:
     """Return the running server of one process.
 
@@ -92,6 +94,7 @@ async def listen(
         times=times,
         direct_port=direct_port,
         shared_logins=shared_logins,
+        pass_link=pass_link,
         access=Access(superusers_of_worker(conf, groups)),
     )
     await server.start()

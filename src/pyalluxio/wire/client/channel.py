@@ -256,7 +256,7 @@ class Channel:
     def _take_offer(self, reply: Any) -> None:
         from pyalluxio.wire.gen import sasl_pb2
 
-        offer, options = Offer(reply.directPort, reply.directSecret, reply.rpcPort), self.options
+        offer, options = Offer(reply.linkPort or reply.directPort, reply.directSecret, reply.rpcPort), self.options
         self._read_links, self._call_links, self._idle_links = None, None, []
         if not (offer.port or reply.readPort) or not self.address.endswith(f":{offer.rpc_port}"):
             return

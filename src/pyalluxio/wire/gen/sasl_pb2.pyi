@@ -22,7 +22,7 @@ SIMPLE: ChannelAuthenticationScheme
 CUSTOM: ChannelAuthenticationScheme
 
 class SaslMessage(_message.Message):
-    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef", "directVersion", "directPort", "directSecret", "readPort", "callPort", "rpcPort", "canRenew")
+    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef", "directVersion", "directPort", "directSecret", "readPort", "callPort", "linkPort", "rpcPort", "canRenew")
     MESSAGETYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     CLIENTID_FIELD_NUMBER: _ClassVar[int]
@@ -33,6 +33,7 @@ class SaslMessage(_message.Message):
     DIRECTSECRET_FIELD_NUMBER: _ClassVar[int]
     READPORT_FIELD_NUMBER: _ClassVar[int]
     CALLPORT_FIELD_NUMBER: _ClassVar[int]
+    LINKPORT_FIELD_NUMBER: _ClassVar[int]
     RPCPORT_FIELD_NUMBER: _ClassVar[int]
     CANRENEW_FIELD_NUMBER: _ClassVar[int]
     messageType: SaslMessageType
@@ -45,6 +46,7 @@ class SaslMessage(_message.Message):
     directSecret: bytes
     readPort: int
     callPort: int
+    linkPort: int
     rpcPort: int
     canRenew: bool
-    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ..., directVersion: _Optional[int] = ..., directPort: _Optional[int] = ..., directSecret: _Optional[bytes] = ..., readPort: _Optional[int] = ..., callPort: _Optional[int] = ..., rpcPort: _Optional[int] = ..., canRenew: _Optional[bool] = ...) -> None: ...
+    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ..., directVersion: _Optional[int] = ..., directPort: _Optional[int] = ..., directSecret: _Optional[bytes] = ..., readPort: _Optional[int] = ..., callPort: _Optional[int] = ..., linkPort: _Optional[int] = ..., rpcPort: _Optional[int] = ..., canRenew: _Optional[bool] = ...) -> None: ...

@@ -7,7 +7,8 @@
                       CANCEL     of the call with that number
     from the server   the code is a gRPC status; the body is the response, or the text of the error
 
-Numbers are little-endian. The greeting has number 0 and is answered like a call.
+Numbers are little-endian. The greeting has number 0 and is answered like a call. On an RPC port, the client first sends
+`PREFACE`, even before TLS; that is not answered.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from typing import Final, NamedTuple
 from pyalluxio.wire.links.link_frames import Framing
 
 VERSION: Final = 1
+PREFACE: Final = b"\xff\xff\xff\xffdc1\n"
 GREETING, CALL, CANCEL = 0x80, 0x81, 0x82
 OK: Final = 0
 NUMBER_MAX: Final = 2**32 - 1
@@ -30,15 +32,17 @@ frame: Final = FRAMING.frame
 
 
 class Offer(NamedTuple):
-    """The direct port of a server, as it announces it to a client that has authenticated on its RPC port.
+    """The port for the links of a server, as it announces it to a client that has authenticated on its RPC port.
 
-    secret    new in each process, so that a firewall rule for the RPC port protects the direct one, too
-    rpc_port  a client that has called another port is behind a proxy or a tunnel, and must not go around it
+    secret       new in each process, so that a firewall rule for the RPC port protects a second one, too
+    rpc_port     a client that has called another port is behind a proxy or a tunnel, and must not go around it
+    legacy_port  for the direct links of clients up to version 0.4, if `port` cannot recognise them
     """
 
     port: int
     secret: bytes
     rpc_port: int
+    legacy_port: int = 0
 
 
 def head_of(path: str, headers: Iterable[tuple[str, str]]) -> bytes:

@@ -96,7 +96,8 @@ class DirectLink:
         try:
             async with asyncio.timeout(OPEN_TIMEOUT_S):
                 await self._connect(connection, host, port)
-                await connection.greet(self._greeting, self._session_for(host))
+                preface = call_frames.PREFACE if port == self._offer.rpc_port else b""
+                await connection.greet(self._greeting, self._session_for(host), preface)
             self._connection, self._has_failed = connection, False
         except (OSError, AlluxioError) as error:
             self._open_at_s = self._loop.time() + OPEN_AGAIN_AFTER_S
@@ -161,10 +162,12 @@ class Connection(asyncio.Protocol):
     def has_room(self) -> bool:
         return len(self._waiting) < CALLS_MAX and not self._is_full
 
-    async def greet(self, greeting: bytes, session: TlsSession | None) -> None:
+    async def greet(self, greeting: bytes, session: TlsSession | None, preface: bytes = b"") -> None:
         """Join the channel's login, after the handshake of `session`. Raises the server's refusal; Unavailable."""
         if not self.is_open:
             raise self._broken("the connection was closed")
+        if preface:
+            self._socket.transport.write(preface)
         self._socket.session, self._is_encrypted = session, session is not None
         accepted = self._waiting[0] = self._loop.create_future()
         self._socket.send(frame(0, call_frames.GREETING, greeting), more_may_follow=False)

@@ -1,5 +1,7 @@
 """The server's side of direct calls: the same handlers as on the RPC port, without gRPC and its threads.
 
+Links arrive at the RPC port, which passes them here (`first_bytes.py`), or at a second port if the server has one.
+
 Rule 1: a connection is served after its greeting, which must have the secret of this process's offer. It also names
         a channel that has logged in to the RPC port. The link acts as that channel, and ends with its login.
 Rule 2: calls end as on gRPC: they are cancelled when their client cancels them or disconnects, and a stopping server
@@ -19,6 +21,7 @@ import hmac
 import logging
 import os
 import secrets
+import socket
 import ssl
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
@@ -86,12 +89,15 @@ class DirectPort:
         self.takers: dict[bytes, Callable[[int], None]] = {}  # of links, by preface
         self._listener: Listener | None = None
 
-    async def start(self, host: str, port: int) -> int:
-        """Listen, and return the port; 0 takes any free one. Raises OSError."""
+    async def start(self, host: str, port: int | None) -> int:
+        """Begin to serve, and return the number of the second port, or 0. Raises OSError.
+
+        port  0 for any free one; None if all links come by `adopt`
+        """
         if self.options.tls is not None:
             self.contexts = ServerContexts(self.options.tls, is_http2=True)  # the same ciphers, and no resumption
-        sockets = listening_sockets(f"{host}:{port}", shares_port=False)
-        if must_choose_again(port, sockets[0].getsockname()[1]):
+        sockets = [] if port is None else listening_sockets(f"{host}:{port}", shares_port=False)
+        if port is not None and must_choose_again(port, sockets[0].getsockname()[1]):
             with ExitStack() as unwanted:
                 for each in sockets:
                     unwanted.enter_context(each)
@@ -104,6 +110,11 @@ class DirectPort:
             is_optional=True,
         )
         return self._listener.port
+
+    def adopt(self, connection: socket.socket) -> None:
+        """Serve a link that has arrived at the RPC port, and of which nothing has been read."""
+        assert self._listener is not None, "the port has started"
+        self._listener.adopt(connection)
 
     async def stop(self, grace_s: float) -> None:
         """Refuse new calls, give current ones `grace_s`, then end them with UNAVAILABLE and disconnect."""
@@ -159,7 +170,7 @@ class _Link(asyncio.Protocol):
         self._intake: Intake | None = None
         self._handshake: Intake | None = None  # takes the bytes of TLS until it is established
         self._read_bytes = 0  # in the latest read from the socket
-        self._first_bytes: bytes | None = b""  # None once they differ from the preface of a read link
+        self._first_bytes: bytes | None = b""  # None once they differ from all prefaces
 
     def peer(self) -> str:
         return self._peer
@@ -257,15 +268,16 @@ class _Link(asyncio.Protocol):
             return b""
 
     def data_received(self, data: bytes) -> None:
-        if self._first_bytes is not None and (takers := self._port.takers):
+        if self._first_bytes is not None:
+            takers = self._port.takers
             data = self._first_bytes = self._first_bytes + data
             if data in takers:
                 with suppress(OSError):  # no descriptor is free, and the client uses gRPC
                     takers[data](os.dup(self._socket.transport.get_extra_info("socket").fileno()))
                 self._socket.transport.abort()
-            if any(preface.startswith(data) for preface in takers):
+            if any(preface.startswith(data) for preface in (call_frames.PREFACE, *takers)):
                 return
-        self._first_bytes = None
+            data, self._first_bytes = data.removeprefix(call_frames.PREFACE), None
         if self._channel_id or self._intake is None or self._port.contexts is None:
             self._receive(data)
         else:

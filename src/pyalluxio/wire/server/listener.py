@@ -23,7 +23,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from pyalluxio.wire.server import open_files, own_user
+from pyalluxio.wire.server import first_bytes, open_files, own_user
 
 log = logging.getLogger(__name__)
 
@@ -101,10 +101,15 @@ class Listener:
         idle_s: float,
         tls: ssl.SSLContext | None = None,
         is_optional: bool = False,
+        take_link: first_bytes.TakeLink | None = None,
     ) -> None:
-        """is_optional  refused clients use another port, so a refusal is not worth a warning"""
+        """
+        sockets      none if all connections come by `adopt`
+        is_optional  refused clients use gRPC, so a refusal is not worth a warning
+        take_link    gets the connections that turn out to be links; they keep no place here
+        """
         self.loop = asyncio.get_running_loop()
-        self.port: int = sockets[0].getsockname()[1]
+        self.port: int = sockets[0].getsockname()[1] if sockets else 0
         self.slots: set[Slot] = set()
         self.by_user: Counter[str] = Counter()
         self.claimed_count = 0
@@ -115,6 +120,9 @@ class Listener:
         self.passing_max = 0  # further places, for connections that their protocol passes on or refuses at once
         self._idle_s = idle_s
         self._tls = tls
+        self._take_link = take_link
+        self._silent: set[Slot] = set()  # that may still become links
+        self._is_closed = False
         self._opening: set[asyncio.Task[None]] = set()
         self._warn_at_s = math.inf if is_optional else 0.0
         self._timer = self.loop.call_later(idle_s, self._dismiss_expired)
@@ -127,6 +135,7 @@ class Listener:
     def close(self) -> None:
         """Stop accepting. Established connections stay, and are their owner's to end."""
         _listeners.discard(self)
+        self._is_closed = True
         self._timer.cancel()
         sockets, self._sockets = self._sockets, []
         for each in sockets:
@@ -135,6 +144,20 @@ class Listener:
         if self._tls is not None:
             for task in self._opening:
                 task.cancel()
+        for slot in self._silent:
+            slot.dismiss()
+
+    def adopt(self, connection: socket.socket) -> None:
+        """Serve a connection that another port has accepted and admitted, or close it if there is no place."""
+        has_descriptor = not self._is_closed and open_files.has_room_for_connection(connection.fileno())
+        if has_descriptor and (not self._is_full or self._make_room([self])):
+            self._begin(connection)
+        else:
+            connection.close()
+
+    @property
+    def _is_full(self) -> bool:
+        return len(self.slots) >= self.connections_max + self.passing_max
 
     def _watch(self, listening: socket.socket) -> None:
         if listening in self._sockets:
@@ -142,7 +165,7 @@ class Listener:
 
     def _accept(self, listening: socket.socket) -> None:
         for count in range(ACCEPTS_PER_STEP):
-            is_port_full = len(self.slots) >= self.connections_max + self.passing_max
+            is_port_full = self._is_full
             is_full = is_port_full or not open_files.has_room_for_connection(listening.fileno())
             if is_full and count:
                 return  # only the event loop knows whether a further connection waits
@@ -196,6 +219,8 @@ class Listener:
         slot = Slot(self)
         self.slots.add(slot)
         slot.idle()
+        if self._take_link is not None:
+            self._silent.add(slot)
         task = self.loop.create_task(self._open(connection, slot))
         # Not at once: a task that has not begun would end without closing its socket.
         slot.dismiss = lambda: self.loop.call_soon(task.cancel)
@@ -205,10 +230,23 @@ class Listener:
     async def _open(self, connection: socket.socket, slot: Slot) -> None:
         """Hand a connection to its protocol, which attaches itself to the slot."""
         try:
-            await self.loop.connect_accepted_socket(lambda: self._protocol_for(slot), connection, ssl=self._tls)
+            if self._take_link is not None and await self._is_link(connection, slot):
+                slot.release()
+                self._take_link(connection)
+            else:
+                await self.loop.connect_accepted_socket(lambda: self._protocol_for(slot), connection, ssl=self._tls)
         except (OSError, asyncio.CancelledError) as error:
             log.debug("A connection to port %d has ended before its first request: %r", self.port, error)
             slot.release()
+
+    async def _is_link(self, connection: socket.socket, slot: Slot) -> bool:
+        try:
+            return await first_bytes.is_link(connection)
+        except BaseException:
+            connection.close()
+            raise
+        finally:
+            self._silent.discard(slot)
 
     def _warn(self) -> None:
         if self.loop.time() >= self._warn_at_s:

@@ -37,7 +37,7 @@ def server_options(conf: Configuration, role: str, tls: Tls | None = None) -> Se
 
 
 def direct_port(conf: Configuration, role: str) -> int | None:
-    """Return the port for direct calls to `role`: 0 for any free one, None if they are switched off."""
+    """Return the port for direct calls to `role`: 0 for its RPC port, None if they are switched off."""
     is_enabled = conf.boolean("alluxio.network.direct.calls.enabled")
     return conf.integer(f"alluxio.{role}.rpc.direct.port") if is_enabled else None
 

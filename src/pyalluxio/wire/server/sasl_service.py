@@ -212,7 +212,8 @@ class SaslService:
         # Without `message`: an official client treats even an empty one as a further challenge and fails.
         reply = sasl_pb2.SaslMessage(messageType=sasl_pb2.SUCCESS)
         if self.offer is not None and first.directVersion == VERSION:
-            reply.directPort, reply.directSecret, reply.rpcPort = self.offer
+            reply.linkPort, reply.directSecret, reply.rpcPort, legacy_port = self.offer
+            reply.directPort = legacy_port or self.offer.port
             if self.offers_reads:
                 reply.readPort = reply.callPort = self.offer.port
         return reply

@@ -2,7 +2,7 @@
 
 `asyncio` (`http2`) is the default, and the only one that keeps to a `Budget` for the memory of all calls. `grpcio`
 limits each message, and the connections. Both serve TLS, both pass their calls to the same `Dispatcher`, and the tests
-of the wire run on both. Python clients make their unary calls on a second port, see `direct`.
+of the wire run on both. Python clients make their unary calls on links, see `direct_port.py`.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.wire.server.direct_port import DirectPort
 from pyalluxio.wire.server.dispatcher import Dispatcher, Fatal
 from pyalluxio.wire.server.engine import Engine, Gate, Grace, ServerOptions
+from pyalluxio.wire.server.first_bytes import TakeLink
 from pyalluxio.wire.server.handlers import Handler, handlers_of
 from pyalluxio.wire.server.read_port import Answer, ReadPort
 from pyalluxio.wire.server.sasl_service import STALE_AFTER_S, Authenticator, SaslService, SharedLogins
@@ -40,7 +41,7 @@ BUDGET_TICK_S = 1.0
 
 
 class Server:
-    """One RPC port, and the direct port that it offers.
+    """One RPC port, and the links that it offers.
 
     keep_silent  the `Grace` for a peer with some channel ids; by default there is none, as always with `grpcio`
     """
@@ -59,13 +60,16 @@ class Server:
         direct_port: int | None = None,
         shared_logins: SharedLogins | None = None,
         access: Access | None = None,
+        pass_link: TakeLink | None = None,
     ) -> None:
         """
         times        counts the calls
-        direct_port  for direct calls, 0: any free one; None: there is none, as without authentication
+        direct_port  for links, 0: the RPC port; None: this process serves none, as without authentication
         shared_logins  those of other processes on the same port
         access       enforces the rules of the RPCs in secure mode; without it, no caller is a superuser
+        pass_link    gets the links that arrive here, if another process on the same port serves them
         """
+        self._take_link = pass_link
         self._direct_port = direct_port
         self.direct: DirectPort | None = None
         self.reads: ReadPort | None = None
@@ -108,7 +112,12 @@ class Server:
             gate=self._gate,
             on_refused=self._access.on_refused,
         )
-        engine = build_engine(self._engine_name, address, dispatcher, self._options, self.budget, self._grace)
+        if self._direct_port is not None and self._sasl is not None:
+            self.direct = DirectPort(dispatcher, self._gate, self._options, self.budget)
+            self._take_link = self.direct.adopt
+        engine = build_engine(
+            self._engine_name, address, dispatcher, self._options, self.budget, self._grace, self._take_link
+        )
         try:
             self.port = await engine.start()
         except (RuntimeError, OSError) as error:
@@ -120,8 +129,8 @@ class Server:
             asyncio.create_task(self._purge_stale_channels(), name="sasl-stale-channels"),
             asyncio.create_task(self._end_stalled_calls(), name="stalled-calls"),
         ]
-        if self._direct_port is not None and self._sasl is not None:
-            await self._open_direct(dispatcher, self._direct_port)
+        if self.direct is not None:
+            await self._offer_links(self.direct)
 
     def announce(self, offer: Offer) -> None:
         """Offer a direct port to the clients that authenticate from now on; it may be that of another process."""
@@ -136,18 +145,23 @@ class Server:
             self._sasl.offers_reads = True
         return self.reads
 
-    async def _open_direct(self, dispatcher: Dispatcher, wanted_port: int) -> None:
-        direct = DirectPort(dispatcher, self._gate, self._options, self.budget)
+    async def _offer_links(self, direct: DirectPort) -> None:
+        """Offer links on the RPC port. They get a second port if it is configured, or if grpcio owns the first."""
+        can_share = self._engine_name != GRPCIO
+        wants_second = bool(self._direct_port) or not can_share
+        # Clients up to version 0.4 begin a direct link with the handshake of TLS, which looks like that of gRPC.
+        listens = wants_second or self._options.tls is not None
         try:
-            port = await direct.start(self._host, wanted_port)
+            second = await direct.start(self._host, self._direct_port if listens else None)
         except (OSError, OverflowError) as error:
             log.warning(
-                "Cannot listen on %s:%d (%s), so small calls take longer. Choose another direct port.",
-                *(self._host, wanted_port, error),
+                "Cannot listen on %s:%d (%s). Choose another direct port.", self._host, self._direct_port, error
             )
-        else:
-            self.direct = direct
-            self.announce(Offer(port, direct.secret, self.port))
+            second = await direct.start(self._host, None)
+        if wants_second and second:
+            self.announce(Offer(second, direct.secret, self.port))
+        elif can_share:
+            self.announce(Offer(self.port, direct.secret, self.port, legacy_port=second))
 
     async def stop(self, grace_s: float = 1.0) -> None:
         """Refuse new calls, give current ones `grace_s`, and disconnect.
@@ -195,13 +209,19 @@ class Server:
 
 
 def build_engine(
-    name: str, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget, grace: Grace
+    name: str,
+    address: str,
+    dispatcher: Dispatcher,
+    options: ServerOptions,
+    budget: Budget,
+    grace: Grace,
+    take_link: TakeLink | None,
 ) -> Engine:
     """Return the engine `name`."""
     if name in (ASYNCIO, NATIVE):
         from pyalluxio.wire.server.http2.engine import AsyncioEngine
 
-        return AsyncioEngine(address, dispatcher, options, budget, grace)
+        return AsyncioEngine(address, dispatcher, options, budget, grace, take_link)
     if name == GRPCIO:
         if own_user.OF_THIS_PROCESS.is_restricted:
             raise ConfigurationError(f"The RPC engine {name!r} cannot enforce {own_user.PROPERTY}: use {ASYNCIO!r}.")

@@ -4,6 +4,9 @@
     serving process   an empty message for each link that it is ready to take
     main process      the descriptor of a link
 
+The kernel gives a new connection to any process. If it is a link, a serving process sends its descriptor to the main
+process, which serves direct links itself, and hands out the others.
+
 Read links go to all processes in turn. One that is stuck, or stops, asks for no more, and is passed over.
 
 Call links carry writes, which would keep the main process from the work that only it can do. So they go to the serving
@@ -14,6 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
 from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager, suppress
@@ -25,6 +29,7 @@ from pyalluxio.ids import BlockId
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.blocks.read_frames import IS_AHEAD, STORAGE_WAIT_S
 from pyalluxio.wire.server import open_files
+from pyalluxio.wire.server.direct_port import DirectPort
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.read_port import DESCRIPTORS_SHARE, ReadPort
 from pyalluxio.wire.server.server import Server
@@ -81,14 +86,24 @@ class SharedHits:
         self._wanted_links: dict[Exchange, int] = {}
         self._call_turns: deque[Exchange] = deque()
         self._call_links: deque[tuple[ReadPort, int]] = deque()  # that wait for a process
+        self._direct: DirectPort | None = None
 
     def close(self) -> None:
         self._on_close.close()
 
     def serve_links(self, server: Server) -> None:
         """Have the direct port of the main process's server take links, if there is one."""
+        self._direct = server.direct
         if server.direct is not None and (port := server.serve_reads(self.replies.answer)) is not None:
             server.direct.pass_links(partial(self._hand_out, port), partial(self._queue_call_link, port))
+
+    def _take_new_link(self, descriptor: int) -> None:
+        if descriptor < 0:  # none was free, and the client uses gRPC
+            return
+        if self._direct is None:
+            os.close(descriptor)
+        else:
+            self._direct.adopt(socket.socket(fileno=descriptor))
 
     def _hand_out(self, own: ReadPort, descriptor: int) -> None:
         self._turns.rotate()
@@ -130,7 +145,10 @@ class SharedHits:
             self._turns.append(exchange)
             self._wanted_links[exchange] = 0
             try:
-                while await exchange.receive() is not None:
+                while (message := await exchange.receive()) is not None:
+                    if message.descriptor is not None:
+                        self._take_new_link(message.descriptor)
+                        continue
                     self._wanted_links[exchange] += 1
                     if exchange not in self._call_turns:  # not sooner: it is still starting
                         self._call_turns.append(exchange)
@@ -187,6 +205,12 @@ class BorrowedHits:
             for path, is_in_memory, *rest in described
         ]
         return Replies(CachedBlocks(index, folders), log, leases, main, is_secure=is_secure)
+
+    def pass_link(self, connection: socket.socket) -> None:
+        """Send a new link to the main process. If that is far behind, or descriptors run out, its client uses gRPC."""
+        with connection, suppress(OSError):
+            if not self._exchange.is_full:
+                self._exchange.post(b"", connection.fileno())
 
     async def take_links(self, port: ReadPort) -> None:
         """Serve the links that the main process passes on. Raises Unavailable when that has ended."""

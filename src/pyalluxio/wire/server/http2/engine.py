@@ -30,6 +30,7 @@ from pyalluxio.wire.budget import Account, Budget
 from pyalluxio.wire.links.encryption import RECORD_BYTES, TlsSession, accept
 from pyalluxio.wire.server.dispatcher import Dispatcher
 from pyalluxio.wire.server.engine import HANDSHAKE_TIMEOUT_MS, Grace, ServerOptions
+from pyalluxio.wire.server.first_bytes import TakeLink
 from pyalluxio.wire.server.http2.calls import ServedCall, Services
 from pyalluxio.wire.server.http2.connection import Connection
 from pyalluxio.wire.server.http2.frames import Violation
@@ -57,7 +58,13 @@ class AsyncioEngine:
     """Serves the handlers of a dispatcher on the running event loop."""
 
     def __init__(
-        self, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget, grace: Grace
+        self,
+        address: str,
+        dispatcher: Dispatcher,
+        options: ServerOptions,
+        budget: Budget,
+        grace: Grace,
+        take_link: TakeLink | None = None,
     ) -> None:
         self.options = options
         self.grace = grace
@@ -72,6 +79,7 @@ class AsyncioEngine:
         # The same for decrypted bytes, which include the rest of a record from the previous read.
         self.plain_buffer = memoryview(bytearray(0 if options.tls is None else RECEIVE_BYTES + 2 * RECORD_BYTES))
         self._address = address
+        self._take_link = take_link
         self._listener: Listener | None = None
 
     async def start(self) -> int:
@@ -80,6 +88,7 @@ class AsyncioEngine:
             partial(_Client if self.contexts is None else _TlsClient, self, asyncio.get_running_loop()),
             connections_max=self.options.connections_max,
             idle_s=self.options.idle_ms / 1000,
+            take_link=self._take_link,
         )
         return self._listener.port
 
