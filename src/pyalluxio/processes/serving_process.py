@@ -34,6 +34,7 @@ from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.hit_sharing import BorrowedHits
 from pyalluxio.worker.serving.link import Link
 from pyalluxio.worker.serving.logins import LinkedLogins
+from pyalluxio.worker.serving.mounts import BorrowedMounts
 from pyalluxio.worker.serving.transfers import HostedTransfers
 from pyalluxio.worker.serving.upkeep import Reporter
 
@@ -78,7 +79,8 @@ async def _serve(link: Link, reporter: Reporter) -> None:
         leases.attach(settings.leases)
     upload_buffer.OF_THIS_PROCESS.configure(conf.size_bytes(upload_buffer.PROPERTY), conf.items(upload_buffer.FOLDERS))
     upload_buffer.OF_THIS_PROCESS.share(memoryview(mmap.mmap(settings.upload_counters, 0)).cast("q"), settings.number)
-    transfers = HostedTransfers(link, conf, partial(channel_options, conf, streaming=True))
+    mounts = BorrowedMounts(link, conf)
+    transfers = HostedTransfers(link, mounts, partial(channel_options, conf, streaming=True))
     await transfers.begin()
     borrower = Borrower(link, conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes"), transfers)
     handlers = borrower.handlers(settings.calls)

@@ -36,6 +36,7 @@ from pyalluxio.worker.serving.hit_sharing import BorrowedHits, SharedHits
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.logins import LinkedLogins
+from pyalluxio.worker.serving.mounts import BorrowedMounts
 from pyalluxio.worker.serving.transfers import HostedTransfers, TransferHosts
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
 from pyalluxio.worker.ufs.known_files import KnownFile, KnownFiles
@@ -226,7 +227,8 @@ async def running_worker(
         ends = socket.socketpair()
         links = [Link(ends[0], partial(lender.answer, no_upkeep)), Link(ends[1])]
         calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
-        transfers = HostedTransfers(links[1], None, ChannelOptions)
+        borrowed_mounts = BorrowedMounts(links[1], None)
+        transfers = HostedTransfers(links[1], borrowed_mounts, ChannelOptions)
         await transfers.begin()
         borrower = Borrower(links[1], reads.chunk_bytes_max, transfers)
         transferring = asyncio.create_task(transfers.run(borrower.open_lent))

@@ -8,7 +8,8 @@
     HITS     see `hit_sharing`
     WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
     STORE    S: its pid, command   M: the number of a transfer S: COUNT or COPY  M: nothing  …  S: COMMIT  M: a hash
-    TRANSFERS, MOUNT  see `transfers`
+    TRANSFERS  see `transfers`
+    MOUNT    see `mounts`
     MEND     S: block id, start, end                           M ends the exchange when these bytes are mended
     LOGIN    M: an empty message, once it knows the login; S cancels the exchange when the login ends
     WHO      M: the identity of a channel, if it knows one; M ends the exchange when the login ends

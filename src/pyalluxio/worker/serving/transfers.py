@@ -31,7 +31,6 @@ from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.obs.request_id import count_for, current_user
 from pyalluxio.ufs import Condition, CreateOptions
 from pyalluxio.ufs.digest import Digest
-from pyalluxio.ufs.limits import REQUESTS, UNLIMITED, Limiter, limits_of
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.server.handlers import Call
@@ -39,12 +38,12 @@ from pyalluxio.worker.disk.block_io import ReadFile, failed
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link, Message
 from pyalluxio.worker.serving.messages import LentFile, opening, packed
-from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
+from pyalluxio.worker.serving.mounts import add_request_counts, lend_mount, take_request_counts
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 from pyalluxio.worker.uploads.transfer import CountSent, Destination, LocalTransfer, Transfer
 
 if TYPE_CHECKING:
     from pyalluxio.client.read.server_reads import BlockPlaces
-    from pyalluxio.conf import Configuration
     from pyalluxio.wire.client.channel import ChannelOptions
 
 log = logging.getLogger(__name__)
@@ -124,13 +123,7 @@ class TransferHosts:
 
     async def answer(self, question: bytes) -> bytes:
         """Return the record of a mount, or wait for a part of one of its limits."""
-        mount_id, user, is_bytes, amount = pickle.loads(question)
-        if not amount:
-            return pickle.dumps(await self._mounts.ask_master(mount_id))
-        count_for(user)
-        limiter = (await self._mounts.get(mount_id)).limiter
-        await (limiter.transfer(amount) if is_bytes else limiter.request())
-        return pickle.dumps(None)
+        return await lend_mount(self._mounts, question)
 
     async def close(self) -> None:
         if self._dropping:
@@ -139,8 +132,7 @@ class TransferHosts:
     def _count(self, counts: _Counts) -> None:
         for uri, length_bytes in counts.bytes_by_uri.items():
             self._count_sent(length_bytes, uri)
-        for kind, count in counts.requests.items():
-            REQUESTS[kind] += count
+        add_request_counts(counts.requests)
 
     async def _drop_parts(self, transfer: RemoteTransfer) -> None:
         mount_id, path, *_ = transfer.destination
@@ -241,10 +233,10 @@ class HostedTransfers:
 
     _exchange: Exchange
 
-    def __init__(self, link: Link, conf: Configuration | None, peer_options: Callable[[], ChannelOptions]) -> None:
+    def __init__(self, link: Link, mounts: UfsMounts, peer_options: Callable[[], ChannelOptions]) -> None:
         self._link = link
         self._peer_options = peer_options
-        self._mounts = _BorrowedMounts(link, conf)
+        self._mounts = mounts
         self._transfers: dict[int, Transfer] = {}
         self._calls: dict[int, asyncio.Task[None]] = {}  # the latest of each transfer
         self._uncounted: Counter[str] = Counter()
@@ -309,48 +301,9 @@ class HostedTransfers:
             self._report_counts()
 
     def _report_counts(self) -> None:
-        if self._uncounted or any(REQUESTS.values()):
-            self._exchange.post(pickle.dumps(_Counts(dict(self._uncounted), REQUESTS)))
+        if (requests := take_request_counts()) or self._uncounted:
+            self._exchange.post(pickle.dumps(_Counts(dict(self._uncounted), requests)))
             self._uncounted.clear()
-            REQUESTS.update(dict.fromkeys(REQUESTS, 0))
 
     def _report_parts(self, number: int, upload_id: str) -> None:
         self._exchange.post(pickle.dumps(_Parts(number, upload_id)))
-
-
-class _BorrowedMounts(UfsMounts):
-    """Mounts whose records and limits are those of the main process."""
-
-    def __init__(self, link: Link, conf: Configuration | None) -> None:
-        super().__init__(partial(_ask, link), conf)
-        self._link = link
-
-    def _limiter(self, mount_id: int, info: MountInfo) -> Limiter:
-        if self._conf is None:
-            return UNLIMITED
-        requests_per_s, bytes_per_s, _ = limits_of(info.properties, self._conf)
-        return Limiter(
-            [_BorrowedAllowance(self._link, mount_id, False)] if requests_per_s else [],
-            [_BorrowedAllowance(self._link, mount_id, True)] if bytes_per_s else [],
-        )
-
-
-class _BorrowedAllowance(NamedTuple):
-    link: Link
-    mount_id: int
-    is_bytes: bool
-
-    def spend(self, amount: int) -> None:
-        raise AssertionError("no request of an upload is urgent")
-
-    async def take(self, user: str, amount: int) -> None:
-        await _ask(self.link, self.mount_id, user, self.is_bytes, amount)
-
-
-async def _ask(link: Link, mount_id: int, user: str = "", is_bytes: bool = False, amount: int = 0) -> Any:
-    """See `TransferHosts.answer`."""
-    with closing(link.begin(opening(messages.MOUNT, Call(ANONYMOUS)))) as exchange:
-        exchange.post(pickle.dumps((mount_id, user, is_bytes, amount)))
-        reply = await exchange.receive()
-        assert reply is not None, "the main process replies or fails"
-        return pickle.loads(reply.payload)

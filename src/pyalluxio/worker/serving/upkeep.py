@@ -1,7 +1,7 @@
 """The exchange that lasts as long as a serving process, and makes it a part of one worker.
 
     main process      settings, once
-    serving process   a report every second: the times of its calls since the last one; log lines as they occur
+    serving process   a report every second: the times of its calls, and its requests to buckets; log lines as they occur
     main process      a reply to each report: the levels of the log, the disks that were given up
 
 So there is one log and one set of metrics. Each side ends the link if the other one is silent for a minute, which is
@@ -25,6 +25,7 @@ from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.messages import packed, unpacked
+from pyalluxio.worker.serving.mounts import add_request_counts, take_request_counts
 
 REPORT_INTERVAL_S = 1.0
 SILENT_INTERVALS_MAX = 60
@@ -67,6 +68,7 @@ class Keeper:
                 continue
             self.is_serving = True
             self.silence.broken()
+            add_request_counts(values.pop())
             self._times.add(*values)
             exchange.post(packed((_levels(), dict(self._given_up()))))
             await exchange.until_room()
@@ -107,8 +109,8 @@ class Reporter(logging.Handler):
             await asyncio.sleep(REPORT_INTERVAL_S)
 
     def report(self) -> None:
-        """Send the times of the calls since the last report."""
-        self._exchange.post(packed((_REPORT, *self.times.take())))
+        """Send the times of the calls and the counts of requests since the last report."""
+        self._exchange.post(packed((_REPORT, *self.times.take(), take_request_counts())))
         self._link.flush()
 
     def emit(self, record: logging.LogRecord) -> None:
