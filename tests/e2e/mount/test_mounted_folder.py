@@ -593,7 +593,7 @@ def test_changes_to_an_old_version_do_not_undo_another_client(place: Place, fs: 
 
 def test_a_new_version_keeps_the_metadata_of_an_object(place: Place, fs: FileSystem) -> None:
     """The old ETag would make clients of the S3 endpoint keep the old content."""
-    kept = dict.fromkeys(OF_OBJECT, b"kept")
+    kept = dict.fromkeys(OF_OBJECT, b"kept") | {"s3_headers": b'{"x-amz-meta-team": "kept"}'}
     fs.write_bytes(f"{place.path}/object", b"old", xattr={**kept, s3_attributes.ETAG: b"old"})
     with (place.plain / "object").open("ab") as file:
         file.write(b"+")
