@@ -254,7 +254,13 @@ ADDITIONS = {
     "alluxio.grpc.file.ListStatusPartialPOptions": {"keys": 10001},
     "alluxio.grpc.file.ListStatusPartialPResponse": {"keys": 10001},
     "alluxio.grpc.file.DeletePOptions": {"unfinishedFileId": 10001, "fileId": 10002, "isKey": 10003, "session": 10100},
-    "alluxio.grpc.file.SetAttributePOptions": {"writtenFileId": 10001, "countsAsSynced": 10002, "sticky": 10020},
+    "alluxio.grpc.file.SetAttributePOptions": {
+        "writtenFileId": 10001,
+        "countsAsSynced": 10002,
+        "ifOriginId": 10003,
+        "sticky": 10020,
+    },
+    "alluxio.grpc.file.SetAclPOptions": {"ifOriginId": 10001},
     "alluxio.grpc.file.CheckConsistencyPOptions": {"descendants": 10001},
     "alluxio.grpc.file.CheckConsistencyPResponse": {"directories": 10001},
     "alluxio.grpc.file.RenamePOptions": {

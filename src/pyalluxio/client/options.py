@@ -426,10 +426,13 @@ def set_attribute(
     recursive: bool = False,
     persisted: bool | None = None,
     xattr: Mapping[str, bytes] | None = None,
+    if_origin_id: int | None = None,
 ) -> Any:
     """Return the options of SetAttribute; what is None stays as it is, and so do attributes that `xattr` lacks."""
     options = pb.SetAttributePOptions(
-        recursive=recursive, commonOptions=bare_common(defaults, with_id=defaults.with_operation_ids)
+        recursive=recursive,
+        ifOriginId=if_origin_id,
+        commonOptions=bare_common(defaults, with_id=defaults.with_operation_ids),
     )
     if mode is not None:
         options.mode.CopyFrom(pmode(mode))

@@ -526,10 +526,13 @@ class PathCalls:
         replication_max: int | None = None,
         recursive: bool = False,
         xattr: Mapping[str, bytes] | None = None,
+        if_origin_id: int | None = None,
     ) -> None:
         """Change attributes; None leaves one unchanged. Pins and replication always apply to the whole subtree.
 
-        xattr  extended attributes to add or replace
+        xattr         extended attributes to add or replace
+        if_origin_id  raise FileReplaced unless the path has this `origin_id`. Official masters and those before 0.5
+                      ignore it, also in `remove_xattr` and `set_acl`
         """
         path = self._path(path)
         wanted = options.set_attribute(
@@ -545,19 +548,26 @@ class PathCalls:
             replication_max=replication_max,
             recursive=recursive,
             xattr=xattr,
+            if_origin_id=if_origin_id,
         )
         await self._master.set_attribute(path, wanted)
 
-    async def remove_xattr(self, path: StrPath, *names: str) -> None:
+    async def remove_xattr(self, path: StrPath, *names: str, if_origin_id: int | None = None) -> None:
         """Remove extended attributes; names that the path does not have are ignored."""
         path = self._path(path)
-        wanted = options.set_attribute(self._defaults_at(path))
+        wanted = options.set_attribute(self._defaults_at(path), if_origin_id=if_origin_id)
         wanted.xattr.update(dict.fromkeys(names, b""))
         wanted.xattrUpdateStrategy = journal_file_pb2.DELETE_KEYS
         await self._master.set_attribute(path, wanted)
 
     async def set_acl(
-        self, path: StrPath, action: str, entries: Sequence[AclEntry | str] = (), *, recursive: bool = False
+        self,
+        path: StrPath,
+        action: str,
+        entries: Sequence[AclEntry | str] = (),
+        *,
+        recursive: bool = False,
+        if_origin_id: int | None = None,
     ) -> None:
         """Change access control lists.
 
@@ -570,7 +580,9 @@ class PathCalls:
             entry if isinstance(entry, AclEntry) else acl_text.parse_entry(entry, with_bits=word != "REMOVE")
             for entry in entries
         ]
-        wanted = pb.SetAclPOptions(recursive=recursive, commonOptions=options.for_change(self._defaults_at(path)))
+        wanted = pb.SetAclPOptions(
+            recursive=recursive, ifOriginId=if_origin_id, commonOptions=options.for_change(self._defaults_at(path))
+        )
         messages = [acl_text.message(entry) for entry in parsed]
         await self._master.set_acl(path, pb.SetAclAction.Value(word), messages, wanted)
 

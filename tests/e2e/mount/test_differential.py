@@ -82,6 +82,7 @@ FAULTS_OF_0_4 = {
     "dropped lines": (["log"] * 3, "line sync rotate empty", "^(line|sync|close): 'ESTALE'"),
     "lock beside a reader": (["counter"] * 2, "get set watch", "^lock: 'ESTALE'"),
     "two creators": (["unlocked"], "overlap unlink", "^overlap: 'ESTALE'"),
+    "mode of another file": (["race"], "chmod", "^racing chmod: '0o66"),
     "skipped copy": (["unlocked"], "write copy", "^copy: 'replaced while"),
 }
 
@@ -120,6 +121,13 @@ def test_random_programs_get_the_answers_of_a_local_disk(site: Site, write_type:
 def test_descriptors_reach_only_files_that_their_user_could_open(site: Site, write_type: str) -> None:
     mount = site.host.mount("allow_other", "/data").here
     assert takeovers.of_users(site, mount, next(seeds(write_type))) == []
+
+
+def test_no_mode_or_owner_goes_to_a_file_that_has_just_taken_the_name(site: Site, tmp_path: Path) -> None:
+    (tmp_path / "sitecustomize.py").write_text(takeovers.RACING)
+    folder = site.host.new_folder()
+    site.host.run(f"PYTHONPATH={tmp_path} alluxio fuse mount -o allow_other /data {folder}")
+    assert takeovers.during_changes(site, site.host.seen_here(folder)) == []
 
 
 def test_no_lock_is_granted_over_old_bytes(site: Site, write_type: str) -> None:

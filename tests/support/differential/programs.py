@@ -18,7 +18,7 @@ CALLS = {
     "counter": _OF_LOCKED,
     "unlocked": _OF_FILES,
     "log": f"line line line line line sync reopen {_OF_ROTATIONS}",
-    "race": "write write publish read append create mkdir count",
+    "race": "write write publish read append create mkdir count chmod",
 }
 _NAMES = {"locked": ("a", "b", "d", "e", "d/a", "d/b", "e/a"), "unlocked": ("a", "b", "c"), "race": ("a", "b")}
 _SIZES = (0, 1, 9, 30, 30, 200, 4096, 5000, 70_000)

@@ -1,7 +1,7 @@
 """All clients work at once. The results must be those of the local folder for some order of the calls.
 
 Each kind of call has its own files, so that the possible results are easy to tell: one creation of a name succeeds, all
-appends and increments count, and a rewritten file is one client's last version.
+appends and increments count, and a rewritten file is one client's last version. A mode stays with its file.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from tests.support.differential.site import Allowed, Place, outcome
 from tests.support.differential.turns import content, lock
 
 _REPLACING = ("write", "publish")
+_PRIVATE = 0o600
 
 
 def _name(step: Step) -> str:
@@ -38,7 +39,9 @@ class Races:
         for step in steps:
             if step.call == "read":
                 self._check_read(step, results[step])
-        for name in sorted({_name(step) for step in steps if step.call != "read"}):
+            elif step.call == "chmod":
+                place.compare("racing chmod", results[step], oct(_PRIVATE), step)
+        for name in sorted({_name(step) for step in steps if step.call not in ("read", "chmod")}):
             self._check_changes(name, {step: results[step] for step in steps if _name(step) == name})
         place.compare_trees()
 
@@ -57,9 +60,30 @@ class Races:
                 place.rename(client, f"new{step.number}", name)
             case "append":
                 place.append(client, name, _line(step))
+            case "chmod":
+                return self._chmod_during_replacement(step)
             case _:
                 self._run_in(place.on(client if client in MOUNTS else "A"), step)
         return None
+
+    def _chmod_during_replacement(self, step: Step) -> str:
+        """Change the mode of an open file until a private one has taken its name; return the mode of that one."""
+        place, fs, name = self._place, self._place.site.fs, f"chmod{step.number}"
+        path, mode = f"{place.path}/{name}", 0o666
+        fs.write_bytes(path, b"old")
+        fs.write_bytes(f"{path}.next", b"private", mode=_PRIVATE)
+        folder = place.on(step.client if step.client in MOUNTS else "A")
+        with FileIO(folder / name) as file, ThreadPoolExecutor(1) as thread:
+            replacement = thread.submit(fs.replace, f"{path}.next", path)
+            while not replacement.done():
+                if (result := outcome(os.fchmod, file.fileno(), mode := mode ^ 1)) == "ESTALE":
+                    place.allow(Allowed.VERSION)
+                    break
+                place.compare("fchmod", result, None, step)
+            replacement.result()
+        mode = fs.get_status(path).mode
+        fs.delete(path)
+        return oct(mode)
 
     def _run_in(self, folder: Path, step: Step) -> None:
         path = folder / _name(step)

@@ -105,6 +105,72 @@ def _take_over(place: Place, mount: Path, use: str, rights: str, rng: random.Ran
         place.compare("permissions", actual, (str(permissions[0]), str(permissions[1]), permissions[2]), use)
 
 
+# For a mount: `NAME.before` takes a name just before its attributes are set, and `NAME.found` as soon as it exists.
+RACING = """
+from pyalluxio.client.path_calls import PathCalls
+
+async def take(fs, path, suffix):
+    if await fs.exists(path + suffix) and await fs.exists(path):
+        await fs.delete(path)
+        await fs.rename(path + suffix, path)
+
+async def set_attribute(fs, path, usual=PathCalls.set_attribute, **options):
+    await take(fs, path, ".before")
+    if path.endswith("/growing"):
+        await fs.append(path, b"+")
+    await usual(fs, path, **options)
+
+async def get_status(fs, path, usual=PathCalls.get_status, **options):
+    await take(fs, path, ".found")
+    return await usual(fs, path, **options)
+
+PathCalls.set_attribute, PathCalls.get_status = set_attribute, get_status
+"""
+
+
+def during_changes(site: Site, mount: Path) -> list[str]:
+    """On a mount with `RACING`, a private file takes the name in each call that sets a mode or an owner."""
+    place, fs, wrong = Place(site), site.fs, []
+    fs.set_attribute(place.path, mode=0o777)
+    folder = os.open(mount / place.name, os.O_PATH)
+
+    def write(name: str, mode: str) -> None:
+        with FileIO(name, mode, opener=partial(os.open, dir_fd=folder)) as file:
+            file.write(b"my own")
+
+    changes = {
+        "chmod": partial(os.chmod, mode=0o666, dir_fd=folder),
+        "chown": partial(os.chown, uid=-1, gid=USER, dir_fd=folder),
+    }
+    creations = {
+        "create": partial(write, mode="w"),
+        "log": partial(write, mode="a"),
+        "mkdir": partial(os.mkdir, dir_fd=folder),
+        "symlink": partial(os.symlink, "growing", dir_fd=folder),
+        "link": partial(os.link, "growing", src_dir_fd=folder, dst_dir_fd=folder),
+    }
+    _put(place, "growing", b"old", USER, OTHER, 0o600)
+    with _as_user():
+        for change in changes.values():
+            change("growing")
+    grown = fs.get_status(f"{place.path}/growing")
+    assert (grown.mode, grown.group, grown.length) == (0o666, str(USER), 5)
+    cases = [(use, "before") for use in changes | creations] + [(use, "found") for use in creations if use != "create"]
+    for use, moment in cases:
+        name = f"{use}-{moment}"
+        _put(place, f"{name}.{moment}", b"theirs", OTHER, OTHER, 0o600)
+        if use in changes:
+            _put(place, name, b"old", USER, OTHER, 0o600)
+        with _as_user():
+            outcome((changes | creations)[use], name)
+        status = fs.get_status(f"{place.path}/{name}")
+        actual = status.owner, status.group, status.mode, fs.read_bytes(status.path)
+        if actual != (str(OTHER), str(OTHER), 0o600, b"theirs"):
+            wrong.append(f"{name}: {actual}")
+    os.close(folder)
+    return wrong
+
+
 def under_locks(site: Site, seed: int) -> list[str]:
     """A holder changes a file that another mount has open. The next lock there shows that change, or it fails."""
     print(f"seed {seed}")

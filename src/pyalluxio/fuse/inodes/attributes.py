@@ -5,6 +5,7 @@ The cluster has no symbolic links, its modes have nine bits, and its clients can
     fuse.symlink   the target of a link, which saves reading it from the file's content (`links.py`)
     fuse.sticky    only their owners may delete the entries of this directory; the master enforces that
     fuse.lineage   of a version that a mount has made by changing a file in place: the id of that file's first version
+    fuse.request   of a path that a mount has created for another user: tells it from one that takes its name at once
     fuse.mtime     nanoseconds since the epoch. For a directory `@` and the master's own time follow: the value is void
                    once that time has changed, which it does with the directory's entries. For a file, a bare `@`
                    follows if the program asked for "now": any later write of its object ends such a time.
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 SYMLINK = "fuse.symlink"
 MTIME = "fuse.mtime"
 LINEAGE = "fuse.lineage"
+REQUEST = "fuse.request"
 USER_PREFIX = "user."
 # Of an object (proxy/s3/attributes.py): a new version keeps these, and not the ETag.
 _OF_S3 = ("s3_content_type", "s3_headers", "s3_tags")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import copy
 import errno
 import os
@@ -12,7 +13,7 @@ from time import monotonic
 from typing import NamedTuple
 
 from pyalluxio.client.file_info import mode_bits
-from pyalluxio.errors import DeadlineExceeded, FileIncomplete, NotFound
+from pyalluxio.errors import Aborted, DeadlineExceeded, FileIncomplete, NotFound
 from pyalluxio.fuse.inodes.attributes import MTIME, USER_PREFIX, Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
@@ -182,5 +183,7 @@ class Metadata:
             if (owner, group) != (facts.owner, facts.group):
                 await admission.require_owner(tree, node, by_path=True)
             if not node.is_deleted:
-                await changes.change_owner(tree, tree.nodes.path(node), facts, owner, group)
+                # A draft keeps the change for its commit, whichever version the path has until then.
+                with contextlib.suppress(Aborted) if node.is_dirty else contextlib.nullcontext():
+                    await changes.change_owner(tree, tree.nodes.path(node), facts, owner, group)
             node.attributes.owner, node.attributes.group, node.known_s = owner, group, monotonic()

@@ -17,16 +17,16 @@ from typing import Any
 from pyalluxio import path as paths
 from pyalluxio.client.options import first_operation_id
 from pyalluxio.client.write.whole_file import write_whole
-from pyalluxio.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
+from pyalluxio.errors import Aborted, AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.fuse.inodes import links
-from pyalluxio.fuse.inodes.attributes import MTIME, SYMLINK, Attributes
+from pyalluxio.fuse.inodes.attributes import MTIME, REQUEST, SYMLINK, Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.protocol import NAME_BYTES_MAX, Request
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.ops.files import Files
-from pyalluxio.fuse.write import changes
+from pyalluxio.fuse.write import changes, rotation
 from pyalluxio.obs.log import once
 from pyalluxio.ufs.attributes import of_copy
 
@@ -130,7 +130,8 @@ class Names:
         async with tree.gate.using(parent):
             path = tree.path_in(parent, name)
             is_log = self._files.is_log_name(parent, name, flags) and not tree.options.whole_appends
-            if is_log and not flags & os.O_EXCL and await self._create_hidden(path, mode=mode & 0o777, umask=umask):
+            options = {"mode": mode & 0o777, "umask": umask, "xattr": self._mark(caller)}
+            if is_log and not flags & os.O_EXCL and await self._create_hidden(path, **options):
                 try:
                     node = await self._made(parent, name, caller)
                 except NotFound:  # another client has deleted it already
@@ -181,14 +182,15 @@ class Names:
     async def make_directory(self, parent: Node, name: str, mode: int, caller: Request, umask: int = 0) -> Node:
         """Create a directory."""
         async with self._tree.gate.using(parent):
-            await self._tree.fs.create_directory(self._tree.path_in(parent, name), mode=mode & 0o1777, umask=umask)
+            path = self._tree.path_in(parent, name)
+            await self._tree.fs.create_directory(path, mode=mode & 0o1777, umask=umask, xattr=self._mark(caller))
             return await self._made(parent, name, caller)
 
     async def make_file(
         self, parent: Node, name: str, mode: int, caller: Request, link_target: bytes = b"", umask: int = 0
     ) -> Node:
         """Create an empty file, or a symbolic link."""
-        xattr = {SYMLINK: link_target, **links.MARKED} if link_target else None
+        xattr = self._mark(caller) | ({SYMLINK: link_target, **links.MARKED} if link_target else {})
         content = links.content_of(link_target) if link_target else b""
         async with self._tree.gate.using(parent):
             await self._tree.fs.write_bytes(
@@ -216,12 +218,15 @@ class Names:
                     xattr |= of_copy(original.xattr)  # the same content has the same encoding and checksums
                 wanted: dict[str, Any] = {"mode": facts.mode_without_acl & 0o777, "xattr": xattr, "hidden": True}
                 writer = await tree.fs.create_file(path, **wanted, length_bytes=facts.size_bytes)
-                await write_whole(tree.fs, writer, fill, **wanted)
-            if facts.group_bits is not None and original is not None:
-                await tree.fs.set_acl(path, "REPLACE", original.acl)
+                file_id = await changes.write_new(tree, writer, fill, **wanted)
+            if facts.group_bits is not None and original is not None and rotation.is_file_of(source, original):
+                with contextlib.suppress(Aborted):
+                    await tree.fs.set_acl(path, "REPLACE", original.acl, if_origin_id=file_id)
             stored = Attributes.of(await tree.fs.get_status(path))
-            with contextlib.suppress(Refused):  # like a new version of another user's file, it belongs to its writer
-                await changes.change_owner(tree, path, stored, facts.owner, facts.group)
+            if stored.origin_id == file_id:
+                # Refused: like a new version of another user's file, it belongs to its writer.
+                with contextlib.suppress(Refused, Aborted):
+                    await changes.change_owner(tree, path, stored, facts.owner, facts.group)
             node = self._added(parent, name, stored)
             tree.note_link(node, source)
             return node
@@ -312,12 +317,21 @@ class Names:
         parent.changed_s = self._created_s = monotonic()
         return self._tree.nodes.add(parent, name, attributes, monotonic())
 
+    def _mark(self, caller: Request) -> dict[str, bytes]:
+        """Return the attribute by which `_made` knows its path. It is the same if another process repeats the call."""
+        return {REQUEST: b"%d %d" % (caller.uid, caller.id)} if self._is_for_another_user(caller) else {}
+
     async def _made(self, parent: Node, name: str, caller: Request) -> Node:
         path = self._tree.path_in(parent, name)
         attributes = Attributes.of(await self._tree.fs.get_status(path))
-        if self._is_for_another_user(caller):
+        if mark := self._mark(caller):
+            taken = AlreadyExists(f"Another client has replaced {path} while it was being created.")
+            if attributes.xattr.get(REQUEST) != mark[REQUEST]:
+                raise taken
             try:
                 await changes.change_owner(self._tree, path, attributes, *self._names_of(caller))
+            except Aborted:
+                raise taken from None
             except Refused:
                 once(
                     log,

@@ -738,7 +738,7 @@ class Draft:
             for name in ("mode", "owner"):  # nor a change by another client during the upload
                 if getattr(node.attributes, name) == getattr(first, name) == getattr(self._unchanged, name):
                     setattr(node.attributes, name, getattr(stored, name))
-            await changes.apply(self._tree, path, stored, node.attributes)
+            await changes.apply_unless_replaced(self._tree, path, stored, node.attributes)
             node.attributes, node.known_s = stored, time.monotonic()
         else:  # another client was quick to append to it, or to replace or delete it
             node.attributes.file_id, node.attributes.origin_id, node.known_s = begun.file_id, 0, time.monotonic()
@@ -746,7 +746,7 @@ class Draft:
                 self._tree.nodes.detach(node)
             else:
                 node.attributes.merge(Attributes.of(begun), stored := Attributes.of(status))
-                await changes.apply(self._tree, path, stored, node.attributes)
+                await changes.apply_unless_replaced(self._tree, path, stored, node.attributes)
         node.is_dirty = False
 
     async def _store_last(self, content: Local, size: int) -> FileInfo:

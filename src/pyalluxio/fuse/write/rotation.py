@@ -11,10 +11,11 @@ import contextlib
 import logging
 import os
 import secrets
+from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.errors import AlluxioError, AlreadyExists, NotDirectory, NotFound, PermissionDenied
+from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, NotDirectory, NotFound, PermissionDenied
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
@@ -99,13 +100,18 @@ async def create_again(tree: Tree, node: Node, *, is_name_taken: bool) -> FileIn
     # Where users differ, it gets its owner before its name: by then the name could have another user's file.
     first = spare if tree.options.separates_users else path
     try:
-        await tree.fs.write_bytes(first, b"", mode=mode, hidden=True)
-        made = await tree.fs.get_status(first)
+        wanted: dict[str, Any] = {"mode": mode, "hidden": True, "length_bytes": 0}
+        writer = await tree.fs.create_file(first, **wanted)
+        file_id = await changes.write_new(tree, writer, lambda file: file.write(b""), **wanted)
+        if (made := await tree.fs.get_status(first)).origin_id != file_id:
+            return None
         if not made.length:
             with contextlib.suppress(Refused):  # like any new file, it then belongs to the mount's user
                 await changes.change_owner(tree, first, Attributes.of(made), facts.owner, facts.group)
         if first != path:
             await tree.fs.rename(first, path)
+    except Aborted:
+        return None
     except (AlreadyExists, NotFound):
         if first != path:
             with contextlib.suppress(NotFound):

@@ -24,9 +24,11 @@ from pyalluxio.master.state.acl import ALL, EXECUTE, NONE, READ, WRITE, Acl, for
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, ancestors, lookup, path_of
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.master.state.loaded import stable_id
 from pyalluxio.master.state.mount_table import read_only_folders, split_uri
 from pyalluxio.master.state.tx import EDGES, INODES, UFS_MODES
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_reserved
+from pyalluxio.wire.appends import origin_of
 from pyalluxio.wire.auth.groups import belongs
 from pyalluxio.wire.auth.users import NO_TERMS, limited
 
@@ -450,3 +452,11 @@ def check_file_id(found: Inode | None, path: str, file_id: int | None) -> None:
     """
     if file_id is not None and (found is None or found.is_directory or found.id != file_id):
         raise FileReplaced.at(path, file_id)
+
+
+def check_origin(context: ReadContext, found: Inode, path: str, origin_id: int | None) -> None:
+    """Like `check_file_id`, also for folders. Appends keep an origin, and so does loading an object again."""
+    if origin_id is None or origin_id == found.id:
+        return
+    if origin_id != (origin_of(found.xattr, found.id) or stable_id(context.tx, found.id)):
+        raise FileReplaced.at(path, origin_id)

@@ -95,6 +95,9 @@ def changes_storage(step: UfsStep) -> bool:
 def begin(tx: ReadTx, emit: Callable[[Entry], None], intent: Intent, number: int) -> int:
     """Record an intent at the deepest existing inode of its path; return that inode's id."""
     inode = lookup(tx, intent.request.path).deepest
+    if isinstance(intent.request, SetAttributeRequest | SetAclRequest):
+        # The path stays locked from the check on, and older masters do not know the condition.
+        intent = replace(intent, request=replace(intent.request, if_origin_id=None))
     if not features.is_on(tx, features.Feature.PERMISSION_OPTIONS):
         unset = {name: value for name, value in _WITHOUT_PERMISSION_OPTIONS.items() if hasattr(intent.request, name)}
         intent = replace(intent, request=replace(intent.request, **unset))

@@ -34,6 +34,7 @@ class SetAclRequest(Struct):
     entries: tuple[AclEntry, ...] = ()
     recursive: bool = False
     operation_id: OperationId | None = None
+    if_origin_id: int | None = None  # see `checks.check_origin`
 
 
 def run(context: OpContext, request: SetAclRequest) -> Chunks[None]:
@@ -41,7 +42,7 @@ def run(context: OpContext, request: SetAclRequest) -> Chunks[None]:
 
     Raises:  AccessDenied: neither owner nor superuser; FileDoesNotExist; InvalidPath; InvalidArgument: it would remove
              the mask of an extended ACL; Internal: a default ACL for a file, removal of a base entry, or a named entry
-             without a name; Unknown: a replacement without base entries; StalePlan.
+             without a name; Unknown: a replacement without base entries; StalePlan; FileReplaced.
     """
     if context.is_done(request.operation_id):
         return
@@ -52,6 +53,7 @@ def run(context: OpContext, request: SetAclRequest) -> Chunks[None]:
     if top is None:
         raise FileDoesNotExist.at(path)
     _check_entries(request)
+    checks.check_origin(context, top, path, request.if_origin_id)
     if request.action in (SetAclAction.MODIFY, SetAclAction.REMOVE) and not request.entries:
         context.remember(request.operation_id, top.id)
         return

@@ -73,6 +73,7 @@ class SetAttributeRequest(Struct):
     direct_children_loaded: bool | None = None
     operation_id: OperationId | None = None
     sticky: bool | None = None  # of directories; only together with `mode`
+    if_origin_id: int | None = None  # see `checks.check_origin`
 
     @property
     def changes_permissions(self) -> bool:
@@ -136,7 +137,7 @@ def run(context: OpContext, request: SetAttributeRequest, results: UfsResults = 
 
     Raises:  FileDoesNotExist; InvalidPath; AccessDenied: also for what the under storage refused; Unknown: the new
              owner is not in the new group, or the under storage refused the mode; DirectoryVanished; Internal: invalid
-             media, replication or persistence; StalePlan; OutOfSpace: a quota for pins.
+             media, replication or persistence; StalePlan; OutOfSpace: a quota for pins; FileReplaced.
     """
     if context.is_done(request.operation_id):
         return
@@ -222,6 +223,7 @@ def _check_target(context: ReadContext, request: SetAttributeRequest) -> tuple[L
         raise FileDoesNotExist.at(request.path)
     _check_permission(context, request, found)
     _check_values(context, request)
+    checks.check_origin(context, inode, request.path, request.if_origin_id)
     return found, inode
 
 

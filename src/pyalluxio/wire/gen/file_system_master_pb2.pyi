@@ -972,7 +972,7 @@ class SetAttributePResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class SetAttributePOptions(_message.Message):
-    __slots__ = ("pinned", "persisted", "owner", "group", "mode", "recursive", "replicationMax", "replicationMin", "commonOptions", "pinnedMedia", "xattr", "xattrUpdateStrategy", "directChildrenLoaded", "writtenFileId", "countsAsSynced", "sticky")
+    __slots__ = ("pinned", "persisted", "owner", "group", "mode", "recursive", "replicationMax", "replicationMin", "commonOptions", "pinnedMedia", "xattr", "xattrUpdateStrategy", "directChildrenLoaded", "writtenFileId", "countsAsSynced", "ifOriginId", "sticky")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -995,6 +995,7 @@ class SetAttributePOptions(_message.Message):
     DIRECTCHILDRENLOADED_FIELD_NUMBER: _ClassVar[int]
     WRITTENFILEID_FIELD_NUMBER: _ClassVar[int]
     COUNTSASSYNCED_FIELD_NUMBER: _ClassVar[int]
+    IFORIGINID_FIELD_NUMBER: _ClassVar[int]
     STICKY_FIELD_NUMBER: _ClassVar[int]
     pinned: bool
     persisted: bool
@@ -1011,8 +1012,9 @@ class SetAttributePOptions(_message.Message):
     directChildrenLoaded: bool
     writtenFileId: int
     countsAsSynced: bool
+    ifOriginId: int
     sticky: bool
-    def __init__(self, pinned: _Optional[bool] = ..., persisted: _Optional[bool] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., recursive: _Optional[bool] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., pinnedMedia: _Optional[_Iterable[str]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrUpdateStrategy: _Optional[_Union[_journal_file_pb2.XAttrUpdateStrategy, str]] = ..., directChildrenLoaded: _Optional[bool] = ..., writtenFileId: _Optional[int] = ..., countsAsSynced: _Optional[bool] = ..., sticky: _Optional[bool] = ...) -> None: ...
+    def __init__(self, pinned: _Optional[bool] = ..., persisted: _Optional[bool] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., recursive: _Optional[bool] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., pinnedMedia: _Optional[_Iterable[str]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrUpdateStrategy: _Optional[_Union[_journal_file_pb2.XAttrUpdateStrategy, str]] = ..., directChildrenLoaded: _Optional[bool] = ..., writtenFileId: _Optional[int] = ..., countsAsSynced: _Optional[bool] = ..., ifOriginId: _Optional[int] = ..., sticky: _Optional[bool] = ...) -> None: ...
 
 class SetAttributePRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -1027,12 +1029,14 @@ class SetAclPResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class SetAclPOptions(_message.Message):
-    __slots__ = ("commonOptions", "recursive")
+    __slots__ = ("commonOptions", "recursive", "ifOriginId")
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
     RECURSIVE_FIELD_NUMBER: _ClassVar[int]
+    IFORIGINID_FIELD_NUMBER: _ClassVar[int]
     commonOptions: FileSystemMasterCommonPOptions
     recursive: bool
-    def __init__(self, commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ...) -> None: ...
+    ifOriginId: int
+    def __init__(self, commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ..., ifOriginId: _Optional[int] = ...) -> None: ...
 
 class SetAclPRequest(_message.Message):
     __slots__ = ("path", "action", "entries", "options")

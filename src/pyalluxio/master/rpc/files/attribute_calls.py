@@ -127,6 +127,7 @@ class AttributeCalls:
             xattr_strategy=XAttrStrategy.TRUNCATE if strategy is None else XAttrStrategy(strategy),
             direct_children_loaded=given("directChildrenLoaded"),
             operation_id=call_id(common, call.user, "SetAttribute", path),
+            if_origin_id=given("ifOriginId"),
         )
 
     async def set_acl(self, request: Any, call: Call) -> Any:
@@ -141,6 +142,7 @@ class AttributeCalls:
             tuple(acl_entries(request.entries)),
             request.options.recursive,
             call_id(request.options.commonOptions, call.user, "SetAcl", path),
+            request.options.ifOriginId if request.options.HasField("ifOriginId") else None,
         )
         if self._master.is_done(wanted.operation_id):
             return messages.SetAclPResponse()
