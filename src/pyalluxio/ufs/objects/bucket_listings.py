@@ -176,7 +176,7 @@ class BucketListings:
         yield Page(page.objects, page.prefixes, is_last=True)
 
     async def _probe(self, prefix: str, page: Page, delimited: bool) -> None:
-        """Learn as much about the order as the keys of a page allow, with two requests in all if it is that of keys."""
+        """Learn as much about the order as the keys of a page allow, with up to three requests for that of keys."""
         keys = _keys(page)
         if self._order is _Order.UNKNOWN:
             # A service may sort only within each page, or ignore the position.
@@ -191,7 +191,9 @@ class BucketListings:
         elif name := next((at for at in positions if _stem(at) != at), None):
             # `train.csv` precedes `train/`, but a walk returns it, which fails the check.
             await anext(self._checked(prefix, f"{_stem(name)}/", delimited))
-            self._order = _Order.BY_KEY
+            # That shows nothing if the file was deleted meanwhile; the next page is probed then.
+            if prefix + name in await anext(self._objects.names_behind(prefix, prefix + just_before(name))):
+                self._order = _Order.BY_KEY
 
     # --- in any order ----------------------------------------------------------------------------------------------
 

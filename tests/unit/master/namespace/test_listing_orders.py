@@ -150,7 +150,7 @@ async def test_thousands_of_folders_in_the_order_of_hashes() -> None:
         assert len(await master.names("/classes")) == 2500
 
 
-@pytest.mark.parametrize(("form", "probe_count"), [("d/{:03}", 1), ("d/{:03}.jpg", 2), ("d/t/{:03}", 3)])
+@pytest.mark.parametrize(("form", "probe_count"), [("d/{:03}", 1), ("d/{:03}.jpg", 3), ("d/t/{:03}", 3)])
 async def test_a_sorted_service_is_probed_once(form: str, probe_count: int) -> None:
     bucket = bucket_of("key", map(form.format, range(100)))
     store = ObjectUfs(bucket.uri, bucket)
@@ -164,6 +164,18 @@ async def test_a_small_tree_is_listed_although_the_probed_folder_vanishes() -> N
     store = ObjectUfs(bucket.uri, bucket)
     bucket.on_request = lambda: len(bucket.requests) == 2 and bucket.remove("d/a/f")
     assert await listed(store) == ["b/", "b/f"] and store.has_current_pages
+
+
+@pytest.mark.parametrize("request_count", [2, 3, 4])
+async def test_a_deletion_during_the_probe_is_not_taken_for_order(request_count: int) -> None:
+    """A walk of folders passed, as it did not return the probed file. Later listings then lacked keys."""
+    names = [f"d/{number:03}.jpg" for number in range(100)]
+    bucket = bucket_of("folder", [*names, "e/z/f"])
+    bucket.emptied = {"e/a/"}
+    store = ObjectUfs(bucket.uri, bucket)
+    bucket.on_request = lambda: len(bucket.requests) == request_count and bucket.remove(names[SAMPLE_KEYS - 1])
+    await listed(store)
+    assert await store.status("/e")
 
 
 async def test_a_deletion_during_the_probe_is_not_taken_for_disorder() -> None:
