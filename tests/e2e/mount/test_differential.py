@@ -68,7 +68,11 @@ ROTATING_BEFORE_DELETIONS = """
 from pyalluxio.client.path_calls import PathCalls
 
 async def delete(fs, path, usual=PathCalls.delete):
-    await fs.rename(path, path + ".1")
+    if await fs.exists(path + ".old"):
+        await fs.append(path, b"theirs ")
+        await fs.rename(path, path + ".old/1")
+    else:
+        await fs.rename(path, path + ".1")
     await fs.write_bytes(path, b"")
     await usual(fs, path)
 
@@ -121,6 +125,13 @@ def test_random_programs_get_the_answers_of_a_local_disk(site: Site, write_type:
 def test_descriptors_reach_only_files_that_their_user_could_open(site: Site, write_type: str) -> None:
     mount = site.host.mount("allow_other", "/data").here
     assert takeovers.of_users(site, mount, next(seeds(write_type))) == []
+
+
+def test_descriptors_give_no_rights_over_the_next_owner(site: Site) -> None:
+    """The kernel checks a listing only at its open, and fchmod against the owner that it has seen last."""
+    mount = site.host.mount("allow_other,attr_timeout=0", "/data").here
+    of_folders, of_files = takeovers.of_folders(site, mount), takeovers.of_former_owners(site, mount)
+    assert (of_folders, of_files) == (dict.fromkeys(of_folders, "ESTALE"), ["EPERM"] * 3)
 
 
 def test_no_mode_or_owner_goes_to_a_file_that_has_just_taken_the_name(site: Site, tmp_path: Path) -> None:
@@ -214,6 +225,25 @@ def test_a_log_that_is_rotated_during_its_deletion_keeps_its_lines(site: Site, t
         path.unlink()
         log.write(b"after")
     assert place.stored() == {"job.log.1": b"before after"}
+    path.with_name("job.log.old").mkdir()
+    with FileIO(path, "a") as log:
+        path.unlink()
+        log.write(b"after")
+    assert place.stored()["job.log.old/1"] == b"theirs after"
+
+
+@pytest.mark.parametrize("early", [b"", b"O"], ids=["unchanged", "changed"])
+def test_a_renamed_file_does_not_count_as_deleted_with_its_former_name(site: Site, early: bytes) -> None:
+    """Its writes and its close succeeded, and nothing was stored."""
+    place = Place(site)
+    place.write("python", "f", b"old")
+    with FileIO(place.on("C") / "f", "r+") as file:
+        file.write(early)
+        place.rename("python", "f", "g")
+        place.write("python", "f", b"next")
+        place.unlink("C", "f")
+        assert "ESTALE" in (sites.outcome(file.write, b"new"), sites.outcome(file.close))
+    assert place.stored() == {"g": b"old"}
 
 
 @pytest.mark.parametrize("name", ["job.log.1", "job.log"], ids=["renamed", "replaced"])

@@ -1,4 +1,4 @@
-"""Another client takes the name of an open file, in random ways. Each function returns the cases that went wrong."""
+"""Another client takes the name of an open file, in random ways. A list of strings has the cases that went wrong."""
 
 from __future__ import annotations
 
@@ -103,6 +103,50 @@ def _take_over(place: Place, mount: Path, use: str, rights: str, rng: random.Ran
         status = fs.get_status(f"{place.path}/f")
         actual = status.owner, status.group, status.mode
         place.compare("permissions", actual, (str(permissions[0]), str(permissions[1]), permissions[2]), use)
+
+
+def of_folders(site: Site, mount: Path) -> dict[str, object]:
+    """Another user's private folder takes the name of an open one. Return the result of each use of a descriptor."""
+    uses = {
+        "list": ("d", os.listdir),
+        "chmod": ("d", lambda folder: os.fchmod(folder, 0o777)),
+        "read below": ("d/e", lambda folder: os.close(os.open("secret", os.O_RDONLY, dir_fd=folder))),
+    }
+    results = {}
+    for use, (name, call) in uses.items():
+        place = Place(site)
+        for top, uid in (("d", USER), ("next", OTHER)):
+            for path, mode in ((f"{place.path}/{top}", 0o700), (f"{place.path}/{top}/e", 0o755)):
+                site.fs.create_directory(path, mode=mode)
+                site.fs.set_attribute(path, owner=str(uid))
+        _put(place, "next/e/secret", b"theirs", OTHER, OTHER, 0o644)
+        with _opened_by_user(mount / place.name, name) as descriptor:
+            site.fs.delete(f"{place.path}/d", recursive=True)
+            site.fs.rename(f"{place.path}/next", f"{place.path}/d")
+            with _as_user():
+                results[use] = outcome(call, descriptor)
+    return results
+
+
+def of_former_owners(site: Site, mount: Path) -> list[object]:
+    """Another client gives an open file to another user. Return the results of calls that only its owner may make."""
+    results = []
+    for call in (partial(os.chmod, mode=0o666), partial(os.chown, uid=-1, gid=USER), partial(os.utime, times=(1, 1))):
+        _put(place := Place(site), "f", b"old", USER, OTHER, 0o600)
+        with _opened_by_user(mount / place.name, "f") as descriptor:
+            site.fs.set_attribute(f"{place.path}/f", owner=str(OTHER))
+            with _as_user():
+                results.append(outcome(call, descriptor))
+    return results
+
+
+@contextlib.contextmanager
+def _opened_by_user(folder: Path, name: str) -> Iterator[int]:
+    with contextlib.ExitStack() as stack:
+        stack.callback(os.close, parent := os.open(folder, os.O_PATH))
+        with _as_user():
+            stack.callback(os.close, descriptor := os.open(name, os.O_RDONLY, dir_fd=parent))
+        yield descriptor
 
 
 # For a mount: `NAME.before` takes a name just before its attributes are set, and `NAME.found` as soon as it exists.

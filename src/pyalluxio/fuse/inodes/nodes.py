@@ -10,6 +10,8 @@ Rule 5: a lock switches its node to the latest version. The node gets its path b
         A rename or deletion of that name concerns both nodes.
 Rule 6: the next node of a file that was changed in place keeps its inode number. It does not while the old version has
         a reader that no lock will switch: programs such as `tail -F` open a file again when its number changes.
+Rule 7: a directory's node stands for whichever directory has its path. But if only the kernel checks permissions, one
+        with other permissions gets a new node: descriptors and working directories have passed the old one's checks.
 """
 
 from __future__ import annotations
@@ -45,7 +47,7 @@ class Node:
     is_pinned   this host has a copy of exactly this version, so the node cannot follow appends
     shown_bytes the size that the kernel is given while it may have the old last page; see `Tree.settle_pages`
     was_resized the kernel may have another length for it; see `kernel_cache`
-    has_moved   its descriptors may have gone on with another file, whose owner the kernel need not know
+    has_moved   to another file or another owner, so the kernel may check its descriptors against the former owner
     readers     how many of its `handles` only read
     cached_name, cached_attributes  when the kernel's copy was learned, and when it expires; see `kernel_cache`
     locked      the directory's open files for which a lock was asked, also those to which no lookup leads
@@ -132,7 +134,8 @@ class Nodes:
     unsaved  the nodes that have changed in a way that the mount's next process has to know; see `continuation`
     """
 
-    def __init__(self, root_path: str, root: Attributes, now_s: float) -> None:
+    def __init__(self, root_path: str, root: Attributes, now_s: float, *, only_kernel_checks: bool = False) -> None:
+        self._only_kernel_checks = only_kernel_checks
         self.unsaved: set[Node] = set()
         self.root = Node(ROOT_ID, root, now_s, self.unsaved)
         self._root_path = root_path
@@ -230,9 +233,7 @@ class Nodes:
         """Take in what the master had at a node's path; return False if that was another file, or none."""
         if node.is_dirty or asked_s < node.known_s:
             return True
-        if found is None or not (
-            found is node.attributes or node.attributes.is_same_file(found) or self._follows(node, found)
-        ):
+        if found is None or not (found is node.attributes or self._is_same(node, found) or self._follows(node, found)):
             if node.parent is not None:  # an earlier page of a listing would bring the old version back
                 node.parent.changed_s = max(node.parent.changed_s, asked_s)
             self.detach(node)
@@ -241,8 +242,18 @@ class Nodes:
             self.unsaved.add(node)
             if found.kind == stat.S_IFDIR and not found.stable_id and min(found.file_id, node.attributes.file_id) > 0:
                 node.inode = inode_number(found.file_id)  # a new directory; the old one may have another name now
+        node.has_moved |= found.owner != node.attributes.owner
         node.attributes, node.known_s = found, asked_s
         return True
+
+    def _is_same(self, node: Node, found: Attributes) -> bool:
+        """Apply rules 1 and 7. Negative ids are made up, and say nothing."""
+        old = node.attributes
+        if self._only_kernel_checks and old.kind == stat.S_IFDIR and node is not self.root:
+            is_replaced = old.origin_id != found.origin_id and min(old.origin_id, found.origin_id) > 0
+            if is_replaced and (old.owner, old.group, old.mode) != (found.owner, found.group, found.mode):
+                return False
+        return old.is_same_file(found)
 
     def _follows(self, node: Node, found: Attributes) -> bool:
         """Prepare a node for another version, if rule 4 allows that."""

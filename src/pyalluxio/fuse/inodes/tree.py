@@ -67,7 +67,7 @@ class Tree:
         self.own = ClusterUser(user or login_user(fs.configuration), fs)
         self.options = options
         self.source = source or root.path
-        self.nodes = Nodes(root.path, Attributes.of(root), monotonic())
+        self.nodes = Nodes(root.path, Attributes.of(root), monotonic(), only_kernel_checks=options.only_kernel_checks)
         self.copies = Copies(self.nodes)
         self._statuses = StatusCache(options.open_timeout)
         self._permissions_changed_s = -math.inf  # of a directory, through this mount
@@ -362,8 +362,7 @@ class Tree:
 
     def shown_mode(self, facts: Attributes) -> int:
         """Return st_mode. The kernel knows no ACL here, and would grant the whole mask to the owning group."""
-        is_kernel_alone = self.options.kernel_checks_permissions and not self.options.impersonate
-        return self.options.shown_mode(facts.mode_without_acl if is_kernel_alone else facts.full_mode)
+        return self.options.shown_mode(facts.mode_without_acl if self.options.only_kernel_checks else facts.full_mode)
 
     def _buffer_bytes(self, facts: Attributes) -> int:
         """Return st_blksize. Python reads that much after every seek, and writes in pieces of that size."""

@@ -86,6 +86,11 @@ class MountOptions:
         return self.default_permissions or (self.allow_other and not self.cluster_permissions)
 
     @property
+    def only_kernel_checks(self) -> bool:
+        """Whether the kernel alone keeps users apart, since the cluster takes them all for the mount's user."""
+        return self.kernel_checks_permissions and not self.impersonate
+
+    @property
     def separates_users(self) -> bool:
         """Whether a program may have fewer rights than the mount."""
         return self.kernel_checks_permissions or self.impersonate

@@ -566,11 +566,16 @@ class Files:
         detached = (each for each in self._drafts if each.parent is None and each is not node)
         return [each for each in detached if (each.last_parent, each.name, each.attributes.origin_id) == place]
 
-    async def confirm_logs(self, parent: Node, name: str) -> None:
-        """Before a name is removed, take it from the open logs that have left it: the kernel may not have asked."""
-        for node in filter(self._follows_rotation, parent.at(name)):
+    async def confirm_name(self, parent: Node, name: str) -> None:
+        """Before a name is removed, take it from written files that have left it: the kernel may not have asked."""
+        for node in filter(self._changes_stored_file, parent.at(name)):
             if not rotation.is_file_of(node, await self._tree.status(self._tree.path_in(parent, name))):
                 self._tree.nodes.detach(node)
+
+    def _changes_stored_file(self, node: Node) -> bool:
+        """Return whether a node's writers depend on its file. A new or emptied one replaces whatever has its name."""
+        draft = self._drafts.get(node)
+        return draft is not None and (not node.is_dirty or draft.only_appends or draft.state.is_copy)
 
     def _follows_rotation(self, node: Node) -> bool:
         draft = self._drafts.get(node)
@@ -588,7 +593,7 @@ class Files:
 
     @contextlib.asynccontextmanager
     async def _deleting(self, node: Node) -> AsyncIterator[None]:
-        draft, is_log = None, self._follows_rotation(node)
+        draft, may_escape, is_log = None, self._changes_stored_file(node), self._follows_rotation(node)
         if node.handles:
             # The deleting user may not be allowed to read the file.
             openers = (each.user for each in self._handles.values() if each.node is node)
@@ -596,7 +601,7 @@ class Files:
                 draft = self._draft(node)
             await draft.keep_here()
         yield
-        node.is_deleted = not (is_log and await rotation.has_escaped(self._tree, node))
+        node.is_deleted = not (may_escape and await rotation.has_escaped(self._tree, node, is_log=is_log))
         self._tree.nodes.detach(node)
         if draft is not None and node.is_deleted:
             await draft.deleted()

@@ -77,6 +77,8 @@ class Listing:
             )
             if page and page[0].path == path:  # another client has replaced it by a file
                 raise stale()
+            if self._tree.options.only_kernel_checks:  # it has checked the directory that had this path at the open
+                await self._tree.make_current(self.node)
             page = await self._tree.links.cleared_page(page)
             self._first += len(self._page)
             self._page = [status for status in page if len(status.name.encode()) <= NAME_BYTES_MAX]

@@ -70,7 +70,7 @@ class Metadata:
             if wanted.uid is not None or wanted.gid is not None:
                 await self._change_owner(node, wanted.uid, wanted.gid)
             if wanted.mode is not None or wanted.modified_ns is not None:
-                await self._change(node, edit)
+                await self._change(node, edit, sets_time=wanted.modified_ns is not None and not wanted.is_now)
 
     async def check_access(self, node: Node, mask: int) -> None:
         """Raise EACCES unless the master grants the bits of access(2)."""
@@ -152,14 +152,14 @@ class Metadata:
         except DeadlineExceeded as error:
             raise Refused(errno.ETIMEDOUT, str(error)) from None
 
-    async def _change(self, node: Node, edit: Callable[[Attributes], None]) -> None:
+    async def _change(self, node: Node, edit: Callable[[Attributes], None], *, sets_time: bool = False) -> None:
         async with self._files.between_changes(node):
             is_here = node.is_dirty or node.is_deleted
             if not is_here:
                 await self._tree.refresh(node)  # the call names a path, which may have another file by now
             stored, wanted = copy.copy(node.attributes), copy.copy(node.attributes)
             edit(wanted)
-            if wanted.mode != stored.mode:
+            if sets_time or wanted.full_mode != stored.full_mode:
                 await admission.require_owner(self._tree, node)
             if not is_here:
                 try:

@@ -235,7 +235,7 @@ class Names:
         """Delete a file."""
         tree = self._tree
         async with tree.gate.moving((parent, name)):
-            await self._files.confirm_logs(parent, name)
+            await self._files.confirm_name(parent, name)
             node = parent.children.get(name)
             async with self._files.deleting(parent, name):
                 try:
@@ -255,8 +255,8 @@ class Names:
         tree = self._tree
         async with tree.gate.moving((parent, name), (new_parent, new)):
             source, target = tree.path_in(parent, name), tree.path_in(new_parent, new)
-            await self._files.confirm_logs(parent, name)
-            await self._files.confirm_logs(new_parent, new)
+            await self._files.confirm_name(parent, name)
+            await self._files.confirm_name(new_parent, new)
             node = parent.children.get(name)
             if node is None:
                 raise stale()  # the kernel looks the name up, and tries again

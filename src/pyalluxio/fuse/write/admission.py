@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
-import stat
 from typing import Any
 
 from pyalluxio import path as paths
@@ -107,12 +106,12 @@ async def create(
 
 
 async def require_owner(tree: Tree, node: Node, *, by_path: bool = False) -> None:
-    """Refuse a chmod or chown that the kernel may have allowed for the file that a descriptor had before.
+    """Refuse a change that only the owner may make, if the kernel may have checked it against a former owner.
 
     by_path  the change goes to the path at once, even if the node is a draft
     """
     caller = CALLER.get()
-    if caller is None or not caller.uid or node.attributes.kind != stat.S_IFREG or node.is_deleted:
+    if caller is None or not caller.uid or node.is_deleted:
         return
     if node.has_moved and tree.options.kernel_checks_permissions and caller.uid != tree.stat(node).uid:
         raise Refused(errno.EPERM)

@@ -201,7 +201,7 @@ class Appender:
         if rotation.is_file_of(node, status):
             return status
         tree.nodes.detach(node)
-        status = await rotation.find_renamed(tree, node, self.log.base.file_id, folders_max=rotation.FOLDERS_MAX)
+        status = await rotation.find_renamed(tree, node, self.log.base.file_id)
         status = status or await self._find_other_file()
         if status is not None:
             self._renamed_to = status.path
@@ -246,6 +246,7 @@ class Appender:
         elif step is Step.SEND:
             log.rebase(facts.version)
             self._node.attributes.set_lineage(facts.xattr.get(LINEAGE))
+            self._node.has_moved |= facts.owner != self._node.attributes.owner
             self._node.attributes.merge_permissions(self._node.attributes, facts)
             self._update_node()
         return step is Step.SEND

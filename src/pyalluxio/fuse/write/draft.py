@@ -246,6 +246,7 @@ class Draft:
             return False
         before, self._unchanged = self._unchanged, Attributes.of(found)
         node.attributes.merge(before, self._unchanged)
+        node.has_moved |= before.owner != found.owner
         return True
 
     async def keep_here(self) -> None:

@@ -37,12 +37,12 @@ def is_file_of(node: Node, status: FileInfo | None) -> bool:
     return status.origin_id == facts.version.origin_id or Attributes.of(status).lineage == facts.lineage
 
 
-async def find_renamed(tree: Tree, node: Node, file_id: int, folders_max: int = 1) -> FileInfo | None:
+async def find_renamed(tree: Tree, node: Node, file_id: int, *, is_log: bool = True) -> FileInfo | None:
     """Return the status of a node's file, whose version `file_id` has left its path; None if it is not in the mount."""
     with contextlib.suppress(*_NOT_THERE):
         if is_file_of(node, status := await tree.status(await _path_of(tree, file_id))):
             return status
-    if node.last_parent is None:
+    if node.last_parent is None or not is_log:
         return None
     try:
         folder = await _path_of(tree, node.last_parent.attributes.file_id)
@@ -50,7 +50,7 @@ async def find_renamed(tree: Tree, node: Node, file_id: int, folders_max: int = 
         folder = await _folder_above(tree, tree.nodes.former_path(node))
     folders = [folder] if folder == tree.nodes.path(tree.nodes.root) else [folder, paths.parent(folder)]
     below: dict[str, int] = {}  # the times of further folders; a rename has changed that of its target
-    for number in range(folders_max):
+    for number in range(FOLDERS_MAX):
         if number == len(folders):
             if not (rest := below.keys() - folders):
                 break
@@ -121,10 +121,10 @@ async def create_again(tree: Tree, node: Node, *, is_name_taken: bool) -> FileIn
     return status if status is not None and status.origin_id == made.origin_id and not made.length else None
 
 
-async def has_escaped(tree: Tree, node: Node) -> bool:
+async def has_escaped(tree: Tree, node: Node, *, is_log: bool = True) -> bool:
     """After a deletion at a node's name, return whether another client had renamed its file just before."""
     try:
-        return await find_renamed(tree, node, node.attributes.file_id) is not None
+        return await find_renamed(tree, node, node.attributes.file_id, is_log=is_log) is not None
     except (AlluxioError, Refused):
         return True  # in doubt, further lines are stored
 
