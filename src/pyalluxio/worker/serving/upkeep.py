@@ -1,7 +1,7 @@
 """The exchange that lasts as long as a serving process, and makes it a part of one worker.
 
     main process      settings, once
-    serving process   a report every second: the times of its calls, and its requests to buckets; log lines as they occur
+    serving process   a report every second: the times of its calls, its requests to buckets; log lines as they occur
     main process      a reply to each report: the levels of the log, the disks that were given up
 
 So there is one log and one set of metrics. Each side ends the link if the other one is silent for a minute, which is
