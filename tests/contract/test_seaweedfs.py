@@ -16,6 +16,7 @@ from pyalluxio import ufs
 from pyalluxio.errors import AlreadyExists, DirectoryNotEmpty
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, Ufs
 from pyalluxio.ufs.attributes import Attributes, as_xattr, of_xattr
+from pyalluxio.ufs.objects.object_store import ObjectUfs
 
 pytestmark = pytest.mark.seaweedfs
 
@@ -157,6 +158,16 @@ async def test_emptied_folders_hide_no_files(
     assert [child.name for child in await store.list("/") or ()] == ["e"]
     assert await store.delete_directory("/e", recursive=True)
     assert await store.list("/") == []
+
+
+async def test_a_file_outlasts_the_folder_that_had_its_name(store: ObjectUfs, s3: S3Server, bucket: str) -> None:
+    """The service takes the deletion of `d/` for that of `d`."""
+    s3.put(bucket, "d/f")
+    s3.client.delete_object(Bucket=bucket, Key="d/f")
+    await store.delete_directory("/d")
+    await store.write("/d", b"file")
+    await store.unmark_directory("/d")
+    assert s3.keys(bucket) == ["d"]
 
 
 async def test_a_marker_at_the_end_of_a_page_hides_no_files(

@@ -521,7 +521,10 @@ class ObjectUfs(Ufs):
 
     async def unmark_directory(self, path: str) -> None:
         """Delete the marker of a directory that has content."""
-        await self._objects.delete([self._objects.marker(_writable(path))])
+        key = _writable(path)
+        # SeaweedFS ignores the slash, and would delete a file that has replaced the directory.
+        if not self._objects.walks_folders or await self._file(key) is None:
+            await self._objects.delete([self._objects.marker(key)])
 
     async def delete_markers(self, path: str) -> None:
         """Delete the objects that keep an empty directory, and nothing in it; its parent may vanish with them."""
