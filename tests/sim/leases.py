@@ -45,6 +45,7 @@ class Batch:
     leases: list[tuple[int, str, bool]]
     recalls: list[Any] = field(default_factory=list)
     is_proposed: bool = False
+    successors: dict[int, tuple[Worker, float, float, int]] = field(default_factory=dict)  # as `World.held`
 
 
 class World:
@@ -66,6 +67,7 @@ class World:
         self.ledger: Any = None
         self.surveys: dict[str, dict[str, int]] = {}
         self.batch: Batch | None = None
+        self.successions: list[Batch] = []  # they wait for their turn
         self.held: dict[int, tuple[Worker, float, float, int]] = {}  # by call: when asked and arrived, and the holder
         self.workers = [Worker(tenure(), self.chance.choice((0.975, 1, 1.02))) for _ in range(3)]
 
@@ -112,7 +114,8 @@ class World:
         wait_s = 20 if is_idle else worker.tenure.wait_s(asked_s)
         self.later(wait_s + 2, self.ask, worker, worker.call)
         if self.now_s >= worker.mute_until_s:
-            self.later(self.latency_s(), self.arrive, worker, worker.call, asked_s, worker.tenure.last, wait_s)
+            arrive = self.arrive_with_saved if worker.tenure.is_saved else self.arrive
+            self.later(self.latency_s(), arrive, worker, worker.call, asked_s, worker.tenure.last, wait_s)
 
     def receive(
         self, worker: Worker, call: int, asked_s: float, renewal: Renewal, statuses: dict[str, int], trees: Any
@@ -129,7 +132,16 @@ class World:
                 worker.trees = {tree: it for tree, it in worker.trees.items() if not has_prefix(tree, top)}
             if recalled := set(renewal.recalled):
                 worker.table = {path: it for path, it in worker.table.items() if recalled.isdisjoint(scopes_of(path))}
+            self.counts["saved answers"] += len(worker.table) if renewal.predecessor else 0
             self.ask(worker, call)
+
+    def restart_with_table(self, worker: Worker, until_s: float) -> None:
+        """The request that parks its holder may be lost, or arrive after the next process has begun."""
+        last = worker.tenure.last
+        self.later(self.chance.choice((0, 0, 0, 2, 1000)), self.park, last)
+        worker.tenure, worker.trees = self.new_tenure(last), {}
+        worker.call, worker.paused_until_s = next(self.numbers), until_s
+        self.ask(worker, worker.call)
 
     # --- the leader ------------------------------------------------------------------------------------------------
 
@@ -149,6 +161,22 @@ class World:
         self.held[call] = worker, asked_s, self.now_s, holder
         self.later(wait_s if (holder, ledger.leadership) == last[:2] else 0, self.reply, call)
 
+    def park(self, last: Renewal) -> bool:
+        if (ledger := self.ledger) is None or last.holder not in ledger.holders:
+            return False
+        ledger.park(last.holder)
+        return True
+
+    def arrive_with_saved(self, worker: Worker, call: int, asked_s: float, last: Renewal, wait_s: float) -> None:
+        if not self.park(last):
+            self.arrive(worker, call, asked_s, Renewal(), wait_s)
+            return
+        self.ledger.join(holder := next(self.numbers), self.now_s)
+        leases, request = self.ledger.succeed(last.holder, holder), (worker, asked_s, self.now_s, holder)
+        self.successions.append(Batch(self.now_s, {}, leases, successors={call: request}))
+        if self.chance.random() < 0.1:  # it has been parked for too long, or has missed too much
+            self.ledger.end(last.holder)
+
     def reply(self, call: int) -> None:
         if call in self.held:
             worker, asked_s, arrived_s, holder = self.held.pop(call)
@@ -167,6 +195,9 @@ class World:
         for holder in ledger.overdue(self.now_s):
             self.counts["expiries"] += 1
             ledger.end(holder)
+        if self.batch is None and self.successions:
+            self.batch = self.successions.pop(0)
+            self.batch.began_s = self.now_s
         if self.batch is None and self.chance.random() < 0.1:
             ledger.begin_survey(top := self.chance.choice(FOLDERS))
             self.surveys[top] = {path: it for path, it in self.versions.items() if has_prefix(path, top)}
@@ -182,7 +213,7 @@ class World:
             self.require(self.now_s <= batch.began_s + DELAY_MAX_S, "a change waits too long")
             if not any(recall and recall.waiting for recall in batch.recalls):
                 batch.is_proposed = True
-                batch.leases += [(holder, "/", False) for holder in sorted(ledger.ended)]
+                batch.leases += ledger.unjournaled()
                 self.later(self.chance.choice((0.002, 0.002, 0.5)), self.commit, batch)
 
     def begin_batch(self) -> None:
@@ -190,8 +221,8 @@ class World:
         kind = chance.random()
         if kind < 0.3 and self.ledger.holders:
             batch.leases = [(chance.choice(list(self.ledger.holders)), chance.choice([*FOLDERS, "/f", "/a/0"]), True)]
-        elif kind < 0.35 and self.leases:
-            holder, tree = chance.choice(sorted(self.leases))
+        elif kind < 0.35 and (trees := sorted(row for row in self.leases if row[0] in self.ledger.trees)):
+            holder, tree = chance.choice(trees)
             batch.leases, batch.changed = [(holder, tree, False)], {tree: True}
         elif kind < 0.45:
             batch.changed = {chance.choice(FOLDERS): True}
@@ -214,6 +245,9 @@ class World:
             self.leases = {row for row in self.leases if row[0] != holder or not has_prefix(row[1], top)}
             self.leases |= {(holder, top)} if is_held else set()
         self.ledger.committed(batch.leases)
+        self.held |= batch.successors
+        for call in batch.successors:
+            self.later(0, self.reply, call)
 
     # --- faults ----------------------------------------------------------------------------------------------------
 
@@ -225,7 +259,7 @@ class World:
             self.commit(self.batch)
         for call, (worker, *_) in self.held.items():
             self.later(self.chance.uniform(0, gap_s), self.ask, worker, call)
-        self.ledger, self.batch, self.held = None, None, {}
+        self.ledger, self.batch, self.held, self.successions = None, None, {}, []
         self.counts["leaders"] += 1
         self.later(gap_s, meanwhile)
         self.later(gap_s, self.lead)
@@ -244,6 +278,8 @@ class World:
             return
         self.later(chance.uniform(2, 4) if self.is_calm else chance.uniform(0, 2), self.fault)
         worker, end_s, kind = chance.choice(self.workers), self.now_s + chance.uniform(0, 6), chance.random()
+        if not self.is_calm and chance.random() < 0.2:
+            self.restart_with_table(chance.choice(self.workers), self.now_s + chance.uniform(0, 3))
         if self.is_calm or kind < 0.3:
             self.lose_leader(chance.uniform(0, 1))
         elif kind < 0.45:

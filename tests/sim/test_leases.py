@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.master.leases import ledger
+from pyalluxio.master.leases import ledger, parking
 from pyalluxio.worker.leases import tenure
 from tests.sim.leases import World
 from tests.support.scale import rounds
@@ -39,9 +39,17 @@ BUGS = {
     "tree counts as closed before the acknowledgement": ("self._open[top] = recall", "pass"),
     "new survey forgets open trees": ("if recall is None or recall.waiting", "if recall and recall.waiting"),
     "clocks run alike": (" * CLOCK_RATE_MIN", ""),
-    "table outlives its holder": ("renewal.holder != last.holder or ", ""),
+    "table outlives its holder": ("is_other_table or ", ""),
     "table outlives the settings": (" or renewal.settings != last.settings", ""),
     "table outlives the journal": (" or is_rolled_back", ""),
+    "saved table misses its recalls": ("recalled += self.parked.missed(predecessor)", "pass"),
+    "recalls of a parked holder are not journaled": (", *self.parked.unjournaled]", "]"),
+    "new leader forgets what a parked holder has missed": (".add(path[:-1])", ""),
+    "successor has no trees": ("sorted(self.trees.get(predecessor, ()))", "()"),
+    "saved table outlives its holder": (
+        "state.predecessor if state.predecessor in self.parked else 0",
+        "state.predecessor",
+    ),
 }
 
 
@@ -49,6 +57,7 @@ def test_faults_never_cause_an_old_answer_or_a_long_wait() -> None:
     """A reader would get a file that was replaced or closed to it, or writers would hang."""
     counts = sum((World(seed).run() for seed in range(SEEDS)), Counter[str]())
     assert all(counts[name] > SEEDS for name in ("answers", "commits", "expiries", "leaders", "open trees")), counts
+    assert counts["saved answers"] > SEEDS, counts
 
 
 def test_readers_do_not_notice_a_fail_over() -> None:
@@ -62,10 +71,10 @@ def test_readers_do_not_notice_a_fail_over() -> None:
 def test_planted_bug_is_found(bug: str) -> None:
     """The simulation would pass whatever the rules do."""
     right, wrong = BUGS[bug]
-    sources = [inspect.getsource(module) for module in (ledger, tenure)]
+    sources = [inspect.getsource(module) for module in (parking, ledger, tenure)]
     assert sum(source.count(right) for source in sources) == 1
     names: dict[str, Any] = {"__name__": __name__}
     for source in sources:
-        exec(source.replace(right, wrong), names)
+        exec(source.replace(right, wrong).replace(f"from {parking.__name__} ", "# "), names)
     with pytest.raises(AssertionError, match=r"old answer|waits too long"):
         all(World(seed, names["Ledger"], names["Tenure"]).run() for seed in range(300))

@@ -13,6 +13,8 @@ from typing import Final, NamedTuple
 from pyalluxio.path import is_plain
 
 SERVICE: Final = "pyalluxio.lease.LeaseService"
+# Tables outlive an upgrade. Raise this if the statuses that the last release has handed out would be wrong now.
+STATUS_FORMAT: Final = 1
 LEASE_S: Final = 2.9
 IDLE_WAIT_S: Final = 20.0  # the longest time for which the leader holds a renewal back
 PATH_BYTES_MAX: Final = 500  # a key of LMDB; the leader answers for longer paths
@@ -33,6 +35,7 @@ class Renewal(NamedTuple):
     settings        a hash of the leader's properties on which answers depend
     first_sequence  how far the journal was when this leadership began
     sequence        how far it is now
+    predecessor     in the first renewal after a restart: the holder whose saved table stays valid, less `recalled`
     """
 
     holder: int = 0
@@ -43,6 +46,7 @@ class Renewal(NamedTuple):
     settings: int = 0
     first_sequence: int = 0
     sequence: int = 0
+    predecessor: int = 0
 
 
 def folder_of(scope: str) -> str | None:

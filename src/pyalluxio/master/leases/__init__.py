@@ -3,6 +3,7 @@
 | module | contains |
 | --- | --- |
 | `ledger` | the rules: who holds what, and when a change may proceed. Pure |
+| `parking` | the part of them for workers that restart with their tables. Pure |
 | `changes` | the paths whose answers a batch changes |
 | `recalls` | applies both to each batch of the commit pipeline |
 | `demand` | which trees are worth a lease. Pure |
@@ -12,5 +13,5 @@
 | `adoption` | gives inodes to those files |
 | `path_owners` | the worker of a path, and file ids whose first block it owns. Pure |
 
-Only the first three decide whether an answer can outlive a change.
+Only the first four decide whether an answer can outlive a change.
 """

@@ -1,6 +1,7 @@
 """Which workers may answer for which trees, and when a change may proceed. Pure: times are passed in.
 
 The rules keep one invariant: as long as the journal names a holder, each status in its table is the committed one.
+For the holder of a stopped worker, the journal also names the exceptions (`parking`).
 
 Rule 1: a holder gets a status only below a tree that the journal records for it.
 Rule 2: a change is proposed only after each holder of its paths has acknowledged their recall, or has ended. Until its
@@ -27,6 +28,7 @@ from zlib import crc32
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
+from pyalluxio.master.leases.parking import PARKED_S, RECORDS, Lease, Parking
 from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, Renewal, scopes_of, upwards
 
 GRACE_S = 1.0  # for the acknowledgement of an idle holder, whose lease has run out already
@@ -56,6 +58,7 @@ class Holder(Struct):
     heard_s: float
     expires_s: float
     recalls: deque[Recall] = field(default_factory=deque)
+    predecessor: int = 0  # the parked holder whose table it continues
 
 
 class PathFilter:
@@ -90,10 +93,12 @@ class Ledger:
         self.leadership = leadership
         self.trees: dict[int, set[str]] = {}  # by holder, as committed
         self.holders_of: dict[str, set[int]] = {}  # the same by tree
+        self.parked = Parking(journaled := list(journaled))
         for holder, tree in journaled:
-            self.trees.setdefault(holder, set()).add(tree)
-            self.holders_of.setdefault(tree, set()).add(holder)
-        self.holders = {holder: Holder(now_s, now_s + LEASE_S) for holder in self.trees}
+            if holder <= RECORDS:
+                self.trees.setdefault(holder, set()).add(tree)
+                self.holders_of.setdefault(tree, set()).add(holder)
+        self.holders = {holder: Holder(now_s, now_s + LEASE_S) for holder in (*self.trees, *self.parked.holders)}
         self.ended: set[int] = set()  # holders that the journal still names
         self.number = 0
         self._inherited = set(self.holders_of)
@@ -115,10 +120,28 @@ class Ledger:
         """Add a holder with a new number."""
         self.holders[holder] = Holder(now_s, -math.inf)
 
+    def park(self, holder: int) -> None:
+        """Stop waiting for a holder that will never answer again, and record its recalls for a successor."""
+        unacknowledged, self.holders[holder].recalls = self.holders[holder].recalls, deque()
+        missed: list[str] = []
+        for recall in unacknowledged:
+            recall.waiting.discard(holder)
+            missed += recall.scopes
+        if not self.parked.record(holder, missed):
+            self.end(holder)
+
+    def succeed(self, predecessor: int, holder: int) -> list[Lease]:
+        """Give a saved table to a holder that has just joined; return what to commit before its first renewal."""
+        self.park(predecessor)  # its own request may have found no leader
+        self.holders[holder].predecessor = predecessor
+        return [(holder, tree, True) for tree in sorted(self.trees.get(predecessor, ()))]
+
     def acknowledge(self, holder: int, leadership: int, number: int, now_s: float) -> None:
         """Note a request of a holder that has applied the recalls of a leadership up to `number`."""
         state = self.holders[holder]
         state.heard_s = now_s
+        if state.predecessor in self.parked:
+            self.end(state.predecessor)
         while leadership == self.leadership and state.recalls and state.recalls[0].number <= number:
             state.recalls.popleft().waiting.discard(holder)
 
@@ -130,14 +153,22 @@ class Ledger:
         from_s = min(arrived_s, state.recalls[0].began_s) if state.recalls else arrived_s
         state.expires_s = max(state.expires_s, from_s + LEASE_S)
         recalled = [scope for recall in state.recalls for scope in recall.scopes]
-        return Renewal(holder, self.leadership, self.number, recalled, from_s + LEASE_S - arrived_s)
+        predecessor = state.predecessor if state.predecessor in self.parked else 0
+        recalled += self.parked.missed(predecessor)
+        lease_s = from_s + LEASE_S - arrived_s
+        return Renewal(holder, self.leadership, self.number, recalled, lease_s, predecessor=predecessor)
 
     def end(self, holder: int) -> None:
         """End a holder that no longer answers readers."""
         for recall in self.holders.pop(holder).recalls:
             recall.waiting.discard(holder)
+        self.parked.end(holder)
         if holder in self.trees:
             self.ended.add(holder)
+
+    def unjournaled(self) -> list[Lease]:
+        """Return what every batch has to end with: the ends of holders, and the recalls of parked ones."""
+        return [*((holder, paths.ROOT, False) for holder in sorted(self.ended)), *self.parked.unjournaled]
 
     def overdue(self, now_s: float) -> list[int]:
         """Return the holders that are to be ended."""
@@ -146,6 +177,7 @@ class Ledger:
             for holder, state in self.holders.items()
             if now_s >= state.expires_s
             and now_s >= (state.recalls[0].began_s + GRACE_S if state.recalls else state.heard_s + SILENT_S)
+            and (holder not in self.parked or now_s >= state.heard_s + PARKED_S)
         ]
 
     # --- statuses --------------------------------------------------------------------------------------------------
@@ -262,6 +294,9 @@ class Ledger:
         """Note the commit of a batch, with the fields of each `LeaseEntry` in it."""
         self._changing = set()
         for holder, path, is_held in leases:
+            if holder > RECORDS:
+                self.parked.unjournaled.pop((holder, path, is_held), None)
+                continue
             trees = self.trees.setdefault(holder, set())
             for tree in [tree for tree in trees if paths.has_prefix(tree, path)]:
                 trees.remove(tree)
@@ -292,6 +327,8 @@ class Ledger:
     def _send(self, scopes: Sequence[str], holders: set[int], now_s: float) -> Recall:
         self.number += bool(holders)
         recall = Recall(self.number, scopes, now_s, now_s, holders)
-        for holder in holders:
+        for holder in sorted(holders):
             self.holders[holder].recalls.append(recall)
+            if holder in self.parked:
+                self.park(holder)
         return recall

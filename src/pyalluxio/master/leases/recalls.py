@@ -13,12 +13,12 @@ from collections.abc import Callable, Iterable, Mapping
 
 from msgspec import Struct
 
-from pyalluxio import path as paths
 from pyalluxio.errors import NotLeader
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.commit.batch import Batch
 from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths, touched_paths
 from pyalluxio.master.leases.ledger import Ledger, Recall
+from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, LEASES, NEXT_SEQUENCE, Store
 
@@ -118,9 +118,9 @@ class Recalls:
         return self._wait_for([*closed, *ledger.begin_change(changed, self._now_s())])
 
     def complete(self, batch: Batch) -> None:
-        """Journal the ends of holders, so that no later leader trusts their tables."""
-        for holder in sorted(self.ledger.ended):
-            batch.emit(LeaseEntry(holder, paths.ROOT, is_held=False))
+        """Journal the ends of holders and what parked ones miss, so that no later leader trusts their tables."""
+        for lease in self.ledger.unjournaled():
+            batch.emit(LeaseEntry(*lease))
 
     def committed(self, batch: Batch) -> None:
         leases = []
@@ -200,6 +200,24 @@ class Recalls:
         self.ledger.end(holder)
         self.wake(holder)
         self._release_waits()
+
+    def park(self, holder: int, leadership: int, sequence: int) -> bool:
+        """Park a holder whose worker has saved its table, or else end it; return whether it is parked.
+
+        leadership, sequence  of its last renewal. A table must not be newer than the journal that is to vouch for it
+        """
+        ledger = self.ledger
+        if holder not in ledger.holders:
+            return False
+        with self._store.read() as tx:
+            is_possible = holder in ledger.trees and features.is_on(tx, features.Feature.PARKED_HOLDERS)
+        if is_possible and (leadership == ledger.leadership or sequence <= self.first_sequence):
+            ledger.park(holder)
+        else:
+            ledger.end(holder)
+        self.wake(holder)
+        self._release_waits()
+        return holder in ledger.parked
 
     def end_overdue(self) -> None:
         for holder in self.ledger.overdue(self._now_s()):

@@ -289,7 +289,8 @@ class Supply:
         if self.owners.update(members):
             self._report_loss()  # the former worker of a path no longer gets its changes
         self._recalls.end_overdue()
-        self.outboxes = {key: outbox for key, outbox in self.outboxes.items() if outbox.holder in ledger.holders}
+        calling = ledger.holders.keys() - ledger.parked.holders
+        self.outboxes = {key: outbox for key, outbox in self.outboxes.items() if outbox.holder in calling}
         for top in self._loading:
             self.demand.used(top, self._now_s())
         self.demand.drop_unused(self._now_s())

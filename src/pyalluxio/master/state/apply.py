@@ -520,7 +520,8 @@ def _publication(tx: Tx, entry: e.PublicationEntry, effects: list[Effect]) -> No
 
 
 def _lease(tx: Tx, entry: e.LeaseEntry, effects: list[Effect]) -> None:
-    for key, _ in list(tx.scan(LEASES, (entry.holder, ""), (entry.holder + 1, ""))):
+    is_record = entry.is_held and entry.path.endswith("?")  # a parked holder has thousands, and none replaces another
+    for key, _ in [] if is_record else list(tx.scan(LEASES, (entry.holder, ""), (entry.holder + 1, ""))):
         if has_prefix(key[1], entry.path):
             tx.delete(LEASES, key)
     if entry.is_held:

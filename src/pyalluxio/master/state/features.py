@@ -54,6 +54,8 @@ class Feature(Enum):
     OPEN_TREES = (5, "workers fetch the small files of a tree without asking the leader")
     SESSIONS = (5, "sessions of clients, with their locks and incomplete files")
     APPENDS = (5, "an append makes a version that shares the blocks of the old one")
+    # An older leader would drop the records of what such a worker has missed.
+    PARKED_HOLDERS = (6, "a worker keeps its table of leases across a restart")
 
     @property
     def level(self) -> int:

@@ -6,6 +6,7 @@ Rule 3: the statuses of a reply, then its recalls, and the new end of the lease 
         request acknowledges them.
 Rule 4: the table outlives a lease and a leader. It is void if the leader names another holder, has other settings, or
         has begun with an older journal than the table has seen.
+Rule 5: a table that an earlier process has saved has no lease, until the leader names its holder as the predecessor.
 """
 
 from __future__ import annotations
@@ -23,8 +24,9 @@ RESERVE_S = 1.4
 class Tenure:
     """`last` is the renewal that the next request acknowledges."""
 
-    def __init__(self) -> None:
-        self.last = Renewal()
+    def __init__(self, saved: Renewal | None = None) -> None:
+        self.last = saved or Renewal()
+        self.is_saved = saved is not None  # `last` is that of an earlier process, so its holder must not be renewed
         self.until_s = -math.inf
 
     def wait_s(self, now_s: float) -> float:
@@ -34,6 +36,8 @@ class Tenure:
     def accept(self, renewal: Renewal, asked_s: float) -> bool:
         """Take a reply; return whether the table has to be emptied first."""
         last, self.last = self.last, renewal
+        self.is_saved = False
         self.until_s = asked_s + renewal.lease_s * CLOCK_RATE_MIN
         is_rolled_back = renewal.leadership != last.leadership and renewal.first_sequence < last.sequence
-        return renewal.holder != last.holder or renewal.settings != last.settings or is_rolled_back
+        is_other_table = (renewal.predecessor or renewal.holder) != last.holder
+        return is_other_table or renewal.settings != last.settings or is_rolled_back

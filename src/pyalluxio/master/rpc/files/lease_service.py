@@ -10,11 +10,11 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any
 
-from pyalluxio import __version__
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidPath, NotLeader, ResourceExhausted, SafeMode
 from pyalluxio.fairness.token_bucket import TokenBucket
+from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.leases import statuses
 from pyalluxio.master.leases.adoption import Adoption
 from pyalluxio.master.leases.ledger import Holder
@@ -37,7 +37,7 @@ from pyalluxio.master.state.inode_tree import Lookup, inode_at, lookup
 from pyalluxio.master.state.object_times import known_upto_ms
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import ADOPTED_MAX, IDLE_WAIT_S, OPEN, PATH_BYTES_MAX, REPORTED_MAX
+from pyalluxio.wire.leases import ADOPTED_MAX, IDLE_WAIT_S, OPEN, PATH_BYTES_MAX, REPORTED_MAX, STATUS_FORMAT
 from pyalluxio.wire.server.handlers import Call
 
 HOLDERS_MAX = 20_000
@@ -84,7 +84,7 @@ class LeaseService:
         ages = [conf.text_or_none(name) for name in (MAX_AGE, LISTING_AGE, SYNC_INTERVAL)]
         root = [(name, text) for name, text in sorted(own.root_mount.properties) if name in (MAX_AGE, LISTING_AGE)]
         access = own.permission_enabled, own.is_secure, own.supergroup, master.access_times.due_ms(0)
-        text = repr((__version__, supply.is_enabled, own.root_mount.ufs_uri, root, ages, access))
+        text = repr((STATUS_FORMAT, supply.is_enabled, own.root_mount.ufs_uri, root, ages, access))
         self._settings = int.from_bytes(hashlib.blake2b(text.encode(), digest_size=7).digest())
 
     async def renew_lease(self, request: Any, call: Call) -> Any:
@@ -93,8 +93,9 @@ class LeaseService:
         recalls, fence = self._recalls, self._master.pipeline.fence()
         ledger, holder, arrived_s = recalls.ledger, request.holder, self._now_s()
         reply = pb.RenewResponse()
+        is_parked = recalls.park(request.savedHolder, request.leadership, request.savedSequence)
         if request.isLeaving:
-            if holder in ledger.holders:
+            if holder in ledger.holders and not is_parked:
                 recalls.end(holder)
             await self._take(request.reads)
             await self._master.pipeline.submit(recalls.complete)  # or the next leader would wait for it
@@ -114,6 +115,9 @@ class LeaseService:
             await self._add_statuses(reply, request.reads.workerId, outbox, arrived_s)
         elif len(ledger.holders) < HOLDERS_MAX:
             ledger.join(holder := new_number(), arrived_s)
+            if is_parked:
+                entries = [LeaseEntry(*lease) for lease in ledger.succeed(request.savedHolder, holder)]
+                await self._master.pipeline.submit(lambda batch: list(map(batch.emit, entries)))
         else:
             raise ResourceExhausted(f"{HOLDERS_MAX} workers hold leases, which is the limit. Try again in a minute.")
         if self._cluster_id[0] != ledger.leadership:
