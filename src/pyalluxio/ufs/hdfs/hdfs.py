@@ -22,6 +22,7 @@ from pyalluxio.fairness.threads import FairThreads
 from pyalluxio.path import STICKY_XATTR
 from pyalluxio.ufs.blocking import to_the_end
 from pyalluxio.ufs.hdfs.errors import translated
+from pyalluxio.ufs.hdfs.name_node import NameNodeClients
 from pyalluxio.ufs.interface import (
     ABSENT,
     DEFAULT_DIRECTORY,
@@ -58,16 +59,16 @@ class HdfsUfs(Ufs):
 
     type_name = "hdfs"
 
-    def __init__(self, address: str, client: Client) -> None:
+    def __init__(self, address: str, clients: NameNodeClients) -> None:
         self._address = address
-        self._client = client
+        self._clients = clients
 
     async def call(self, path: str, function: Callable[[Client], _T]) -> _T:
         """Run a blocking function in the pool; errors name `path`."""
 
         def run() -> _T:
             try:
-                return function(self._client)
+                return function(self._clients.current())
             except AlluxioError:
                 raise
             except BaseException as error:  # a panic of the library is not an Exception

@@ -29,14 +29,15 @@ def open_hdfs(uri: str, options: Mapping[str, str], conf: Configuration | None) 
     from hdfs_native import Client
 
     from pyalluxio.ufs.hdfs.hdfs import HdfsUfs
+    from pyalluxio.ufs.hdfs.name_node import NameNodeClients
 
     properties = {**DEFAULTS, **_of_files(conf or Configuration()), **options}
     address = address_of(uri, properties)
     try:
-        client = Client(address, properties)
+        clients = NameNodeClients(lambda: Client(address, properties))
     except Exception as error:
         raise translated(error, address, uri) from None
-    return HdfsUfs(address.removeprefix("hdfs://"), client)
+    return HdfsUfs(address.removeprefix("hdfs://"), clients)
 
 
 def address_of(uri: str, properties: Mapping[str, str]) -> str:

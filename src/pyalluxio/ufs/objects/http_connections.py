@@ -10,6 +10,7 @@ from urllib.parse import unquote, urlsplit
 from xml.etree import ElementTree as ET
 
 from pyalluxio.trust import accept_private_authorities
+from pyalluxio.ufs.objects.dead_connections import guarded_pools
 from pyalluxio.ufs.objects.error_tables import REPEATED_STATUSES
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, READ_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.request_threads import stop_if_cancelled
@@ -25,6 +26,8 @@ class Connections:
     def __init__(self, network: Network) -> None:
         self._network = network
         self._pools = {proxy: _pool(network, proxy) for proxy in {None, *network.proxies.values()}}
+        for pool in self._pools.values():
+            pool.pool_classes_by_scheme = guarded_pools(pool.pool_classes_by_scheme, READ_TIMEOUT_S)
 
     def request(self, method: str, url: str, **options: Any) -> Any:
         """Send a request to the service or to a host for its tokens, and return urllib3's response; blocks."""

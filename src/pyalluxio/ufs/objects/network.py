@@ -25,6 +25,7 @@ from urllib.request import getproxies
 from pyalluxio import system_calls
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.portable import IS_LINUX
+from pyalluxio.ufs.objects.dead_connections import idle_max_s
 
 CONNECT_TIMEOUT_S = 5.0
 READ_TIMEOUT_S = 50.0
@@ -88,6 +89,7 @@ class Network:
             "allow_http": True,
             "connect_timeout": timedelta(seconds=CONNECT_TIMEOUT_S),
             "read_timeout": timedelta(seconds=read_timeout_s),
+            "pool_idle_timeout": timedelta(seconds=idle_max_s(read_timeout_s)),
             "timeout": timedelta(days=1),  # for a whole transfer, whose reader may be slow; the default is 30 s
         }
         if self.authorities:

@@ -26,6 +26,7 @@ import msgspec
 
 from pyalluxio.conf.masked import shown_address
 from pyalluxio.errors import StorageMisconfigured
+from pyalluxio.ufs.objects.dead_connections import guarded_pools
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.parted_writer import PART_THREADS
 from pyalluxio.ufs.s3 import handlers
@@ -134,7 +135,7 @@ def connect(settings: S3Settings) -> Connection:
     credentials = None if settings.is_anonymous else _credentials(settings)
     client = _client(settings, region, network)
     patience_s = max(settings.read_timeout_s, settings.copy_timeout_s)
-    patient = _client(replace(settings, read_timeout_s=patience_s), region, network)
+    patient = _client(settings, region, network, patience_s)
     url, is_in_path = address = _address_of(client, settings.bucket)
     store = _obstore(settings, region, address, credentials, network)
     direct = None
@@ -199,7 +200,7 @@ def _network(settings: S3Settings) -> Network:
     return replace(network, proxies={"http": proxy, "https": proxy} if proxy else {}, direct_hosts=())
 
 
-def _client(settings: S3Settings, region: str, network: Network) -> Any:
+def _client(settings: S3Settings, region: str, network: Network, read_timeout_s: float | None = None) -> Any:
     # Imported late: it takes a third of a second and 40 MB, and is only needed for such mounts.
     from botocore import UNSIGNED
     from botocore.config import Config
@@ -213,7 +214,7 @@ def _client(settings: S3Settings, region: str, network: Network) -> Any:
     config = Config(
         signature_version=UNSIGNED if settings.is_anonymous else None if _has_sessions(settings) else "s3v4",
         connect_timeout=CONNECT_TIMEOUT_S,
-        read_timeout=settings.read_timeout_s,
+        read_timeout=read_timeout_s or settings.read_timeout_s,
         max_pool_connections=settings.threads + PART_THREADS,
         retries={"total_max_attempts": settings.retries + 1, "mode": "standard"},
         s3=s3,
@@ -233,6 +234,9 @@ def _client(settings: S3Settings, region: str, network: Network) -> Any:
             verify=network.authorities_file(),
             config=config,
         )
+    # botocore has no option for its pools. Those for direct connections and for proxies share this dictionary.
+    pool_classes = client._endpoint.http_session._pool_classes_by_scheme
+    pool_classes.update(guarded_pools(pool_classes, settings.read_timeout_s))
     handlers.register(client.meta.events, settings)
     return client
 

@@ -22,6 +22,7 @@ from pyalluxio.shielding import shield
 from pyalluxio.trust import verifying_context
 from pyalluxio.ufs.attributes import USER_PREFIX, Attributes
 from pyalluxio.ufs.objects import metadata_names
+from pyalluxio.ufs.objects.dead_connections import end_when_silent, idle_max_s
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.objects.obstore_objects import READ_BYTES
@@ -33,7 +34,6 @@ from pyalluxio.ufs.s3.signing import signed
 log = logging.getLogger(__name__)
 
 IDLE_MAX = 128
-IDLE_S = 15.0  # Amazon closes a connection after about 20 s
 HEAD_BYTES_MAX = 64 << 10
 # Each failure costs a second request, so after this many in a row there is a pause.
 FAILURES_MAX, PAUSE_S = 3, 30.0
@@ -153,7 +153,8 @@ class DirectRequests:
         return link
 
     def _keep(self, link: _Link) -> None:
-        self._idle[link] = asyncio.get_running_loop().call_later(IDLE_S, self._close_idle, link)
+        idle_s = idle_max_s(self._settings.read_timeout_s)
+        self._idle[link] = asyncio.get_running_loop().call_later(idle_s, self._close_idle, link)
         if len(self._idle) > IDLE_MAX:
             self._close_idle(next(iter(self._idle)))
 
@@ -321,6 +322,7 @@ class _Link(asyncio.Protocol):
 
     def connection_made(self, transport: Any) -> None:
         self.transport = transport
+        end_when_silent(transport.get_extra_info("socket"))
 
     def data_received(self, data: bytes) -> None:
         if self._exchange is None:

@@ -1,0 +1,91 @@
+"""Connections to a storage that a NAT has forgotten, while new ones work."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+from tests.peer.hdfs import HdfsServer
+from tests.support.relay import HOST, Relay
+from tests.support.storage import azure_server
+from tests.support.storage.azure_server import AzureServer
+from tests.support.storage.environment import storage_environment
+from tests.support.storage.odd_service import odd_service
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import wait_until
+
+from pyalluxio import ufs
+from pyalluxio.ufs.hdfs import name_node
+from pyalluxio.ufs.objects import dead_connections
+
+IDLE_S = 1.0
+
+
+@pytest.fixture(autouse=True)
+def short_times(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.setattr(dead_connections, "IDLE_S", IDLE_S)
+    monkeypatch.setattr(name_node, "ANSWER_WITHIN_S", 1.0)
+    with storage_environment(tmp_path):
+        os.environ["NO_PROXY"] = HOST
+        yield
+
+
+def relay_to(address: str) -> closing[Relay]:
+    return closing(Relay(urlsplit(address).port or 0))
+
+
+async def send_every_request(store: ufs.Ufs, root: str) -> None:
+    for length in (10, 2 << 20):  # other libraries send the large one
+        folder, data = f"{root}/{secrets.token_hex(4)}", os.urandom(length)
+        await store.write(f"{folder}/a", data)
+        await store.rename_file(f"{folder}/a", f"{folder}/b")
+        assert [found.name for found in await store.list(folder) or ()] == ["b"]
+        assert await store.read(f"{folder}/b", 0, length) == data
+        assert await store.delete_file(f"{folder}/b")
+
+
+async def use_before_and_after(relay: Relay, root: str, options: dict[str, str]) -> None:
+    store = ufs.open(root, options)
+    try:
+        await send_every_request(store, root)
+        expired_s = time.monotonic() + 1.5 * IDLE_S
+        await asyncio.to_thread(wait_until, lambda: time.monotonic() > expired_s)
+        relay.forget_connections()
+        async with asyncio.timeout(40):  # less than one read timeout
+            await send_every_request(store, root)
+    finally:
+        await store.close()
+
+
+async def test_s3(s3: S3Server) -> None:
+    """A rename waited for 15 minutes on each dead connection, and a listing for 50 s."""
+    # Unlike moto, the service in front of it keeps connections open.
+    with odd_service(s3.endpoint) as odd, relay_to(odd.endpoint) as relay:
+        address = {"alluxio.underfs.s3.endpoint": f"http://{HOST}:{relay.port}"}
+        await use_before_and_after(relay, f"s3://{s3.new_bucket()}", s3.options | address)
+        assert not relay.dropped_count
+
+
+@pytest.mark.azure
+async def test_azure(azure: AzureServer) -> None:
+    """It has other connections than S3, which Google Cloud has, too."""
+    with relay_to(azure.endpoint) as relay:
+        root = f"abfs://{azure.new_container()}@{azure_server.HOST}"
+        await use_before_and_after(relay, root, azure.options_at(f"http://{HOST}:{relay.port}"))
+        assert not relay.dropped_count
+
+
+@pytest.mark.full
+@pytest.mark.hdfs
+async def test_hdfs(hdfs: HdfsServer) -> None:
+    """Calls of the NameNode have no deadline, so the mount hung until its servers were restarted."""
+    with relay_to(hdfs.address) as relay:
+        await use_before_and_after(relay, f"hdfs://{HOST}:{relay.port}{urlsplit(hdfs.new_folder()).path}", {})
+        assert relay.dropped_count
