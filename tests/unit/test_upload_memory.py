@@ -95,8 +95,6 @@ def memory(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> UploadMemory:
     monkeypatch.setattr(upload_buffer, "OF_THIS_PROCESS", limited)
     monkeypatch.setattr(gcs_uploads, "GROWING", Cut(PART_BYTES))
     monkeypatch.setattr(gcs_uploads, "UPLOADED_BYTES", 2 * PART_BYTES + 1)
-    # Shrunk like the parts: each thread that signs one holds this much, and their number varies with the machine.
-    monkeypatch.setattr("botocore.auth.PAYLOAD_BUFFER", 32 * KB)
     return limited
 
 

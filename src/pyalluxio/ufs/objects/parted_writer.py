@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from abc import abstractmethod
 from collections.abc import Callable, Iterator
+from contextlib import AsyncExitStack
 from dataclasses import dataclass
 
 from pyalluxio.errors import InvalidArgument
@@ -140,9 +141,11 @@ class PartedWriter(UfsWriter):
 
     async def _send(self, number: int, part: UploadBuffer, beginning: asyncio.Task[None]) -> None:
         try:
-            async with self._in_order:
-                await beginning
-            self._tags[number - 1] = await self._send_part(number, part)
+            async with AsyncExitStack() as held:
+                async with self._in_order:
+                    await beginning
+                    await held.enter_async_context(part.being_read())
+                self._tags[number - 1] = await self._send_part(number, part)
         finally:
             part.discard()
 

@@ -33,7 +33,8 @@ BYTES_MAX: Final = 512 << 20
 HASHED_AT_ONCE_BYTES = 256 << 10  # quicker than a switch to a thread
 # Shorter chunks are joined: an object for each would take more memory than its bytes.
 KEPT_CHUNK_BYTES_MIN = 16 << 10
-_READ_BYTES = 1 << 20
+_READ_BYTES = 1 << 20  # the libraries read no more at a time, either
+_DRAINED_BYTES = 256 << 10  # at a time; like a writer's chunk, they do not count against the limit
 
 
 class UploadMemory:
@@ -114,6 +115,7 @@ class UploadBuffer:
         self._held_bytes = 0
         self._folder: str | None = None
         self._md5 = ""
+        self._is_being_read = False
 
     def __del__(self) -> None:
         self.discard()
@@ -151,12 +153,25 @@ class UploadBuffer:
         else:
             self._chunks.append(bytearray(data))
 
+    @asynccontextmanager
+    async def being_read(self) -> AsyncIterator[None]:
+        """Hold the memory for reading a temporary file in pieces: a thread keeps one while it reads the next."""
+        if self._file is None or self._is_being_read:
+            yield
+            return
+        async with self._memory.loading(min(self.length, 2 * _READ_BYTES)):
+            self._is_being_read = True
+            try:
+                yield
+            finally:
+                self._is_being_read = False
+
     def rewound(self) -> BinaryIO:
         """Return the content as a file, for a library that sends it in pieces. Nothing more may be written."""
         if self._file is None:
             return cast("BinaryIO", _ChunkFile(self._chunks))
         self._file.seek(0)
-        return self._file
+        return cast("BinaryIO", _SpilledFile(self._file, self.length))
 
     async def drain(self) -> AsyncIterator[memoryview]:
         """Yield the content in pieces, and discard it."""
@@ -168,7 +183,7 @@ class UploadBuffer:
             return
         file = self.rewound()
         with self._explained():
-            while piece := await asyncio.to_thread(file.read, _READ_BYTES):
+            while piece := await asyncio.to_thread(file.read, _DRAINED_BYTES):
                 yield memoryview(piece)
         self.discard()
 
@@ -185,8 +200,9 @@ class UploadBuffer:
         if self._file is None and self.length <= HASHED_AT_ONCE_BYTES:
             _feed(self.rewound(), update)
             return
-        with self._explained():
-            await asyncio.to_thread(_feed, self.rewound(), update)
+        async with self.being_read():
+            with self._explained():
+                await asyncio.to_thread(_feed, self.rewound(), update)
 
     @asynccontextmanager
     async def loaded(self) -> AsyncIterator[bytes]:
@@ -233,6 +249,26 @@ class UploadBuffer:
                 f"cannot use {self._folder or 'the temporary folder'} instead: {error.strerror}. Make room there, set "
                 f"{FOLDERS} to another folder, or raise {PROPERTY}."
             ) from error
+
+
+class _SpilledFile(io.IOBase):
+    """A temporary file whose reads take no more memory than they return. A plain one allocates all that is asked."""
+
+    def __init__(self, file: BinaryIO, length_bytes: int) -> None:
+        self._file = file
+        self._length_bytes = length_bytes
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
+        return self._file.seek(offset, whence)
+
+    def read(self, size: int = -1) -> bytes:
+        return self._file.read(min(size, self._length_bytes - self._file.tell()))
 
 
 class _ChunkFile(io.IOBase):
