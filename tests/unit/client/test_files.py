@@ -18,6 +18,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
 from pyalluxio.client.read.block_reader import LocalBlockReader
 from pyalluxio.client.settings import Settings
+from pyalluxio.client.write import placement
 from pyalluxio.errors import (
     BlockHasNoCopy,
     FailedPrecondition,
@@ -387,8 +388,9 @@ async def test_an_error_that_every_worker_would_give_is_passed_on_at_once() -> N
         assert sum(len(worker.reads) for worker in cluster.workers) == 1
 
 
-async def test_a_dead_worker_is_reported_with_the_file() -> None:
+async def test_a_dead_worker_is_reported_with_the_file(monkeypatch: pytest.MonkeyPatch) -> None:
     """Which of a thousand files of a job failed, and where, must be in the one line that reaches the log."""
+    monkeypatch.setattr(placement, "RESTARTS", placement.RESTARTS._replace(base_ms=0))
     async with small_cluster(block_read_ms=200) as cluster:
         await write(cluster, "/f", DATA[:100])
         cluster.workers[0].port = 1  # nobody listens there

@@ -12,15 +12,17 @@ In a bucket, a worker stores the object of such a file at its final key, and Com
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.client import options as request_options
 from pyalluxio.client.write.block_writer import WriteLimits, ufs_file_command
 from pyalluxio.client.write.new_file import NewFile
-from pyalluxio.client.write.placement import Placement
+from pyalluxio.client.write.placement import PATIENCE_S, Placement
 from pyalluxio.client.write.plan import WRITTEN_THROUGH
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, ResourceExhausted, Unavailable
 from pyalluxio.ids import ROOT_INODE_ID, first_block_id
+from pyalluxio.wire.blocks.small_blocks import LENGTH_AS_STORED
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -77,6 +79,9 @@ class Attempt:
             settings.writer_chunk_bytes, settings.write_timeout_s, settings.flush_timeout_s, settings.close_timeout_s
         )
         self.workers = Placement(context, settings, file.path, options.policy or settings.write_policy, options.avoid)
+        if options.is_through:
+            self.workers.patience_s = PATIENCE_S
+        self._publisher: WorkerAddress | None = None
         self.expected_bytes = file.length_bytes
         self.is_refused = self.returns_status = False
         self.completed: FileInfo | None = None
@@ -166,6 +171,31 @@ class Attempt:
     @property
     def _names_target(self) -> bool:
         return self.file.is_beside and self.options.is_through and not self.options.is_renamed
+
+    def publishing(self, address: WorkerAddress, timeout_s: float) -> AbstractContextManager[None]:
+        """Watch the step in which a worker gives the file its name in the under storage.
+
+        A silent worker may wake up after a newer file was written. So it is only left if its request has a condition,
+        as all in a bucket have, or goes to a temporary name.
+        """
+        from pyalluxio.ufs.registry import is_bucket  # late: short commands do not load that package
+
+        file, self._publisher = self.file, address
+        is_harmless = file.is_beside or not file.options.overwrite or is_bucket(file.created.ufs_path)
+        return self.workers.step(address, timeout_s, may_leave=file.publishes_once and is_harmless)
+
+    async def complete_if_stored(self, xattr: Mapping[str, bytes]) -> bool:
+        """Complete the file if its worker has stored it before falling silent; return whether it has.
+
+        A second attempt at a new file would find its name taken by the first.
+        """
+        if self._publisher is None or self.file.is_beside or not self.context.silent.are_all_silent([self._publisher]):
+            return False
+        try:
+            await self.complete(LENGTH_AS_STORED, None, xattr)
+        except AlluxioError:
+            return False
+        return True
 
     async def complete(self, length_bytes: int, content_hash: str | None, xattr: Mapping[str, bytes]) -> None:
         """Complete the file with these extended attributes, and give it its path if it was written beside it."""

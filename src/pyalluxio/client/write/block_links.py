@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -82,7 +83,8 @@ class LinkedWrite:
         if attempt.options.is_through:
             self._storing_worker = await worker_with_all(attempt.context, sources, attempt.workers.policy)
         timeout_s = attempt.limits.data_timeout_s
-        await link_all(attempt.context, file.only_block_id, sources, attempt.options.replicas, timeout_s)
+        with attempt.workers.step(self._storing_worker, timeout_s) if self._storing_worker else nullcontext():
+            await link_all(attempt.context, file.only_block_id, sources, attempt.options.replicas, timeout_s)
         self.state = State.LINKED
 
     async def finish(self) -> str | None:
@@ -97,7 +99,7 @@ class LinkedWrite:
         )
         timeout_s = STORED_WITHIN_S + self.length_bytes / STORED_BYTES_PER_S
         self.state = State.PUBLISHING
-        with attempt.workers.step(address, timeout_s, publishes=True):
+        with attempt.publishing(address, timeout_s):
             reply = await attempt.context.channel(address).unary(method(BLOCK_LINKS, "StoreBlocks"), request, timeout_s)
         return str(reply.contentHash) or None
 

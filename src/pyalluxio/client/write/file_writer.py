@@ -18,10 +18,11 @@ from pyalluxio.client.write.attempt import Attempt, WriteOptions
 from pyalluxio.client.write.block_links import LinkedWrite
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.new_file import NewFile
+from pyalluxio.client.write.placement import PATIENCE_S
 from pyalluxio.client.write.plan import Plan, is_small
 from pyalluxio.client.write.small import NeedsStream, SmallWrite
 from pyalluxio.client.write.streamed import StreamedWrite
-from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, InvalidFileSize
+from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, InvalidFileSize, Unavailable
 from pyalluxio.ids import BLOCKS_MAX
 
 log = logging.getLogger(__name__)
@@ -110,6 +111,10 @@ class AsyncFileWriter:
     def may_be_restarting(self, error: AlluxioError) -> bool:
         """Return whether waiting may help against this error of a worker, as it does while workers restart in turn."""
         return self._attempt.workers.may_recover(error)
+
+    def leave_silent_workers(self) -> None:
+        """Fail soon if a worker hangs, whatever the write type: the program that sends the bytes will repeat them."""
+        self._attempt.workers.patience_s = PATIENCE_S
 
     def request_status(self) -> None:
         """Let `close` fetch `completed_status`, which saves a call."""
@@ -213,7 +218,11 @@ class AsyncFileWriter:
         try:
             self._check_length()
             self._attempt.expected_bytes = self._length_bytes
-            await self._finish()
+            try:
+                await self._finish()
+            except Unavailable:
+                if not await self._attempt.complete_if_stored(self._xattr):
+                    raise
         except BaseException as error:
             await self._drop(error)
             raise

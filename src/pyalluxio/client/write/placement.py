@@ -1,15 +1,17 @@
 """Chooses the workers for one file, and remembers those that have failed it.
 
 A block, or the stream to the under storage, is opened on the worker that the policy picks. If that one is dead, silent
-or full, the next one is tried. When none is left, the writer waits in two cases, and then tries all of them again:
+or full, the next one is tried. When none is left, the writer waits in three cases, and then tries all of them again:
 
 - A worker has run out of file descriptors. It is healthy otherwise, so the writer waits as long as for a master.
-- The workers may be restarting in turn, as in a rolling upgrade. That takes a few seconds.
+- No worker is registered, as after a restart of the whole cluster. That wait is as long, too.
+- The workers may be restarting, as in a rolling upgrade or after a crash. That takes a few seconds.
 """
 
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
@@ -29,6 +31,8 @@ T = TypeVar("T")
 
 # Four attempts within about six seconds.
 RESTARTS = RetryPolicy.counted(4, 2_000, 3_000)
+# A silent worker may just be paused. So a writer that cannot start over waits for a second unanswered probe.
+PATIENCE_S = 15.0
 _ANOTHER_WORKER = RESTARTING | TRANSIENT
 
 
@@ -46,6 +50,7 @@ class Placement:
 
     failed          those that were found dead, silent or full, and those that the caller wants to avoid
     can_start_over  the caller writes the file again if a worker fails
+    patience_s      otherwise, how long a step waits before it may leave a silent worker, and so fails the file
     """
 
     def __init__(
@@ -54,6 +59,7 @@ class Placement:
         self.policy = PathOwner(path) if type(policy) is LocalFirst else policy
         self.failed = set(avoid)
         self.can_start_over = False
+        self.patience_s = math.inf
         self._context = context
         self._settings = settings
         self._path = path
@@ -86,6 +92,7 @@ class Placement:
         failure: AlluxioError | None = None
         full: WorkerAddress | None = None
         restarts: Retry | None = None
+        registration: Retry | None = None
         while True:
             workers = await self._context.answering_workers(self.failed, self.policy, fresh=failure is not None)
             try:
@@ -98,6 +105,12 @@ class Placement:
                     self.failed.discard(full)
                     with self.step(full, self._settings.write_timeout_s):
                         return await when_full(full)
+                if is_needed and not workers:
+                    registration = registration or self._context.master.retry()
+                    if not await self._wait_for_registration(registration):
+                        raise
+                    self.forget_failures()
+                    continue
                 if failure is None:
                     raise
                 restarts = restarts or Retry(RESTARTS)
@@ -123,6 +136,12 @@ class Placement:
                 self._shortage = None
                 return opened
 
+    async def _wait_for_registration(self, retry: Retry) -> bool:
+        """Commands give up as early as if no master answered."""
+        if retry.policy.unreachable_max_ms is None:
+            self._context.report_wait(self._path, "none is registered", retry.elapsed_s(), retry.remaining_s())
+        return await retry.wait(unreachable=True)
+
     async def _wait(self, failure: AlluxioError, restarts: Retry | None) -> bool:
         """Pause before all workers are tried again; return False at once if that cannot help."""
         if lacks_descriptors(failure):
@@ -139,10 +158,13 @@ class Placement:
         """Return whether waiting may help against this error of a worker.
 
         For a restart, the other workers need not have failed: one that is about to stop leaves the master's list first.
+        An only worker that has answered with an error is not restarting.
         """
         if lacks_descriptors(error):
             return self._shortage is None  # otherwise this file has waited until its deadline
-        return is_retryable(error, RESTARTING) and self._context.has_seen_several_workers
+        context = self._context
+        is_away = not context.workers_known or any(f"Cannot reach {each.target}" in str(error) for each in self.failed)
+        return is_retryable(error, RESTARTING) and (is_away or context.has_seen_several_workers)
 
     def forget_failures(self) -> None:
         """Give all workers another chance, except those to avoid."""
@@ -156,13 +178,17 @@ class Placement:
         return address not in self.failed
 
     @contextmanager
-    def step(self, address: WorkerAddress, timeout_s: float, *, publishes: bool = False) -> Iterator[None]:
+    def step(self, address: WorkerAddress, timeout_s: float, *, may_leave: bool = True) -> Iterator[None]:
         """Watch a step on a worker that has a part of the file, and remember the worker if it fails.
 
-        A silent worker may just be paused, so it is only left if the file can be written again. One that publishes the
-        file is never left: when it wakes up, it could replace a newer file.
+        may_leave  the step may end with Unavailable if its worker is silent while another one answers
         """
-        can_take_over = self._is_usable if self.can_start_over and not publishes else None
+        clock = self._context.clock
+        patient_until_s = clock() + (0 if self.can_start_over or address in self.failed else self.patience_s)
+
+        def can_take_over(other: WorkerAddress) -> bool:
+            return may_leave and clock() >= patient_until_s and self._is_usable(other)
+
         try:
             with self._context.silent.waiting(self._path, address, timeout_s, can_take_over):
                 yield

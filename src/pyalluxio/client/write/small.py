@@ -180,7 +180,7 @@ class SmallWrite:
             self._calls.sort(key=lambda each: not each[1].done() or each[1].exception() is None)
         address, call = self._calls[-1]
         try:
-            with workers.step(address, attempt.limits.close_timeout_s, publishes=True):
+            with attempt.publishing(address, attempt.limits.close_timeout_s):
                 return await call
         except AlluxioError as error:
             if lacks_descriptors(error) and not may_ask_several:

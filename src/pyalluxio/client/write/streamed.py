@@ -274,6 +274,7 @@ class StorageStream:
     """The file in the under storage, written through one worker. It has a temporary name until it is published."""
 
     def __init__(self, attempt: Attempt, address: WorkerAddress, writer: RemoteWriter) -> None:
+        self._attempt = attempt
         self._workers = attempt.workers
         self._limits = attempt.limits
         self.address = address
@@ -326,14 +327,14 @@ class StorageStream:
             return await self._writer.copy_stored(file_id, length_bytes)
 
     async def prepare(self) -> None:
-        """Check that the worker answers, if another one could take over: `publish` cannot leave a silent worker."""
+        """Check that the worker answers, if another one could take over: silence in `publish` leaves a doubt."""
         if self._workers.can_start_over:
             with self._workers.step(self.address, self._limits.flush_timeout_s):
                 await self._writer.confirm(self._limits.flush_timeout_s)
 
     async def publish(self) -> str | None:
         """Give the file its name; return its content hash, if the storage has one."""
-        with self._workers.step(self.address, self._limits.close_timeout_s, publishes=True):
+        with self._attempt.publishing(self.address, self._limits.close_timeout_s):
             await self._writer.close()
         return self._writer.content_hash
 

@@ -47,6 +47,7 @@ from pyalluxio.retry import now_s
 from pyalluxio.shielding import shield
 from pyalluxio.ufs import Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.reserved_paths import overflowed_block_of
+from pyalluxio.wire.blocks.small_blocks import LENGTH_AS_STORED
 from pyalluxio.wire.gen import publication_pb2 as pb
 
 log = logging.getLogger(__name__)
@@ -408,6 +409,8 @@ class Publications:
     async def complete(self, user: str | None, completion: CompleteFileRequest) -> None:
         """Complete a file at its own path, and close its publication if it has one. Raises like `complete_file.run`."""
         master, locked = self._master, (completion.path,)
+        if completion.ufs_length == LENGTH_AS_STORED:
+            completion = await self._as_stored(completion) or completion
         publication, lease = self._reported_by(completion, completion.path)
         if lease is not None and lease.publication.state is State.STORED:
             await asyncio.wait([lease.task])
@@ -431,16 +434,23 @@ class Publications:
         if publication is not None:
             self._reconciler.closed(publication)
 
+    async def _as_stored(self, completion: CompleteFileRequest) -> CompleteFileRequest | None:
+        """Return a completion with the length and hash of its file's object; None if the storage lacks that."""
+        if completion.file_id is None:
+            return None
+        for publication in self._published.at(completion.path, completion.file_id):
+            if publication.state is not State.STORED:
+                await self._reconciler.look(publication)
+        if not (stored := self._published.own_at(completion.path, completion.file_id)):
+            return None
+        return replace(completion, ufs_length=stored[0].length_bytes, content_hash=stored[0].content_hash or None)
+
     async def complete_stored(self, path: str, file_id: int) -> bool:
         """Complete the file of a silent writer; return False if it is not stored, or its writer has lost a lock."""
         try:
-            for publication in self._published.at(path, file_id):
-                if publication.state is not State.STORED:
-                    await self._reconciler.look(publication)
-            if not (stored := self._published.own_at(path, file_id)):
+            if (completion := await self._as_stored(CompleteFileRequest(path, file_id=file_id))) is None:
                 return False
-            length, content_hash = stored[0].length_bytes, stored[0].content_hash or None
-            await self.complete(None, CompleteFileRequest(path, length, content_hash=content_hash, file_id=file_id))
+            await self.complete(None, completion)
         except NotLeader:
             raise
         except AlluxioError as error:

@@ -163,6 +163,17 @@ class _JoinedParts(Source):
                     raise Refusal(code, f"Part {int(part.name)} cannot be read: send it again. {error}") from None
 
 
+def _check_reachable(request: Request, parts: Sequence[FileInfo]) -> None:
+    """Refuse parts that only silent workers have: copying them would wait for minutes."""
+    for part in parts:
+        holders = [location.address for block in part.blocks for location in block.locations]
+        if holders and not part.is_persisted and request.fs.context.silent.are_all_silent(holders):
+            raise Refusal(
+                "ServiceUnavailable",
+                f"Part {int(part.name)} is on the worker at {holders[0]}, which does not answer: send it again.",
+            )
+
+
 async def _link(
     request: Request, upload: Upload, parts: Sequence[FileInfo], length: int, xattr: Mapping[str, bytes]
 ) -> None:
@@ -174,9 +185,11 @@ async def _link(
         raise _NotLinked("their sizes differ" if size is None else "not all are cached")
 
     async def fill(writer: AsyncFileWriter) -> None:
+        _check_reachable(request, parts)
         try:
             await writer.link(blocks, 0 if upload.head_start is None else upload.head_start.id)
         except AlluxioError as error:
+            _check_reachable(request, parts)
             raise _NotLinked(str(error)) from None
         writer.set_xattr(xattr)
 

@@ -175,6 +175,7 @@ async def complete_file(
     if is_repeatable:
         await write_whole(fs, writer, fill_new, **options)
     else:
+        writer.leave_silent_workers()
         async with writer:
             await fill_new(writer)
 

@@ -22,5 +22,7 @@ AHEAD_HELD_S = 60.0
 PUBLISHED_ELSEWHERE = "is being stored by another worker"
 # In the error of a worker that was refused before its request to the under storage, since the file does not exist.
 NOTHING_STORED = "Nothing was stored."
+# As the length in CompleteFile: that of the file's own object, if the leader finds it. Else any leader refuses it.
+LENGTH_AS_STORED = -2
 # In the refusal of a secure leader to let a block be written that it has not added to its file.
 UNLISTED_BLOCK = "ask the master for a new block first"

@@ -1,0 +1,104 @@
+"""A writer meets a worker that hangs during its request to the bucket, or a cluster that is restarting."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+import pytest
+
+from pyalluxio.errors import Unavailable
+from pyalluxio.retry import now_s
+from pyalluxio.ufs import registry
+from tests.sim.cluster import bucket
+from tests.sim.cluster.history import Content
+from tests.sim.cluster.process import current
+from tests.sim.cluster.system import Change, changed
+from tests.sim.cluster.test_publishing import KEY, PATH, Scripted
+from tests.sim.cluster.workload import Client
+
+HANGS_S, WITHIN_S = 45.0, 30.0
+
+
+def hanging_once(*, has_stored: bool) -> Change:
+    """Return the change by which the next worker that publishes a file hangs, before or after its request."""
+    close, pauses = bucket._Upload.close, [HANGS_S]
+
+    async def hang() -> None:
+        if pauses:
+            current().pause(pauses.pop())
+            await asyncio.sleep(0.01)
+
+    async def close_and_hang(upload: Any, **options: Any) -> str | None:
+        if not has_stored:
+            await hang()
+        content_hash = await close(upload, **options)
+        await hang()
+        return content_hash
+
+    return bucket._Upload, "close", close_and_hang
+
+
+@pytest.mark.parametrize("length_bytes", [1000, 300_000])
+@pytest.mark.parametrize("has_stored", [False, True])
+@pytest.mark.parametrize(("exists", "overwrite"), [(False, False), (False, True), (True, True)])
+def test_a_write_goes_on_and_the_late_request_does_no_harm(
+    length_bytes: int, has_stored: bool, exists: bool, overwrite: bool
+) -> None:
+    """The writer waited for 30 minutes."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        if exists:
+            await cluster.write(admin, "CACHE_THROUGH")
+        data, began_s = cluster.new_version(length_bytes), now_s()
+        with (
+            changed(hanging_once(has_stored=has_stored)),
+            changed((registry, "is_bucket", lambda uri: True)),  # the simulated one has a scheme of its own
+            admin.making(cluster.history.begin(PATH, "CACHE_THROUGH", Content(data, True))),
+        ):
+            await admin.fs.write_bytes(PATH, data, write_type="CACHE_THROUGH", overwrite=overwrite)
+        assert 5 < now_s() - began_s < WITHIN_S
+        assert cluster.bucket.content(KEY) == data
+        latest = await cluster.write(admin, "CACHE_THROUGH") if overwrite else data
+        await asyncio.sleep(HANGS_S)
+        assert cluster.bucket.content(KEY) == await admin.read_whole(PATH) == latest
+
+    Scripted(script, worker_count=2).run()
+
+
+@pytest.mark.parametrize("length_bytes", [1000, 300_000])
+def test_a_writer_that_cannot_start_over_fails_soon(length_bytes: int) -> None:
+    async def script(cluster: Scripted, admin: Client) -> None:
+        data, began_s = cluster.new_version(length_bytes), now_s()
+        with (
+            changed(hanging_once(has_stored=False)),
+            pytest.raises(Unavailable, match="does not answer"),
+            admin.making(cluster.history.begin(PATH, "CACHE_THROUGH", Content(data, True))),
+        ):
+            async with await admin.fs.create_file(PATH, write_type="CACHE_THROUGH") as file:
+                await file.write(data)
+        assert now_s() - began_s < WITHIN_S
+        latest = await cluster.write(admin, "CACHE_THROUGH")
+        await asyncio.sleep(HANGS_S)
+        assert cluster.bucket.content(KEY) == await admin.read_whole(PATH) == latest
+
+    Scripted(script, worker_count=2).run()
+
+
+@pytest.mark.parametrize("write_type", ["CACHE_THROUGH", "ASYNC_THROUGH"])
+@pytest.mark.parametrize(("with_master", "away_s"), [(True, 14.0), (False, 1.0)])
+def test_a_write_waits_for_the_only_worker(write_type: str, with_master: bool, away_s: float) -> None:
+    """After a restart of the whole cluster, a mount discarded a file, since no worker was registered yet."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        await cluster.write(admin, "CACHE_THROUGH")
+        for worker in cluster.workers.values():
+            worker.kill()
+            cluster.after(away_s, worker.start)
+        if with_master:
+            cluster.kill_leader()
+        await asyncio.sleep(0.1)
+        data = await cluster.write(admin, write_type)
+        assert await admin.read_whole(PATH) == data
+
+    Scripted(script).run()
