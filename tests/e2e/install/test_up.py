@@ -263,7 +263,7 @@ def test_interruptions_and_crashes(user: User, service: OddService, bucket: str)
     assert (its_errors + errors).count(f"port {master_port} (rpc) is in use") == 1
     assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
 
-    for process in user.cache().running():
+    for process in (user.cache().supervisor, *user.cache().running()):
         identity = process.running()
         assert identity is not None and identity.signal(signal.SIGKILL) and identity.wait(TIMEOUT_S)
     assert "run `alluxio up`" in user.alluxio("fs", "ls", "/", code=1)

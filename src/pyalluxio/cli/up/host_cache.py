@@ -29,6 +29,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from pyalluxio import conf
 from pyalluxio import path as paths
 from pyalluxio.cli.fsadmin_path_conf import SERVICE
+from pyalluxio.cli.up import supervisor
 from pyalluxio.cli.up.settings import Plan, mount_options
 from pyalluxio.cli.up.storage import AGES, Storage
 from pyalluxio.conf import up_cluster
@@ -204,6 +205,12 @@ class HostCache:
     def running(self) -> list[LocalProcess]:
         return [process for process in self.processes() if process.running() is not None]
 
+    @property
+    def supervisor(self) -> LocalProcess:
+        """The process that restarts the others after a crash."""
+        run, command = self.folder / "run", [*supervisor.COMMAND, str(self.folder)]
+        return LocalProcess(supervisor.NAME, supervisor.NAME, run, logs=run, command=command)
+
     def require_port(self, port: int) -> None:
         """Raise StartFailed unless the S3 endpoint can have this port. Users' code names it, so it never moves."""
         if port == self.port and any(process.role == "proxy" for process in self.running()):
@@ -239,6 +246,11 @@ class HostCache:
         except StartFailed:
             self.cluster.write(remembered)  # an unusable property must not break later starts
             raise
+        self.supervise()
+
+    def supervise(self) -> None:
+        if self.supervisor.running() is None:
+            self.supervisor.start()
 
     def _report_moved_port(self, text: str) -> None:
         if ": port " in text:
@@ -246,6 +258,8 @@ class HostCache:
 
     def stop(self, roles: tuple[str, ...] = ("master", "worker", "proxy")) -> None:
         """Stop processes, each before those that it calls."""
+        if all(process.role in roles for process in self.processes()):
+            self.supervisor.stop()
         for process in reversed(self.processes()):
             if process.role in roles:
                 process.stop(timeout_s=STOP_TIMEOUT_S)

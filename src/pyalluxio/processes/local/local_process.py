@@ -12,7 +12,6 @@ Properties are passed in the environment, never on the command line, which every
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import json
 import os
 import signal
@@ -68,7 +67,7 @@ class LocalProcess:
     run, logs  folders of its files and of its output
     overrides  its properties
     environ    its additional environment variables
-    command    what is run; only tests change the default
+    command    what is run, if not the server of `role`
     stopping   the command that stops it, for messages
     rpc        "host:port" at which it will answer, if known
     tls        for health checks; None: its ports are not encrypted
@@ -108,11 +107,8 @@ class LocalProcess:
 
     def running(self) -> Identity | None:
         """Return the running process, or None."""
-        with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
-            known = json.loads(self._pid_file.read_text())
-            identity = Identity(int(known["pid"]), int(known["start_ticks"]))
-            if identity.is_alive():
-                return identity
+        if (identity := proc.recorded(self._pid_file)) is not None and identity.is_alive():
+            return identity
         # A process's own children inherit its environment and are younger: the eldest is the process.
         found = proc.with_variable(ready.READY_FILE_VARIABLE, str(self.ready_file))
         return found[0] if found else None

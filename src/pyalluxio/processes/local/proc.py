@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import json
 import os
 import select
 import signal
@@ -108,6 +109,15 @@ def _stat(pid: int) -> list[str]:
         return []
     # The name in parentheses may hold anything, blanks and parentheses too; the fields begin after the last one.
     return stat.rpartition(")")[2].split()
+
+
+def recorded(pid_file: Path) -> Identity | None:
+    """Return the process that a pid file names, running or not; None if the file is missing or damaged."""
+    try:
+        known = json.loads(pid_file.read_text())
+        return Identity(int(known["pid"]), int(known["start_ticks"]))
+    except (OSError, ValueError, KeyError, TypeError):
+        return None
 
 
 def current() -> Identity:

@@ -1,0 +1,133 @@
+"""Restarts the crashed processes of `alluxio up`, which has no service manager to do so.
+
+A process has crashed if it has ended and its pid file is still there: commands that stop one also delete that file. The
+supervisor never gives up, since the cause may be a full disk that is freed hours later. It ends with the last pid file.
+
+It has the environment of the servers, and thus their credentials. It imports little and only watches. Each restart is
+the work of a short child, which reads the current settings, and waits for a running `up` or `down`.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import time
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from pyalluxio.processes.local import proc, ready
+from pyalluxio.retry import RetryPolicy
+
+NAME = "supervisor"
+COMMAND = (sys.executable, "-P", "-m", "pyalluxio.cli.up.supervisor")
+CRASHES_FILE = "run/crashes.json"
+PAUSES = RetryPolicy.endless(500, 60_000).without_jitter()
+# A process that has run this long gets the shortest pause again.
+STEADY_S = 600.0
+POLL_S = 0.5
+RESTART_TIMEOUT_S = 60.0
+
+
+@dataclass(slots=True)
+class Crashes:
+    """The crashes of one process since the supervisor began.
+
+    streak   how many of them have followed each other within `STEADY_S`
+    last_ms  the time of the latest one, to which `pause_s` and `reason` belong
+    """
+
+    count: int = 0
+    streak: int = 0
+    last_ms: int = 0
+    pause_s: float = 0.0
+    reason: str = ""
+
+    def add(self, now_ms: int, reason: str) -> None:
+        self.streak = self.streak + 1 if now_ms - self.last_ms < STEADY_S * 1000 else 1
+        self.count += 1
+        self.last_ms, self.pause_s, self.reason = now_ms, PAUSES.pause_s(self.streak), reason
+
+
+def crashes_in(folder: Path) -> dict[str, Crashes]:
+    """Return what the supervisor of a cache has recorded, by the names of the processes."""
+    try:
+        return {name: Crashes(**each) for name, each in json.loads((folder / CRASHES_FILE).read_text()).items()}
+    except (OSError, ValueError, TypeError, AttributeError):
+        return {}
+
+
+def has_crashed(folder: Path, name: str) -> bool:
+    """Return whether a process has ended unasked. A master that was removed from the quorum has to stay away."""
+    identity = proc.recorded(folder / f"run/{name}.pid")
+    if identity is None or identity.is_alive():
+        return False
+    return _last_report(folder, name).get("kind") != "RemovedFromQuorum"
+
+
+def _last_report(folder: Path, name: str) -> dict[str, str]:
+    return ready.read(folder / f"run/{name}.ready") or {}
+
+
+def supervise(folder: Path) -> None:
+    """Watch the processes of a cache until all of them have been stopped."""
+    crashes: dict[str, Crashes] = {}
+    due_s: dict[str, float] = {}
+    _save(folder, crashes)
+    while names := sorted({file.stem for file in folder.glob("run/*.pid")} - {NAME}):
+        crashed = [name for name in names if has_crashed(folder, name)]
+        due_s = {name: at_s for name, at_s in due_s.items() if name in crashed}
+        for name in crashed:
+            if name not in due_s:
+                record = crashes.setdefault(name, Crashes())
+                record.add(int(time.time() * 1000), _last_report(folder, name).get("error", ""))
+                due_s[name] = time.monotonic() + record.pause_s
+                _save(folder, crashes)
+                _log(f"{name} has crashed, and starts again in {record.pause_s:g} s. {record.reason}")
+            elif time.monotonic() >= due_s[name]:
+                del due_s[name]
+                _restart_in_child(folder, name)
+        time.sleep(POLL_S)
+
+
+def _restart_in_child(folder: Path, name: str) -> None:
+    # With this variable the child would pass for the supervisor.
+    environ = {key: value for key, value in os.environ.items() if key != ready.READY_FILE_VARIABLE}
+    try:
+        subprocess.run([*COMMAND, str(folder), name], env=environ, timeout=RESTART_TIMEOUT_S, check=True)
+    except (OSError, subprocess.SubprocessError) as error:
+        _log(f"{name} was not started: {error}")
+
+
+def _restart(folder: Path, name: str) -> None:
+    from pyalluxio.cli.up import environment
+    from pyalluxio.cli.up.host_cache import HostCache
+
+    with HostCache.locked(folder, _log) as cache:
+        for process in cache.processes():
+            if process.name == name and has_crashed(folder, name) and process.running() is None:
+                _log(f"Started {name} (pid {process.start().pid}).")
+                if environment.digest(cache.salt) != cache.credentials:
+                    cache.credentials = ""  # the servers differ now, so the next `up` renews all
+                    cache.save()
+
+
+def _save(folder: Path, crashes: dict[str, Crashes]) -> None:
+    with suppress(OSError):  # the disk may be full
+        temporary = folder / f"{CRASHES_FILE}.new"
+        temporary.write_text(json.dumps({name: asdict(each) for name, each in crashes.items()}))
+        temporary.replace(folder / CRASHES_FILE)
+
+
+def _log(text: str) -> None:
+    with suppress(OSError):
+        os.write(sys.stderr.fileno(), os.fsencode(f"{time.strftime('%Y-%m-%d %H:%M:%S')} {text.rstrip()}\n"))
+
+
+if __name__ == "__main__":
+    if sys.argv[2:]:
+        _restart(Path(sys.argv[1]), sys.argv[2])
+    else:
+        supervise(Path(sys.argv[1]))
