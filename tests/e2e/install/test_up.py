@@ -497,3 +497,30 @@ def test_hdfs(user: User, hdfs: HdfsServer) -> None:
     assert "hdfs://lake/missing does not exist" in user.up("hdfs://lake/missing", code=1)
     check_reads_and_writes(user, user.up(f"hdfs://lake/{name}"), name)
     assert hdfs.client.get_file_info(f"/{name}/new").length == 3
+
+
+def test_a_second_bucket_with_other_keys(user: User, s3: S3Server, service: OddService, bucket: str) -> None:
+    """Its keys replaced those of the first bucket, with exit code 0. Its folder is for output, and still empty."""
+
+    def accept_only(server: OddService, key_id: str) -> None:
+        refusal = s3_error(403, "InvalidAccessKeyId")
+        server.answer(lambda request: f"={key_id}/" not in request.headers.get("authorization", ""), refusal)
+
+    second = s3.new_bucket()
+    with odd_service(s3.endpoint) as lab:
+        accept_only(service, KEY_ID)
+        accept_only(lab, "LAB")
+        user.up(f"s3://{bucket}")
+        pids, words = user.pids(), (f"s3://{second}/runs", "--endpoint-url", lab.endpoint)
+        assert f"s3://{bucket} would stop working" in user.up(*words, AWS_ACCESS_KEY_ID="LAB", code=1)
+        (user.home / ".aws").mkdir()
+        (user.home / ".aws/credentials").write_text(f"[lab]\naws_access_key_id=LAB\naws_secret_access_key={SECRET}\n")
+        assert "runs has no files yet" in user.up(*words, "--profile", "lab", **NO_KEYS)
+        assert "first has no files yet" in user.up(f"s3://{second}/runs/first", **NO_KEYS)
+        assert user.pids() == pids and not lab.seen(is_write)
+        assert f"/{second}/runs/first" in user.alluxio("fs", "ls", f"/{second}/runs")
+        assert (put(user, f"{second}/runs/first/log"), put(user, f"{bucket}/new")) == (200, 200)
+        assert "runs/first/log" in s3.keys(second)
+
+        accept_only(service, "REVOKED")  # a storage that fails already must not keep the others from new keys
+        assert "Only what is cached" in user.up(*words, "--profile", "", AWS_ACCESS_KEY_ID="LAB")

@@ -51,7 +51,8 @@ def refusal(alluxio: Run, *words: str) -> str:
     ("words", "sentence"),
     [
         (["s3://missing"], "There is no bucket missing in S3 at http://127.0.0.1"),
-        (["s3://shop/2025"], "s3://shop/2025 has no objects"),
+        (["s3://shop/2025", "--readonly"], "s3://shop/2025 has no objects"),
+        (["s3://shop", "--profile", "absent"], "profile (absent) could not be found"),
         (["s3://shop/2026/orders.csv"], "is a file: name its folder"),
         (["s3://my shop"], "Invalid bucket name"),
         (["s3://"], "has no bucket"),

@@ -17,6 +17,8 @@ OWN_KEYS = {
     "alluxio.master.embedded.journal.allowed.hosts",
     "alluxio.master.mount.in.readonly.enabled",
     "alluxio.underfs.object.store.anonymous.enabled",
+    "alluxio.underfs.s3.profile",
+    "alluxio.underfs.object.store.mount.empty.enabled",
     "alluxio.underfs.s3.requester.pays.enabled",
     "alluxio.master.embedded.journal.heartbeat.interval",
     "alluxio.master.embedded.journal.lease.enabled",

@@ -81,6 +81,8 @@ folder_option = click.option(
     "--readonly/--writable", "is_read_only", default=None, help="Refuse writes to STORAGE, or allow them again."
 )
 @click.option("--anonymous/--no-anonymous", default=None, help="Read a public bucket without credentials.")
+@click.option("--profile", metavar="NAME", help="The profile in ~/.aws for this bucket.  [default: that of this shell]")
+@click.option("--endpoint-url", metavar="URL", help="This bucket's S3 service.  [default: that of this shell]")
 @option_option
 @folder_option
 @click.pass_obj
@@ -97,6 +99,8 @@ def up(
     name: str | None,
     is_read_only: bool | None,
     anonymous: bool | None,
+    profile: str | None,
+    endpoint_url: str | None,
     properties: Sequence[str],
     folder: Path | None,
 ) -> None:
@@ -113,6 +117,7 @@ def up(
       alluxio up gs://my-bucket/training --mount ~/training --cache-size 200GB
       alluxio up s3://my-bucket/runs --mount ~/runs --write-type ASYNC_THROUGH
       alluxio up s3://my-bucket/data --mount ~/data -o ro --max-age immutable
+      alluxio up s3://other-bucket --profile lab --endpoint-url https://s3.lab.example
       alluxio up --demo
     """
     click.get_current_context().with_resource(starting.interrupted_by_signals())
@@ -125,6 +130,11 @@ def up(
         properties = [*properties, _age_option(max_age)]
     if anonymous is not None:
         properties = [*properties, f"{storages.ANONYMOUS}={'true' if anonymous else ''}"]
+    for key, value in ((storages.PROFILE, profile), (storages.ENDPOINT, endpoint_url)):
+        if value is not None:
+            if not (url or "").lower().startswith(("s3://", "s3a://")):
+                raise click.UsageError("--profile and --endpoint-url need a STORAGE such as s3://my-bucket.")
+            properties = [*properties, f"{key}={value}"]
     of_user = dict(os.environ)
     environment.prepare_for_servers()
     folder = folder.expanduser().resolve() if folder else host_cache.default_folder()
@@ -187,6 +197,8 @@ def up(
         cache.is_up = True
         cache.save()
         cache.announce()
+    if plan and storage.is_empty:
+        report(f"Warning: {storage} has no files yet. If it is not meant for new ones, check its name.")
     if advice := environment.advice_on_proxy(HOST):
         report(advice)
     click.echo(_summary(cache, storage, is_found=_is_found(cache, of_user)))
@@ -290,7 +302,7 @@ def _start(
     credentials, running = environment.digest(cache.salt), {process.role for process in cache.running()}
     has_servers = bool(running - {"proxy"})
     is_renewed = credentials != cache.credentials
-    failures = []
+    failures, endangered = [], []
     if is_renewed or not has_servers:
         for each in cache.storages.values():
             try:
@@ -298,19 +310,31 @@ def _start(
                     storages.checked(each, checks)
             except AlluxioError as error:
                 failures.append(f"Warning: Only what is cached of {each} can be read. {error}")
+                if has_servers and cache.reaches(each):
+                    endangered.append((each, error))
     _, others = local_cluster.split_ports(local_cluster.worth_keeping(wanted))
     is_changed = any(cache.properties.get(key) != value for key, value in others.items())
+    needs_shell = new is not None and new.uses_shell
+    if endangered and (is_changed or needs_shell):
+        working, reason = endangered[0]
+        raise FailedPrecondition(
+            f"{working} would stop working with the credentials of this shell, so nothing was changed. Use a shell "
+            "whose credentials suit all storages, or give a bucket its own with --profile NAME (`aws configure "
+            f"--profile NAME` saves keys). The reason: {reason}"
+        )
     if running and is_changed:
         report("Restarting the cache with the new settings ...")
         cache.stop()
-    elif failures and new is None and {"master", "worker"} <= running:
-        # A look at the lines from a shell without credentials must not take them from the servers.
+    elif endangered or (failures and not needs_shell and {"master", "worker"} <= running):
+        # A shell without these credentials must not take them from the servers.
         credentials, failures = cache.credentials, []
     elif has_servers and is_renewed:
         report("Restarting the cache with the credentials of this shell ...")
         cache.stop(("master", "worker"))
     for failure in failures:
         report(failure)
+    if credentials != cache.credentials:
+        cache.supervisor.stop()  # it would pass the old ones on
     cache.start(wanted, invocation.warn)
     cache.credentials = credentials
     cache.save()

@@ -31,7 +31,7 @@ from pyalluxio import path as paths
 from pyalluxio.cli.fsadmin_path_conf import SERVICE
 from pyalluxio.cli.up import supervisor
 from pyalluxio.cli.up.settings import Plan, mount_options
-from pyalluxio.cli.up.storage import AGES, Storage
+from pyalluxio.cli.up.storage import AGES, MISSING_NAME, Storage
 from pyalluxio.conf import up_cluster
 from pyalluxio.errors import (
     AlluxioError,
@@ -337,6 +337,14 @@ class HostCache:
             with contextlib.suppress(AlluxioError):
                 self.call(self.read_storages, ANSWER_TIMEOUT_S)
 
+    def reaches(self, storage: Storage) -> bool:
+        """Return whether the running cache can use a storage, with the credentials that it has."""
+        try:
+            self.call(lambda fs: fs.get_status(f"{storage.path}/{MISSING_NAME}", sync_interval_ms=0), ANSWER_TIMEOUT_S)
+        except AlluxioError as error:
+            return isinstance(error, NotFound)
+        return True
+
     async def attach(self, fs: AsyncFileSystem, plan: Plan | None) -> None:
         """Mount a storage beside the others, or change its settings.
 
@@ -354,6 +362,8 @@ class HostCache:
             await fs.update_mount(storage.path, read_only=storage.is_read_only, properties=storage.options)
         self.storages[storage.path] = storage
         await _set_ages(fs, plan.ages)
+        if plan.named.is_empty and not await fs.exists(plan.named.path):  # it is stored with its first file
+            await fs.create_directory(plan.named.path, recursive=True, write_type="MUST_CACHE")
 
     async def _mount(self, fs: AsyncFileSystem, storage: Storage) -> None:
         """Mount a storage in the place of those that it contains. Their folders' ages and mounted folders follow."""

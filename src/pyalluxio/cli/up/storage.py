@@ -17,6 +17,7 @@ from pyalluxio.cli.forms import printable
 from pyalluxio.cli.storage.opening import NO_OWNER, is_data
 from pyalluxio.cli.up import environment
 from pyalluxio.conf.masked import shown_address, without_user
+from pyalluxio.conf.table import is_secret
 from pyalluxio.errors import (
     AlluxioError,
     ConfigurationError,
@@ -28,7 +29,7 @@ from pyalluxio.errors import (
     UfsAccessDenied,
     UfsFileChanged,
 )
-from pyalluxio.master.state.mount_table import normalise_uri, split_uri
+from pyalluxio.master.state.mount_table import MAY_BE_EMPTY, normalise_uri, split_uri
 from pyalluxio.passwords import without_passwords
 from pyalluxio.ufs import registry
 from pyalluxio.ufs.interface import UnsortedListing
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
 
 ANONYMOUS = "alluxio.underfs.object.store.anonymous.enabled"
 ENDPOINT, REGION = "alluxio.underfs.s3.endpoint", "alluxio.underfs.s3.region"
+PROFILE = "alluxio.underfs.s3.profile"
 ADDRESSES = (ENDPOINT, "fs.gs.storage.root.url", "fs.azure.abfs.endpoint")
 AGE = "alluxio.underfs.metadata.max.age"
 AGES = (AGE, "alluxio.underfs.listing.max.age")
@@ -76,6 +78,17 @@ class Storage:
     def place(self) -> list[str | None]:
         """The address of its service. A bucket of the same name in another one has other content."""
         return [self.options.get(key) for key in ADDRESSES]
+
+    @property
+    def uses_shell(self) -> bool:
+        """Whether it needs the credentials that the servers have inherited from a shell."""
+        has_own = PROFILE in self.options or self.options.get(ANONYMOUS) == "true" or any(map(is_secret, self.options))
+        return not (has_own or self.uri.startswith("/"))
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether it was added without any objects, and no file has been found in it since."""
+        return MAY_BE_EMPTY in self.options and not self.example
 
     def path_of(self, uri: str) -> str:
         """Return the path of a URI in it."""
@@ -221,8 +234,13 @@ async def _checked(storage: Storage, conf: Configuration) -> Storage:
     if storage.uri.startswith("/") and os.access(storage.uri, os.F_OK) and not os.access(storage.uri, os.R_OK):
         raise UfsAccessDenied(f"This user may not read {storage}: change its permissions, or name another folder.")
     store = registry.open(storage.uri, storage.options, conf)
+    is_public = store.is_object_store and conf.with_mount_options(storage.options).boolean(ANONYMOUS)
     try:
         status = await store.status(storage.uri)
+        if status is None and store.is_object_store and not (storage.is_read_only or is_public):
+            empty = {MAY_BE_EMPTY: "true"}  # a folder for output, or a typing error: the caller warns
+            given = None if storage.given is None else storage.given | empty
+            return replace(storage, options=storage.options | empty, given=given, example="")
         if status is None:
             what = "has no objects" if store.is_object_store else "does not exist"
             raise NotFound(f"{storage} {what}: correct the name, or name the folder above it.")
@@ -231,7 +249,6 @@ async def _checked(storage: Storage, conf: Configuration) -> Storage:
         example = await _readable_example(store, storage.uri)
     finally:
         await store.close()
-    is_public = store.is_object_store and conf.with_mount_options(storage.options).boolean(ANONYMOUS)
     return replace(storage, example=example, is_read_only=storage.is_read_only or is_public)
 
 

@@ -17,6 +17,7 @@ from pyalluxio.errors import InvalidPath
 from pyalluxio.passwords import shown_uri
 
 READ_ONLY_FOLDERS = "alluxio.underfs.readonly.folders"
+MAY_BE_EMPTY = "alluxio.underfs.object.store.mount.empty.enabled"
 
 
 def read_only_folders(top: str, options: Mapping[str, str]) -> list[str]:

@@ -84,7 +84,7 @@ def located(settings: S3Settings) -> S3Settings:
 
 def _configured_region(settings: S3Settings) -> str | None:
     with _one_at_a_time:
-        return settings.region or _session().get_config_variable("region") or None
+        return settings.region or _session(settings.profile).get_config_variable("region") or None
 
 
 def has_credentials(settings: S3Settings) -> bool:
@@ -155,7 +155,7 @@ def corrected(refused: Connection, code: str) -> Connection:
     from botocore.exceptions import ClientError
 
     settings = refused.settings
-    if _reload_credentials(refused.credentials):
+    if _reload_credentials(refused.credentials, settings.profile):
         log.info("The bucket %s is used with the new credentials in their file.", settings.bucket)
         return connect(settings)
     try:
@@ -174,13 +174,13 @@ def corrected(refused: Connection, code: str) -> Connection:
     return connect(moved)
 
 
-def _reload_credentials(old: Any) -> bool:
+def _reload_credentials(old: Any, profile: str | None) -> bool:
     """Return whether their file has other credentials by now, which new clients then get."""
     from botocore.session import Session
 
     if old is None or old.method not in _FROM_FILES:
         return False
-    new = Session().get_component("credential_provider").get_provider(old.method).load()
+    new = Session(profile=profile).get_component("credential_provider").get_provider(old.method).load()
     if new is None or new.get_frozen_credentials() == old.get_frozen_credentials():
         return False
     with _one_at_a_time:
@@ -192,10 +192,10 @@ def _network(settings: S3Settings) -> Network:
     """Return the network of a mount, with one proxy or none for all its hosts: the bucket may have one of its own."""
     address = settings.place.address
     with _one_at_a_time:
-        bundle = os.environ.get("AWS_CA_BUNDLE") or _session().get_scoped_config().get("ca_bundle")
+        bundle = os.environ.get("AWS_CA_BUNDLE") or _session(settings.profile).get_scoped_config().get("ca_bundle")
         network = Network.of_environment(address, proxy=settings.proxy, aws_bundle=bundle)
         if network.authorities:  # for the clients that botocore creates to assume a role
-            _session().set_config_variable("ca_bundle", network.authorities_file())
+            _session(settings.profile).set_config_variable("ca_bundle", network.authorities_file())
     proxy = network.proxy_for(address)
     return replace(network, proxies={"http": proxy, "https": proxy} if proxy else {}, direct_hosts=())
 
@@ -225,7 +225,7 @@ def _client(settings: S3Settings, region: str, network: Network, read_timeout_s:
         **variants,
     )
     with _one_at_a_time:
-        client = _session().create_client(
+        client = _session(settings.profile).create_client(
             "s3",
             region_name=region,
             endpoint_url=settings.endpoint,
@@ -291,12 +291,12 @@ def load_description() -> None:
 
     # Such as an unknown AWS_PROFILE, which the first connection will report.
     with _one_at_a_time, contextlib.suppress(BotoCoreError):
-        _session().get_service_model("s3")
+        _session(None).get_service_model("s3")
 
 
 @functools.cache
-def _session() -> Any:
-    """Return botocore's session, which is shared by all mounts, since it parses the description of S3."""
+def _session(profile: str | None) -> Any:
+    """Return botocore's session, which all mounts with that profile share. Raises ProfileNotFound."""
     from botocore.loaders import JSONFileLoader
     from botocore.session import Session
 
@@ -311,8 +311,12 @@ def _session() -> Any:
 
     # Its debug log contains whole requests, including tokens and signatures.
     logging.getLogger("botocore").setLevel(logging.INFO)
-    session = Session()
-    session.get_component("data_loader").file_loader = Loader()
+    session = Session(profile=profile)
+    if profile is None:
+        session.get_component("data_loader").file_loader = Loader()
+    else:
+        session.get_scoped_config()  # raises, so that a profile which is added later is found
+        session.register_component("data_loader", _session(None).get_component("data_loader"))
     return session
 
 
@@ -330,7 +334,7 @@ def _credentials(settings: S3Settings) -> Any:
     if settings.access_key:
         return Credentials(settings.access_key, settings.secret_key)
     with _one_at_a_time:
-        found = _session().get_credentials()
+        found = _session(settings.profile).get_credentials()
     if found is None:
         raise NoCredentialsError
     return found

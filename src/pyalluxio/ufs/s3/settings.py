@@ -19,6 +19,7 @@ COPY_TIMEOUT_S = 900.0  # MinIO and others reply after everything is copied: 5 G
 RETRIES = 3
 REGION = "us-east-1"
 ANONYMOUS = "alluxio.underfs.object.store.anonymous.enabled"
+PROFILE = "alluxio.underfs.s3.profile"
 _KEYS = "s3a.accessKeyId and s3a.secretKey"
 _KEYS_OF_ENVIRONMENT = f"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile in ~/.aws, or {_KEYS}"
 EXPRESS = "--x-s3"  # the suffix of Amazon's directory buckets
@@ -40,6 +41,7 @@ class S3Settings:
     expects_kms    the options say that the objects are encrypted with KMS or a customer's key
     encryption     botocore's arguments for new objects
     is_anonymous   requests are not signed
+    profile        in `~/.aws`; its credentials take precedence over those of the environment
     """
 
     type_name: str
@@ -68,6 +70,7 @@ class S3Settings:
     are_etags_md5: bool | None = None
     expects_kms: bool = False
     is_anonymous: bool = False
+    profile: str | None = None
 
 
 def of_s3(bucket: str, conf: Configuration) -> S3Settings:
@@ -86,6 +89,8 @@ def of_s3(bucket: str, conf: Configuration) -> S3Settings:
     host, port = conf.text_or_none(key + "proxy.host"), conf.text_or_none(key + "proxy.port")
     retries = conf.text_or_none(key + "max.error.retry")
     access_key, secret_key = _credentials(conf, "s3a.accessKeyId", "s3a.secretKey")
+    # Ordinary users may mount with keys of their own, and must not reach the servers' profiles that way.
+    profile = None if access_key else conf.text_or_none(PROFILE) or None
     return S3Settings(
         type_name="s3",
         bucket=bucket,
@@ -93,7 +98,7 @@ def of_s3(bucket: str, conf: Configuration) -> S3Settings:
             "S3",
             bucket,
             endpoint or "amazonaws.com",
-            _KEYS if access_key else _KEYS_OF_ENVIRONMENT,
+            _KEYS if access_key else f"the profile {profile} in ~/.aws" if profile else _KEYS_OF_ENVIRONMENT,
             key + "endpoint",
             key + "region",
         ),
@@ -118,6 +123,7 @@ def of_s3(bucket: str, conf: Configuration) -> S3Settings:
         are_etags_md5=conf.boolean(_IS_MD5) if conf.text_or_none(_IS_MD5) else None,
         expects_kms=encryption_options.algorithm_of(bucket, about_encryption) in ("SSE-KMS", "DSSE-KMS", "SSE-C"),
         is_anonymous=conf.boolean(ANONYMOUS),
+        profile=profile,
     )
 
 

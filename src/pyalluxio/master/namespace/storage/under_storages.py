@@ -38,7 +38,7 @@ from pyalluxio.master.ops import ufs_steps as steps
 from pyalluxio.master.ops.publication_state import Content
 from pyalluxio.master.ops.rename import StoredFile
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
-from pyalluxio.master.state.mount_table import MountInfo
+from pyalluxio.master.state.mount_table import MAY_BE_EMPTY, MountInfo
 from pyalluxio.path import is_temporary
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, fingerprint
 from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
@@ -404,6 +404,8 @@ class UnderStorages:
             ufs = self.open(step.ufs_uri, dict(step.properties))
             try:
                 status = await ufs.status(step.ufs_uri)
+                if status is None and ufs.is_object_store and (MAY_BE_EMPTY, "true") in step.properties:
+                    return StepResult()
                 if status is None or not status.is_directory:
                     return StepResult(error=f"{step.ufs_uri} is not a directory of the under storage; create it first.")
                 return _adopted(ufs, status)
