@@ -6,7 +6,7 @@ a group has only the name, the location and a short description of each command.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from importlib import import_module
 from typing import NamedTuple
 
@@ -28,9 +28,18 @@ class Place(NamedTuple):
 class LazyGroup(click.Group):
     """A click group whose commands are `places`; unknown words get the nearest known one."""
 
-    def __init__(self, name: str, help: str, places: dict[str, Place], epilog: str | None = None) -> None:  # noqa: A002
+    def __init__(
+        self,
+        name: str,
+        help: str,  # noqa: A002
+        places: dict[str, Place],
+        epilog: str | None = None,
+        tasks: Mapping[str, Sequence[str]] | None = None,
+    ) -> None:
+        """tasks  headings of the overview, with their commands in order"""
         super().__init__(name, help=help, context_settings=HELP_NAMES, epilog=epilog, no_args_is_help=False)
         self.places = places
+        self._tasks = tasks or {}
         self.invoke_without_command = True
         self.callback = _show_usage_without_command
 
@@ -59,9 +68,12 @@ class LazyGroup(click.Group):
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        rows = [(name, self._summary(ctx, name)) for name in self.list_commands(ctx)]
-        with formatter.section("Commands"):
-            formatter.write_dl([row for row in rows if row[1]])
+        left = {name: summary for name in self.list_commands(ctx) if (summary := self._summary(ctx, name))}
+        width = max(map(len, left)) if self._tasks else 0
+        for heading, names in {**self._tasks, "Other commands" if self._tasks else "Commands": list(left)}.items():
+            if rows := [(name.ljust(width), left.pop(name)) for name in names if name in left]:
+                with formatter.section(heading):
+                    formatter.write_dl(rows)
 
     def _summary(self, ctx: click.Context, name: str) -> str:
         if name in self.places:

@@ -64,14 +64,22 @@ SERVICES = {
     "quorum": Place("pyalluxio.cli.quorum:group", "Show and change the masters that replicate the journal"),
     "quickstart": Place("pyalluxio.cli.cluster.quickstart:quickstart", "Start a cluster on this host and try it"),
     "quota": Place("pyalluxio.cli.quota:group", "Share the cache among users and folders"),
+    "status": Place("pyalluxio.cli.status.command:command", "Show hosts, storages, hits and problems"),
     "top": Place("pyalluxio.cli.reports.top:command", "Watch reads and hits by mount, folder, user and worker"),
     "up": Place("pyalluxio.cli.up.commands:up", "Cache a bucket or a folder on this host"),
+}
+TASKS = {
+    "Start and share a cache": ("up", "status", "down", "invite", "join", "leave"),
+    "Work with data": ("fs", "fuse", "job", "cache"),
+    "Watch and measure": ("top", "info", "bench", "exec"),
+    "Manage users": ("auth", "quota"),
+    "Run a cluster by hand": ("quickstart", "init", "process", "conf", "quorum", "journal", "fsadmin", "csi"),
 }
 
 
 def program() -> LazyGroup:
     """Return the root of the tree of commands."""
-    root = LazyGroup("alluxio", "A highly available Alluxio cluster in Python.", SERVICES, EPILOG)
+    root = LazyGroup("alluxio", "A highly available Alluxio cluster in Python.", SERVICES, EPILOG, TASKS)
     return click.version_option(__version__, "--version", message="%(version)s")(root)
 
 

@@ -68,7 +68,8 @@ def require_home(conf: Configuration) -> None:
     if not any(map(conf.is_set_by_user, ("alluxio.home", "alluxio.work.dir"))):
         raise ConfigurationError(
             "The folder for journal, metadata and logs is not configured: set ALLUXIO_HOME, or alluxio.work.dir, to "
-            "a folder of this host, or start a whole cluster in a folder with `process start local --dir DIR`."
+            "a folder of this host, or start a whole cluster in a folder with `process start local --dir DIR`. For the "
+            "cache of `up`, use `alluxio status` and `alluxio down`."
         )
 
 

@@ -23,7 +23,10 @@ from urllib.request import urlopen
 import pytest
 from botocore.session import Session
 
+from pyalluxio.cli.status import text as status_text
+from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.processes.local import proc
+from pyalluxio.processes.local.local_process import LocalProcess
 from tests.peer.hdfs import HdfsServer
 from tests.support.e2e import mounted
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in
@@ -524,3 +527,33 @@ def test_a_second_bucket_with_other_keys(user: User, s3: S3Server, service: OddS
 
         accept_only(service, "REVOKED")  # a storage that fails already must not keep the others from new keys
         assert "Only what is cached" in user.up(*words, "--profile", "", AWS_ACCESS_KEY_ID="LAB")
+
+
+def test_crashed_processes_return_and_the_status_says_so(user: User, bucket: str) -> None:
+    """A job of a week would end with the first process that the kernel kills for lack of memory."""
+    user.up(f"s3://{bucket}", "--max-age", "10min")
+    assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
+    print(healthy := user.alluxio("status"))
+    assert f"at /{bucket}: writable, metadata.max.age=10min" in healthy and "master (leader), worker" in healthy
+    assert "problems  none" in healthy and "restarts" not in healthy
+    assert user.alluxio("process", "status").count(" healthy") == 3
+
+    def serves(process: LocalProcess) -> bool:
+        identity = process.running()
+        return identity is not None and identity.pid not in killed and "rpc" in (process.facts(identity) or {})
+
+    cache, killed = user.cache(), user.pids().values()
+    with HostCache.locked(user.folder, print):  # as during another `up`
+        for pid in killed:
+            os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: not user.pids(), TIMEOUT_S)
+        assert "The worker of this host does not run. It is started again" in user.alluxio("status", code=1)
+    wait_until(lambda: all(map(serves, cache.processes())), TIMEOUT_S)
+    assert (get(user, f"{bucket}/shop/2026/may orders.csv"), put(user, f"{bucket}/new")) == (TABLE, 200)
+    status = json.loads(user.alluxio("status", "--json"))
+    assert [process["crashes"] for process in status["up"]["processes"]] == [1, 1, 1]
+    assert "the endpoint has crashed once" in "".join(status_text.lines(status))
+
+    user.alluxio("process", "stop", "local", "--dir", user.folder)
+    wait_until(lambda: cache.supervisor.running() is None, TIMEOUT_S)
+    assert "The cache does not run on this host. Run `alluxio up`" in user.alluxio("status", code=1)

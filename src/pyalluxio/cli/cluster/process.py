@@ -337,6 +337,11 @@ def status(invocation: Invocation, target: str, folder: Path | None, form: str) 
     if folder is not None and target != "local":
         raise click.UsageError("--dir belongs to `process status local`.")
     cluster = cluster_folder.selected(target, folder)
+    if cluster is None and target == "local":
+        from pyalluxio.cli.up import host_cache
+
+        if (cache := host_cache.used_by(invocation.configuration())) is not None and cache.is_up:
+            cluster = cache.cluster
     if cluster is None and target in GROUP_TARGETS:
         from pyalluxio.cli.cluster import process_hosts
 
@@ -350,7 +355,9 @@ def status(invocation: Invocation, target: str, folder: Path | None, form: str) 
         if (cluster is not None or target == "local") and (proxy := running_proxy(invocation, cluster)) is not None:
             processes.append(proxy)
         rows = [process_status.row_of(process, invocation.configuration()) for process in processes]
-        conf = invocation.configuration() if cluster is None else cluster.configuration_of(cluster.masters[0])
+        conf = (
+            cluster.configuration_of(cluster.masters[0]) if cluster and cluster.masters else invocation.configuration()
+        )
         rows = process_status.with_problems(rows, conf)
     show(form, rows, lambda: [*with_states([process_status.table_of(rows)]), *process_status.problem_lines(rows)])
     if any(row["health"] != "healthy" for row in rows):

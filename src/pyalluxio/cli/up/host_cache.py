@@ -31,8 +31,9 @@ from pyalluxio import path as paths
 from pyalluxio.cli.fsadmin_path_conf import SERVICE
 from pyalluxio.cli.up import supervisor
 from pyalluxio.cli.up.settings import Plan, mount_options
-from pyalluxio.cli.up.storage import AGES, MISSING_NAME, Storage
+from pyalluxio.cli.up.storage import AGES, Storage
 from pyalluxio.conf import up_cluster
+from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import (
     AlluxioError,
     ConfigurationError,
@@ -94,6 +95,18 @@ def default_folder() -> Path:
 
 def standard_folder() -> Path:
     return Path(state_folder(), "up").resolve()
+
+
+def used_by(client: conf.Configuration) -> HostCache | None:
+    """Return this user's cache, running or not; None if there is none, or a client would use another cluster."""
+    folder = default_folder()
+    if not os.access(folder / UP_FILE, os.R_OK) or (cache := HostCache.at(folder, print)).cluster is None:
+        return None
+    try:
+        masters = master_rpc_addresses(client)
+    except ConfigurationError:  # it names none
+        return cache
+    return cache if cache.is_up and masters == master_rpc_addresses(cache.client_configuration()) else None
 
 
 class MountSettings(NamedTuple):
@@ -293,12 +306,15 @@ class HostCache:
         if (found := up_cluster.read(file)) is not None and found.folder == str(self.folder):
             Path(file).unlink(missing_ok=True)
 
+    def client_configuration(self) -> conf.Configuration:
+        return conf.load("client", environ=self.existing.environment_of())
+
     def call(self, work: Callable[[AsyncFileSystem], Awaitable[T]], timeout_s: float = CALLS_TIMEOUT_S) -> T:
         """Return the result of work with a client of the cluster."""
         from pyalluxio.client.file_system import AsyncFileSystem
 
         async def connected() -> T:
-            configuration = conf.load("client", environ=self.existing.environment_of())
+            configuration = self.client_configuration()
             connecting = AsyncFileSystem.connect(configuration=configuration, may_fall_back=False)
             async with asyncio.timeout(timeout_s), await connecting as fs:
                 return await work(fs)
@@ -339,8 +355,9 @@ class HostCache:
 
     def reaches(self, storage: Storage) -> bool:
         """Return whether the running cache can use a storage, with the credentials that it has."""
+        unknown = f"{storage.path}/{secrets.token_hex(8)}"  # only the storage can say that it is missing
         try:
-            self.call(lambda fs: fs.get_status(f"{storage.path}/{MISSING_NAME}", sync_interval_ms=0), ANSWER_TIMEOUT_S)
+            self.call(lambda fs: fs.get_status(unknown, sync_interval_ms=0), ANSWER_TIMEOUT_S)
         except AlluxioError as error:
             return isinstance(error, NotFound)
         return True

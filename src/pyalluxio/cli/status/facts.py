@@ -1,0 +1,224 @@
+"""Collects the status as plain data, which `--json` prints.
+
+Users ask for it when something is wrong. So each part is requested by itself, and one that fails stays None. All calls
+are open to a user with a read-only credential.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+from collections import Counter
+from collections.abc import Awaitable, Sequence
+from typing import Any
+
+from pyalluxio.cli.fs.format import shown_properties
+from pyalluxio.cli.invocation import Invocation
+from pyalluxio.cli.master_calls import master_client, masters_at
+from pyalluxio.cli.up import supervisor
+from pyalluxio.cli.up.host_cache import WRITE_TYPE, HostCache, standard_folder
+from pyalluxio.cli.up.storage import AGES
+from pyalluxio.client.admin import cache_use, problems, quorum
+from pyalluxio.client.admin.problems import ERROR, NO_LEADER, WARNING, Problem
+from pyalluxio.client.admin.workers import IN_SERVICE, SILENT_S, WorkerAdministration
+from pyalluxio.client.masters.leader import is_unreachable
+from pyalluxio.client.masters.master_client import MasterClient
+from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.fuse.kernel import mount_table
+from pyalluxio.passwords import without_passwords
+from pyalluxio.path import has_prefix
+from pyalluxio.proxy.s3.names import BOOKKEEPING
+from pyalluxio.wire.gen import journal_master_pb2, meta_master_pb2, metric_master_pb2
+from pyalluxio.wire.gen.block_master_pb2 import GetUsedBytesPOptions
+from pyalluxio.wire.methods import method
+
+Data = dict[str, Any]
+
+LEADER, STANDBY, NO_VOTE, RUNNING, SILENT = "leader", "standby", "without a vote", "running", "not responding"
+HEALTHY = (LEADER, STANDBY, RUNNING)
+ANSWER_TIMEOUT_S = 10.0
+_OF_CLUSTER = ("masters", "workers", "endpoints", "survives", "storages", "writeType", "cache", "unpersistedFiles")
+
+
+def of_this_host(cache: HostCache | None) -> Data:
+    """Return a status with the mounted folders of this host and the processes of `up`, and nothing of the cluster."""
+    status: Data = {**dict.fromkeys(_OF_CLUSTER), "up": None, "mounts": [], "problems": []}
+    for mount in mount_table.mounts():
+        if (state := mount_table.state_of(mount)[0]) != mount_table.FOREIGN:
+            status["mounts"].append({"folder": mount.folder, "path": mount_table.path_of(mount, state), "state": state})
+        if state in (mount_table.CRASHED, mount_table.SILENT):
+            _add(status, Problem("mount-down", WARNING, f"The mount at {mount.folder}: {state}.", "Mount it again."))
+    if cache is not None:
+        _add_processes(status, cache)
+    return status
+
+
+def _add_processes(status: Data, cache: HostCache) -> None:
+    up = shlex.join(["alluxio", "up", *(["--dir", str(cache.folder)] if cache.folder != standard_folder() else [])])
+    crashes, is_supervised = supervisor.crashes_in(cache.folder), cache.supervisor.running() is not None
+    is_stopped = not (is_supervised or cache.running())
+    status["up"] = {"folder": str(cache.folder), "page": cache.existing.web_page, "processes": []}
+    for process in cache.processes():
+        identity, record = process.running(), crashes.get(process.name, supervisor.Crashes())
+        role = "endpoint" if process.role == "proxy" else process.role
+        row = {"role": role, "address": process.rpc, "pid": identity and identity.pid, "log": str(process.log)}
+        status["up"]["processes"].append(row | {"crashes": record.count, "lastCrashMs": record.last_ms or None})
+        if identity is None and not is_stopped:
+            fix = f"Run `{up}`."
+            if is_supervised and supervisor.has_crashed(cache.folder, process.name):
+                fix = f"{record.reason} It is started again within {max(1.0, record.pause_s):.0f} s.".lstrip()
+            _add(status, Problem("process-down", ERROR, f"The {role} of this host does not run.", fix))
+    if is_stopped:
+        _add(status, Problem("stopped", ERROR, "The cache does not run on this host.", f"Run `{up}`."))
+    elif not is_supervised:
+        _add(status, Problem("unsupervised", WARNING, "A crashed process would not be restarted.", f"Run `{up}`."))
+
+
+async def add_cluster(status: Data, invocation: Invocation) -> None:
+    """Fill in what the masters know. Raises ConfigurationError: none are configured."""
+    client = master_client(invocation)
+    try:
+        view = await masters_at(client.finder.addresses, invocation.configuration(), quorum.CALLER)()
+        status["masters"], reported = _masters(view), problems.reported(view) or ()
+        for problem in reported:
+            _add(status, problem)
+        # An official master without an embedded journal serves, and only refuses that question.
+        if view.of_leader is not None or not (view.answers or all(map(is_unreachable, view.errors.values()))):
+            await _add_of_leader(status, client)
+        elif all(problem.kind != NO_LEADER for problem in reported):
+            _add(status, Problem(NO_LEADER, ERROR, quorum.why_no_master_serves(view)))
+    finally:
+        await client.close()
+
+
+async def _add_of_leader(status: Data, client: MasterClient) -> None:
+    async def fill(name: str, answer: Awaitable[object]) -> str:
+        try:
+            status[name] = await asyncio.wait_for(answer, ANSWER_TIMEOUT_S)
+        except Unimplemented:
+            pass
+        except (AlluxioError, TimeoutError) as error:
+            return str(error) or f"The leader did not answer within {ANSWER_TIMEOUT_S:.0f} s."
+        return ""
+
+    failures = await asyncio.gather(
+        fill("workers", _workers(client, status["problems"])),
+        fill("endpoints", _endpoints(client)),
+        fill("storages", _storages(client, is_of_up=status["up"] is not None)),
+        fill("writeType", _write_type(client)),
+        fill("cache", _cache_use(client)),
+        fill("unpersistedFiles", _unpersisted_count(client)),
+    )
+    if failure := next(filter(None, failures), ""):
+        severity = ERROR if status["storages"] is None else WARNING
+        _add(status, Problem("status-incomplete", severity, f"This status is incomplete. {failure}"))
+    if status["workers"] is not None:
+        status["survives"] = status["masters"] and survives(status["masters"], status["workers"])
+        if all(worker["state"] != RUNNING for worker in status["workers"]):
+            _add(status, Problem("no-workers", ERROR, "No worker serves.", "Start one, or see its worker.log."))
+
+
+def survives(masters: Sequence[Data], workers: Sequence[Data]) -> dict[str, int]:
+    """Return how many further masters, workers or hosts may fail, whichever they are.
+
+    The cluster serves as long as it has a majority of its voting masters, and one worker.
+    """
+    voters = Counter(each["host"] for each in masters if each["votes"] and each["state"] in HEALTHY)
+    serving = Counter(each["host"] for each in workers if each["state"] == RUNNING)
+    spare_count = voters.total() - (sum(each["votes"] for each in masters) // 2 + 1)
+    largest_first = sorted(voters.values(), reverse=True)
+    host_count = sum(sum(largest_first[: n + 1]) <= spare_count for n in range(len(largest_first)))
+    counts = {"hosts": min(host_count, len(serving) - 1), "masters": spare_count, "workers": serving.total() - 1}
+    return {name: max(0, count) for name, count in counts.items()}
+
+
+def _masters(view: quorum.QuorumView) -> list[Data] | None:
+    if view.best is None:
+        return None
+    rows = []
+    for member in view.best.serverInfo:
+        journal, votes = quorum.address_of(member), member.votes or not member.HasField("votes")
+        if view.of_leader is None:  # only a leader hears from all members
+            state = SILENT if view.said_by(journal) is None else STANDBY
+        elif member.isLeader:
+            state = LEADER
+        elif member.serverState != journal_master_pb2.AVAILABLE:
+            state = SILENT
+        else:
+            state = STANDBY if votes and not member.isRecovering else NO_VOTE
+        rows.append({"host": member.serverAddress.host, "journal": journal, "state": state, "votes": votes})
+    return rows
+
+
+async def _workers(client: MasterClient, reported: Sequence[Data]) -> list[Data]:
+    # Only the leader knows how often they have to report.
+    has_silent = any(problem["kind"] == "silent-workers" for problem in reported)
+    rows = []
+    for worker in await WorkerAdministration(client).workers():
+        is_silent = has_silent and worker.silent_s >= SILENT_S
+        state = worker.state.lower() if worker.state != IN_SERVICE else SILENT if is_silent else RUNNING
+        rows.append({"host": worker.host, "port": worker.rpc_port, "state": state})
+    return rows
+
+
+async def _endpoints(client: MasterClient) -> list[Data]:
+    rpc = method("alluxio.grpc.meta.MetaMasterClientService", "ListProxyStatus")
+    reply = await client.call(rpc, meta_master_pb2.ListProxyStatusPRequest())
+    return [
+        {
+            "host": each.address.host,
+            "port": each.address.rpcPort,
+            "state": RUNNING if each.state == "ACTIVE" else SILENT,
+        }
+        for each in reply.proxyStatuses
+    ]
+
+
+async def _storages(client: MasterClient, *, is_of_up: bool) -> list[Data]:
+    table = await client.mount_table(check_ufs=False)
+    rows: dict[str, Data] = {
+        path: {
+            "path": path,
+            "uri": without_passwords(point.ufs_uri),
+            "readOnly": point.is_read_only,
+            "shared": point.is_shared,
+            "options": shown_properties(point),
+            "folders": {},
+        }
+        for path, point in table.items()
+        if not (is_of_up and path in ("/", f"/{BOOKKEEPING}"))
+    }
+    for folder, properties in (await client.advice(cluster=False, paths=True)).paths.items():
+        own = {key: properties[key] for key in (*AGES, WRITE_TYPE) if key in properties}
+        if own and (top := max((path for path in rows if has_prefix(folder, path)), key=len, default="")):
+            rows[top]["folders"][folder] = own
+    return list(rows.values())
+
+
+async def _write_type(client: MasterClient) -> str | None:
+    rpc = method("alluxio.grpc.meta.MetaMasterConfigurationService", "GetConfiguration")
+    reply = await client.call(rpc, meta_master_pb2.GetConfigurationPOptions(ignorePathConf=True))
+    return next((each.value for each in reply.clusterConfigs if each.name == WRITE_TYPE), None)
+
+
+async def _cache_use(client: MasterClient) -> Data | None:
+    if (figures := await cache_use.ask(client, waits_for_census=False)) is None:
+        return None
+    used = await client.call(
+        method("alluxio.grpc.block.BlockMasterClientService", "GetUsedBytes"), GetUsedBytesPOptions()
+    )
+    return {
+        **figures["total"],
+        "cachedBytes": used.bytes,
+        **{key: figures[key] for key in ("capacityBytes", "sinceMs")},
+    }
+
+
+async def _unpersisted_count(client: MasterClient) -> int | None:
+    rpc = method("alluxio.grpc.metric.MetricsMasterClientService", "GetMetrics")
+    metric = (await client.call(rpc, metric_master_pb2.GetMetricsPOptions())).metrics.get("Master.FilesToBePersisted")
+    return None if metric is None else int(metric.doubleValue)
+
+
+def _add(status: Data, problem: Problem) -> None:
+    status["problems"].append(problem._asdict())

@@ -1,0 +1,92 @@
+"""The status for people; pure. Long lists are cut, so that it fits on a screen with any number of hosts."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping
+
+from pyalluxio.cli.status.facts import HEALTHY, RUNNING, Data
+from pyalluxio.cli.storage.opening import NO_OWNER
+from pyalluxio.client.admin.problems import Problem
+from pyalluxio.master.state.mount_table import MAY_BE_EMPTY
+from pyalluxio.web.views.words import size, time_text
+
+ROWS_MAX = 8
+_SET_BY_UP = (*NO_OWNER, MAY_BE_EMPTY)
+
+
+def lines(status: Data) -> Iterator[str]:
+    """Yield the known parts of a status, each with its label."""
+    up, cache, waiting = status["up"], status["cache"], status["unpersistedFiles"]
+    processes = up["processes"] if up else []
+    writes = [status["writeType"], waiting is not None and f"{_counted(waiting, 'file')} waiting to be stored"]
+    parts = {
+        "hosts": _hosts(status),
+        "survives": [_survives(status["survives"])] if status["survives"] else [],
+        "storages": [_storage(each) for each in status["storages"] or ()],
+        "endpoint": [each["address"] for each in processes if each["role"] == "endpoint" and each["pid"]],
+        "mounts": [f"{each['folder']} shows {each['path']}" for each in status["mounts"]],
+        "cached": [f"{size(cache['cachedBytes'])} of {size(cache['capacityBytes'])}"] if cache else [],
+        "hits": [_hits(cache)] if cache else [],
+        "writes": ["; ".join(filter(None, writes))] if any(writes) else [],
+        "folder": [up["folder"]] if up else [],
+        "page": [up["page"]] if up and status["masters"] else [],
+        "restarts": [_restarts(each) for each in processes if each["crashes"]],
+        "problems": [Problem.of(each).line() for each in status["problems"]] or ["none"],
+    }
+    for label, rows in parts.items():
+        rest = [f"and {len(rows) - ROWS_MAX:,} more, which --json lists"] if len(rows) > ROWS_MAX else []
+        for position, row in enumerate([*rows[:ROWS_MAX], *rest]):
+            yield f"{'' if position else label:<10}{row}"
+
+
+def _hosts(status: Data) -> list[str]:
+    """Return a row for each host: first those with a fault, then those with a master."""
+    roles: defaultdict[str, Counter[tuple[str, str]]] = defaultdict(Counter)
+    for role in ("master", "worker", "endpoint"):
+        for server in sorted(status[f"{role}s"] or (), key=lambda each: (each["host"], each["state"])):
+            roles[server["host"]][role, server["state"]] += 1
+    width, rows = max(map(len, roles), default=0), []
+    for host in sorted(roles, key=lambda host: all(state in HEALTHY for _, state in roles[host])):
+        names = (
+            (role if count == 1 else _counted(count, role)) + ("" if state == RUNNING else f" ({state})")
+            for (role, state), count in roles[host].items()
+        )
+        rows.append(f"{host:<{width}}  {', '.join(names)}")
+    return rows
+
+
+def _survives(counts: Mapping[str, int]) -> str:
+    if counts["hosts"]:
+        return f"the failure of any {_counted(counts['hosts'], 'host')}"
+    spare = [_counted(counts[f"{role}s"], role) for role in ("master", "worker") if counts[f"{role}s"]]
+    now = f"the failure of {' and '.join(spare)}, but not of every host" if spare else "no failure of a host"
+    return f"{now}; that takes masters on three hosts, and workers on two"
+
+
+def _storage(storage: Data) -> str:
+    settings = ["read-only" if storage["readOnly"] else "writable", *["shared"] * storage["shared"]]
+    settings += _settings(storage["options"])
+    settings += [f"{each} in {folder}" for folder, own in storage["folders"].items() for each in _settings(own)]
+    shown = [*settings[:ROWS_MAX], *["..."] * (len(settings) > ROWS_MAX)]
+    return f"{storage['uri']} at {storage['path']}: {', '.join(shown)}"
+
+
+def _settings(options: Mapping[str, str]) -> list[str]:
+    return [
+        f"{key.removeprefix('alluxio.underfs.')}={value}" for key, value in options.items() if key not in _SET_BY_UP
+    ]
+
+
+def _hits(cache: Data) -> str:
+    what = f"{100 * cache['hitRate']:.0f} % of {size(cache['readBytes'])}" if cache["readBytes"] else "nothing was"
+    return f"{what} read since {time_text(cache['sinceMs'])}"
+
+
+def _restarts(process: Data) -> str:
+    often = "once," if process["crashes"] == 1 else f"{process['crashes']:,} times, last"
+    return f"the {process['role']} has crashed {often} at {time_text(process['lastCrashMs'])}; see {process['log']}"
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
