@@ -21,6 +21,7 @@ from pyalluxio.client.read.block_sources import NOTHING
 from pyalluxio.client.read.cached_blocks import CachedBlocks
 from pyalluxio.client.read.file_pattern import NEVER, Run
 from pyalluxio.client.read.file_sources import FileReplaced, FileSources, has_other_content
+from pyalluxio.client.read.parquet_footer import MAGIC
 from pyalluxio.client.read.read_ahead import ReadAhead, Stream
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import FileIncomplete, InvalidArgument, IsDirectory, NotFound
@@ -30,6 +31,7 @@ from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCK_BYT
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
+    from pyalluxio.client.read.table_scans import Scan, TableScans
     from pyalluxio.client.read.whole_reads import SteppedRead
 
 __all__ = ["AsyncFileReader", "FileReplaced", "check_readable", "has_other_content"]
@@ -55,8 +57,10 @@ def _is_small_and_cached(status: FileInfo) -> bool:
 class AsyncFileReader:
     """An open file; used by one task at a time, except for `pread`."""
 
-    def __init__(self, context: Context, status: FileInfo, read_type: str) -> None:
+    def __init__(self, context: Context, status: FileInfo, read_type: str, tables: TableScans | None = None) -> None:
         self._context = context
+        self._tables = tables  # until the end of the file has shown whether it is one
+        self._scan: Scan | None = None if tables is None else tables.guessed(status)
         self._use_version(status, read_type)
         self._held_content: bytes | None = None
         self._has_used_loop = False
@@ -225,6 +229,8 @@ class AsyncFileReader:
         """Close the streams and files on the workers."""
         self._is_closed, self._held_content = True, None
         self._cached.close()
+        if self._scan is not None:
+            self._scan.close()
         if self._has_used_loop or self._cached.was_overtaken or self._sources.steps is not None:
             await self._to_loop()
             await self._release(self._ahead, self._in_sequence)
@@ -417,13 +423,18 @@ class AsyncFileReader:
     async def _fill_some(self, view: memoryview, needed_bytes: int) -> int:
         """Fill the start of `view` from the position, and advance that."""
         position, ahead = self._position, self._in_sequence
+        self.note_read(position, needed_bytes)
         end, is_streamed = ahead.plan_hit(position, needed_bytes)
         if end > position and (count := await self._cached.fill_in_order(position, view, end, is_streamed=is_streamed)):
             ahead.run.reached = position + count
         else:
             self._cached.end_stream()
-            await self._to_loop()
+            await self._begin_miss()
             count = await ahead.fill(position, view, needed_bytes)
+        if count > needed_bytes:
+            self.note_read(position, count)
+        if self._tables is not None:
+            self._look_for_footer(self._tables, position, view[:count])
         self._position += count
         return count
 
@@ -461,10 +472,33 @@ class AsyncFileReader:
 
     async def _pread_into(self, offset: int, view: memoryview, is_part: bool = False) -> int:
         view, done = view[: max(0, self._sources.status.length - offset)], 0
+        self.note_read(offset, len(view))
         while done < len(view) and (count := await self._cached.fill(offset + done, view[done:])):
             done += count
         if done < len(view):
-            await self._to_loop()
+            await self._begin_miss()
             callers_ahead_bytes = self._in_sequence.run.callers_ahead_bytes
             await self._ahead.fill(offset + done, view[done:], callers_ahead_bytes, is_part=is_part)
+        if self._tables is not None:
+            self._look_for_footer(self._tables, offset, view)
         return len(view)
+
+    # --- for `table_scans.py` ---------------------------------------------------------------------------------------
+
+    def note_read(self, offset: int, count: int) -> None:
+        """Record that a range is needed; only a caller of `cached_blocks` has to do that itself."""
+        # The request for the footer may cover the last chunks, too.
+        if self._scan is not None and offset + count < self._sources.status.length:
+            self._scan.note_read(offset, offset + count)
+
+    async def _begin_miss(self) -> None:
+        await self._to_loop()
+        if self._scan is not None:
+            self._ahead.may_fetch_cells = False  # the footer says more than the coverage
+            self._scan.note_miss()
+
+    def _look_for_footer(self, tables: TableScans, offset: int, data: memoryview) -> None:
+        if data and offset + len(data) == self._sources.status.length:
+            self._tables = None
+            if self._scan is None and data[-len(MAGIC) :] == MAGIC:
+                self._scan = tables.found(self._sources.status, data)

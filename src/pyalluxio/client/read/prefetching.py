@@ -30,13 +30,19 @@ from pyalluxio.client.read.whole_reads import SteppedRead, WholeReads
 from pyalluxio.errors import AlluxioError, Unimplemented
 from pyalluxio.forks import cached_property
 from pyalluxio.wire.blocks.read_frames import FETCHES, IS_AHEAD, WITH_ATTRIBUTES, WITH_STATUS
-from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, AHEAD_HELD_S, SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.blocks.small_blocks import (
+    AHEAD_BLOCK_BYTES_MAX,
+    AHEAD_HELD_S,
+    LOOKED_UP_BYTES_MAX,
+    SMALL_BLOCK_BYTES_MAX,
+)
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
     from pyalluxio.client.read.block_reader import ReadRange
     from pyalluxio.client.read.file_reader import AsyncFileReader
+    from pyalluxio.client.read.table_scans import TableScans
     from pyalluxio.conf import Configuration
 
 log = logging.getLogger(__name__)
@@ -113,6 +119,12 @@ class Prefetcher:
     def _budget_bytes(self) -> int:
         return self._configuration.size_bytes(BUDGET)
 
+    @cached_property
+    def _tables(self) -> TableScans:
+        from pyalluxio.client.read.table_scans import TableScans
+
+        return TableScans(self._context, self, self._budget_bytes)
+
     async def close(self) -> None:
         """End all announcements and calls."""
         self._is_closed = True
@@ -185,7 +197,9 @@ class Prefetcher:
             # Not the new replica's file: the worker would keep the bytes in memory, and count a second use.
             blocks = (one._replace(locations=()) if one.block_id in workers else one for one in status.blocks)
             status = status._replace(blocks=tuple(blocks))
-        reader = AsyncFileReader(self._context, status, read_type)
+        may_be_table = status.length > LOOKED_UP_BYTES_MAX and read_type != "NO_CACHE" and not workers
+        tables = self._tables if may_be_table and self.is_possible() else None
+        reader = AsyncFileReader(self._context, status, read_type, tables)
         is_cold = bool(status.blocks) and not status.blocks[-1].locations
         if is_cold:
             is_distant = "://" in status.ufs_path.removeprefix("file://")  # a local folder is not worth a guess
@@ -193,7 +207,7 @@ class Prefetcher:
             is_announced = file is not None and not file.evidence_min
             is_small = status.length <= AHEAD_BLOCK_BYTES_MAX
             steps, has_steps = None, status.length > SMALL_BLOCK_BYTES_MAX and len(status.blocks) == 1 and not workers
-            if is_distant and is_small and not is_announced and _is_evidence(read_type) and self._is_possible():
+            if is_distant and is_small and not is_announced and _is_evidence(read_type) and self.is_possible():
                 kind = status.mount_id, status.path
                 steps = self._whole_reads.open(*kind, status.length) if has_steps else SteppedRead(status.length)
                 steps.on_fetched = self._file_was_fetched
@@ -215,15 +229,10 @@ class Prefetcher:
         self.catch_up()
         now_s = self._context.clock()
         self._give_up_old(now_s)
-        if not self._is_possible():
+        if not self.is_possible():
             return
         pace = len(self._fetched_at_s) - bisect_left(self._fetched_at_s, now_s - PACE_S)
-        following = self.order.guess(min(GUESS_FILES_MAX, 2 * pace))
-        # Only a master that passes this flag on lists by pages. Others would load a directory of any size.
-        may_list = not self._is_listing and any(worker.stores_attributes for worker in self._context.workers_known)
-        if may_list and (page := self.order.wanted_page()) is not None:
-            self._is_listing = True
-            self.start(self._list(page))
+        following = self.next_files(min(GUESS_FILES_MAX, 2 * pace))
         new = [path for path in following if path not in self._files]
         if len(new) < len(following) // 4:
             return  # several files share a call
@@ -231,6 +240,16 @@ class Prefetcher:
             if self._context.defaults_at(path).read_type != "NO_CACHE" and (file := self.want(path, "CACHE")):
                 file.guessed_at_open, file.evidence_min = self._open_count, self.order.evidence_min
                 self._guessed[path] = file
+
+    def next_files(self, count_max: int, *, in_any_order: bool = False) -> list[str]:
+        """Return what `ReadOrder.guess` does, and begin the listing that later guesses need."""
+        following = self.order.guess(count_max, in_any_order=in_any_order)
+        # Only a master that passes this flag on lists by pages. Others would load a directory of any size.
+        may_list = not self._is_listing and any(worker.stores_attributes for worker in self._context.workers_known)
+        if may_list and (page := self.order.wanted_page()) is not None:
+            self._is_listing = True
+            self.start(self._list(page))
+        return following
 
     async def _list(self, page: WantedPage) -> None:
         from pyalluxio.client import key_listing
@@ -272,13 +291,14 @@ class Prefetcher:
     def want(self, path: str, read_type: str | None = None) -> WantedFile | None:
         """Have a file fetched when the budget allows it; return None if that is not possible, or already under way."""
         self._give_up_old(self._context.clock())
-        if path in self._files or not self._is_possible():
+        if path in self._files or not self.is_possible():
             return None
         file = self._files[path] = WantedFile(path, read_type or self._context.defaults_at(path).read_type)
         file.queued = self.start(self._look_up(file))
         return file
 
-    def _is_possible(self) -> bool:
+    def is_possible(self) -> bool:
+        """Return whether prefetching is turned on, and some worker is able to."""
         has_no_worker = self._unable and all(worker.address in self._unable for worker in self._context.workers_known)
         return bool(self._budget_bytes) and not has_no_worker and not self._is_closed
 
@@ -339,6 +359,11 @@ class Prefetcher:
         if status.is_directory or not (status.is_completed and status.is_persisted and is_small):
             return {}
         return await FileSources(context, status, file.read_type).cold_requests([range(status.length)])
+
+    async def status_of(self, path: str) -> FileInfo:
+        """Return the status of a file that will probably be opened, if this user may read it."""
+        hit = await self._context.hits.look_up(path, WITH_STATUS | IS_AHEAD)
+        return await self._from_leader(path, False) if hit is None else hit.status
 
     async def _from_leader(self, path: str, will_read: bool) -> FileInfo:
         # As an open, so that the master checks the permission; but the file has not been accessed yet.

@@ -64,11 +64,22 @@ def _end(read: BlockRead) -> int:
     return read.block.offset + read.end
 
 
+async def cache_ranges(context: Context, sources: FileSources, ranges: list[range]) -> bool:
+    """Wait until workers have cached some ranges of a file, or have declined; return False after an error."""
+    try:
+        for worker, parts in (await sources.cold_requests(ranges)).items():
+            await fetch_ahead(context.channel(worker), parts, sources.timeout_s, into_cache=True)
+    except AlluxioError as error:  # also from workers before version 0.3
+        log.debug("Nothing more of %s is fetched ahead: %s", sources.status.path, error)
+        return False
+    return True
+
+
 class ReadAhead:
     """The positioned reads of one version of an open file, and its coverage. Many tasks may read; close it."""
 
     _cells: frozenset[asyncio.Future[None]] = frozenset()
-    _may_fetch_cells = True
+    may_fetch_cells = True
     _has_jumped = False
 
     def __init__(self, context: Context, sources: FileSources) -> None:
@@ -148,19 +159,15 @@ class ReadAhead:
         if (coverage := self.coverage) is None or begin >= end:
             return
         coverage.note_read(id(self), begin, end)
-        sources, may_fetch = self.sources, may_fetch_around and self._may_fetch_cells
+        sources, may_fetch = self.sources, may_fetch_around and self.may_fetch_cells
         if may_fetch and sources.is_distant and sources.fetches_pages(sources.block_at(end - 1)):
             self._cells = frozenset(task for task in self._cells if not task.done())
             cells = islice(coverage.take_cells(end - 1, sources.is_cached), CELLS_MAX - len(self._cells))
             self._cells |= {quiet_task(self._fetch_cell(ranges)) for ranges in cells}
 
     async def _fetch_cell(self, ranges: list[range]) -> None:
-        try:
-            for worker, parts in (await self.sources.cold_requests(ranges)).items():
-                await fetch_ahead(self.context.channel(worker), parts, self.sources.timeout_s, into_cache=True)
-        except AlluxioError as error:  # also from workers before version 0.3
-            log.debug("Nothing more of %s is fetched ahead: %s", self.sources.status.path, error)
-            self._may_fetch_cells = False
+        if not await cache_ranges(self.context, self.sources, ranges):
+            self.may_fetch_cells = False
 
     async def close(self) -> None:
         """End all requests; a stream that is in use ends with its last read."""

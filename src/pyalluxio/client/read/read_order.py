@@ -108,6 +108,14 @@ class _Trail:
         spans = (span for span in SPANS if max(evidence_min, run) <= span <= len(self.positions))
         return next(filter(None, map(self._of_threads, spans)), in_steps)
 
+    def neighbours(self) -> _Pattern | None:
+        """Return a pattern if the highest positions have no gap, in whichever order they were opened."""
+        top, seen = max(self.positions), set(self.positions)
+        count = next(count for count in range(EVIDENCE_MAX + 1) if top - count not in seen)
+        if count < EVIDENCE_MIN or self.positions[-1] <= top - EVIDENCE_MIN:
+            return None
+        return _Pattern(count, top - count + 1, top, iter(range(top + 1, 1 << 62)))
+
     def _batches(self) -> Iterator[int]:
         position, run = self.positions[-1], self._run
         while True:
@@ -144,9 +152,11 @@ class _Sequence:
         self._trails.remove(trail)
         self._trails.append(trail)
 
-    def guess(self, evidence_min: int, count_max: int) -> tuple[int, list[str]]:
+    def guess(self, evidence_min: int, count_max: int, in_any_order: bool) -> tuple[int, list[str]]:
         """Return the length of the latest trail's evidence, and the paths that follow it."""
         pattern = self._trails[-1].pattern(evidence_min, self._begins_directory) if self._trails else None
+        if pattern is None and in_any_order and self._trails:
+            pattern = self._trails[-1].neighbours()
         if pattern is None or pattern.last < self.first:
             return 0, []
         directory = _common_directory(self._at(max(pattern.first, self.first)), self._at(pattern.last))
@@ -288,16 +298,19 @@ class ReadOrder:
         """Take note that the program opens a file."""
         self._new_opens.append(path)
 
-    def guess(self, count_max: int) -> list[str]:
-        """Return the files that the reader of the latest one will probably open next, in that order."""
+    def guess(self, count_max: int, *, in_any_order: bool = False) -> list[str]:
+        """Return the files that the reader of the latest one will probably open next, in that order.
+
+        in_any_order  a few neighbouring files are enough evidence, since a query opens several at once
+        """
         self._evaluate_opens()
-        evidence, following = self._listed.guess(self.evidence_min, count_max)
+        evidence, following = self._listed.guess(self.evidence_min, count_max, in_any_order)
         if evidence and self._old_opens:
             self._own.confirm(self._old_opens[-1])
         if not following and self._has_unsorted and self._is_worth_sorting():
             self._sort()
         if self._by_name is not None:
-            evidence_by_name, following_by_name = self._by_name.guess(self.evidence_min, count_max)
+            evidence_by_name, following_by_name = self._by_name.guess(self.evidence_min, count_max, in_any_order)
             if evidence_by_name > evidence:
                 return following_by_name
         return following

@@ -140,7 +140,9 @@ class Reading:
             fill = partial(self._blocks.fill_in_order, end=end, is_streamed=True)
             async with self._lock:
                 is_sent = file is self._file and await reads.answer(request_id, fill, offset, count)
-        node.was_read |= is_sent
+        if is_sent:
+            node.was_read = True
+            file.note_read(offset, count)
         return is_sent
 
     async def read(self, offset: int, count: int) -> bytes | memoryview:

@@ -1,0 +1,81 @@
+"""Columns of tables and weights of models are fetched before their reader asks, as a bucket's counts show."""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+
+from tests.support.waiting import wait_until
+
+from bench.interfaces import fsspec, python
+from bench.site import Site
+
+pytestmark = pytest.mark.e2e
+
+MB = 1 << 20
+FILES, COLUMNS, CHUNK_BYTES = 8, ["c1", "c4"], MB
+GROUP_BYTES = len(COLUMNS) * CHUNK_BYTES
+TABLE = pa.table({f"c{column}": np.random.default_rng(column).random(CHUNK_BYTES // 8) for column in range(6)})
+
+
+def parquet(group_count: int) -> bytes:
+    table, file = pa.concat_tables([TABLE] * group_count), io.BytesIO()
+    pq.write_table(table, file, len(TABLE), use_dictionary=False, compression="none")
+    return file.getvalue()
+
+
+@pytest.fixture(scope="module")
+def site() -> Iterator[Site]:
+    with Site(1, {}) as site:
+        content = parquet(1)
+        for number in range(FILES):
+            site.new_file(f"table/{number}").write_bytes(content)
+        site.new_file("table/damaged").write_bytes(content[:-5000] + bytes(4992) + content[-8:])
+        site.new_file("groups").write_bytes(parquet(5))
+        yield site
+
+
+@pytest.fixture
+def sent_bytes(site: Site) -> Callable[[], int]:
+    site.bucket.counts()
+    counts = []
+
+    def total() -> int:
+        counts.append(site.bucket.counts()["bytes"])
+        return sum(counts)
+
+    return total
+
+
+def test_columns_of_the_next_files(site: Site, sent_bytes: Callable[[], int]) -> None:
+    client = fsspec(site)
+    *paths, damaged = client.library.find(f"{client.top}/table")
+
+    def query(path: str) -> Any:
+        with client.library.open(path) as file:
+            return pq.ParquetFile(file).read(COLUMNS)
+
+    for number in (1, 0, 3, 2):  # as threads open them
+        assert query(paths[number]).equals(TABLE.select(COLUMNS))
+    wait_until(lambda: sent_bytes() >= FILES * GROUP_BYTES, what="the columns of the unopened files")
+    assert all(query(path).equals(TABLE.select(COLUMNS)) for path in paths[4:])
+    with pytest.raises(OSError, match="thrift"):
+        query(damaged)
+    assert sent_bytes() <= 1.3 * FILES * GROUP_BYTES
+
+
+def test_columns_of_the_next_row_groups(site: Site, sent_bytes: Callable[[], int]) -> None:
+    client = python(site)
+    with client.library.open(f"{client.top}/groups", "rb") as file:
+        table = pq.ParquetFile(file)
+        for number in range(5):
+            if number == 2:
+                wait_until(lambda: sent_bytes() >= 4 * GROUP_BYTES, what="the columns of two further row groups")
+            assert table.read_row_group(number, COLUMNS).equals(TABLE.select(COLUMNS))
+    assert sent_bytes() <= 1.3 * 5 * GROUP_BYTES
