@@ -13,6 +13,7 @@ import pytest
 
 from tests.support.waiting import wait_until
 
+from bench.bucket import seeded_content
 from bench.interfaces import fsspec, python
 from bench.site import Site
 
@@ -20,6 +21,7 @@ pytestmark = pytest.mark.e2e
 
 MB = 1 << 20
 FILES, COLUMNS, CHUNK_BYTES = 8, ["c1", "c4"], MB
+MODEL_BYTES, TENSOR_BYTES = 72 * MB, 6 * MB
 GROUP_BYTES = len(COLUMNS) * CHUNK_BYTES
 TABLE = pa.table({f"c{column}": np.random.default_rng(column).random(CHUNK_BYTES // 8) for column in range(6)})
 
@@ -38,6 +40,8 @@ def site() -> Iterator[Site]:
             site.new_file(f"table/{number}").write_bytes(content)
         site.new_file("table/damaged").write_bytes(content[:-5000] + bytes(4992) + content[-8:])
         site.new_file("groups").write_bytes(parquet(5))
+        site.new_file("model.safetensors").write_bytes(seeded_content(1, MODEL_BYTES))
+        site.bucket.options["alluxio.underfs.object.store.hedging.enabled"] = "false"  # or a busy machine adds bytes
         yield site
 
 
@@ -79,3 +83,15 @@ def test_columns_of_the_next_row_groups(site: Site, sent_bytes: Callable[[], int
                 wait_until(lambda: sent_bytes() >= 4 * GROUP_BYTES, what="the columns of two further row groups")
             assert table.read_row_group(number, COLUMNS).equals(TABLE.select(COLUMNS))
     assert sent_bytes() <= 1.3 * 5 * GROUP_BYTES
+
+
+def test_shuffled_tensors(site: Site, sent_bytes: Callable[[], int]) -> None:
+    model = seeded_content(1, MODEL_BYTES)
+    with python(site).open("model.safetensors") as file:
+        for count, tensor in enumerate((9, 2, 6, 0, 11, 3, 10, 5)):
+            if count == 3:
+                wait_until(lambda: sent_bytes() >= MODEL_BYTES, what="the rest of the model")
+            at = tensor * TENSOR_BYTES
+            is_right = file.pread(at, TENSOR_BYTES) == model[at : at + TENSOR_BYTES]
+            assert is_right, tensor
+    assert sent_bytes() == MODEL_BYTES

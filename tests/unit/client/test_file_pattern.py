@@ -1,4 +1,4 @@
-"""Which readers of a large file count as dense, and how much is fetched ahead for them."""
+"""How much of a large file is fetched around its readers."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ from pyalluxio.client.read.file_pattern import Coverage, Ranges
 
 MB = 1 << 20
 FILE_MB = 2000
+MODEL = "/model-00001-of-00002.safetensors"
 
 
-def replay(pieces: Iterable[range], reader_count: int = 1) -> tuple[set[int], set[int], set[int]]:
+def replay(pieces: Iterable[range], reader_count: int = 1, path: str = "/data") -> tuple[set[int], set[int], set[int]]:
     """Read pieces of megabytes; return those that were read, fetched ahead, and read without having been fetched."""
-    file, read, ahead, missed = Coverage(FILE_MB * MB), set(), set(), set()
+    file, read, ahead, missed = Coverage(path, FILE_MB * MB), set(), set(), set()
     for number, piece in enumerate(pieces):
         for megabyte in piece:
             file.note_read(number % reader_count, megabyte * MB, (megabyte + 1) * MB)
@@ -26,7 +27,7 @@ def replay(pieces: Iterable[range], reader_count: int = 1) -> tuple[set[int], se
                 fetched = set(range(gap.start // MB, gap.stop // MB))
                 assert fetched.isdisjoint(read) and fetched.isdisjoint(ahead) and gap.stop <= FILE_MB * MB
                 ahead |= fetched
-        assert 2 * len(ahead - read) <= len(read)
+        assert len(ahead - read) <= (8 if path == MODEL else 0.5) * len(read)
     return read, ahead, missed
 
 
@@ -58,6 +59,20 @@ def test_a_whole_file_is_fetched_ahead_in_any_order(
     """A model would arrive at the speed of one or two connections to the bucket."""
     read, _, missed = replay(pieces, reader_count)
     assert len(read) == FILE_MB and len(missed) <= missed_share_max * FILE_MB
+    assert len(replay(pieces, reader_count, MODEL)[2]) <= 0.03 * FILE_MB
+
+
+@pytest.mark.parametrize("pieces", [[range(4), range(500, 1000)], tensors(1)[::200]], ids=["one tensor", "a glance"])
+def test_a_look_at_a_model_does_not_fetch_it(pieces: list[range]) -> None:
+    assert not replay(pieces, path=MODEL)[1]
+
+
+def test_cached_parts_of_a_model_are_passed_over() -> None:
+    file = Coverage(MODEL, 160 * MB)
+    for begin in (0, 16 * MB, 32 * MB):
+        file.note_read(0, begin, begin + 8 * MB)
+    cells = file.take_cells(32 * MB, lambda _, end: end <= 152 * MB)
+    assert list(cells) == [[range(152 * MB, 160 * MB)]]
 
 
 @pytest.mark.parametrize(

@@ -6,20 +6,18 @@ Rule 1: a reader that began at the start and has never jumped probably wants the
         run. Any other gets a quarter of it, so the columns of a table or the layers of a model waste at most that.
 
 A loader takes a model's tensors by layer, while the file has them by name. It jumps every few megabytes, so no run
-earns much, and yet it reads every byte. The `Coverage` of a large file shows that such readers are *dense*:
+earns much, and yet it reads every byte. So the `Coverage` of a large file adds up all reads, and they earn in a similar
+way: the unread bytes around the reader are fetched, the nearest first.
 
-    dense    ████░░██████████░░░░████████░░░░░░░░░░░░░░░░      the pieces meet, and fill the regions that they are in
-    sparse   █░░░░░░░█░░█░░░░░░░░█░░█░░░░░░░░█░░█░░░░░░░█      columns of a table, a header, or one slice
-
-Rule 2: readers are dense if they have read half of the regions that they have touched, and large pieces have met twice.
-        Pieces meet if a read closes the gap before an earlier one, or continues where another reader has ended.
-Rule 3: the unread bytes around a dense reader are fetched, the nearest first, and more after it than before it.
-Rule 4: what was fetched ahead and is still unread stays below half of what was read. So a wrong guess ends by itself.
-        Distant bytes only get a quarter: they may wait long for their reader, who needs the rest after its next jump.
+Rule 2: readers of a model's weights probably want the whole file, once they have read several places of it. Only its
+        name tells: at first, shuffled tensors look just like the columns of a table, or like a sample.
+Rule 3: readers of any other file get half of what they have read, once large pieces have formed a long range: a read
+        closes the gap before an earlier one, or continues where another reader has ended.
 """
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 
@@ -31,11 +29,10 @@ NEVER = 1 << 63
 
 # A shorter file has been read for the most part before its readers could prove anything.
 FILE_BYTES_MIN = 64 << 20
-REGION_BYTES = 32 << 20
-PIECE_BYTES_MIN, MEETINGS_MIN = 2 << 20, 2
-# What is fetched at once, and where these cells are, counted from the one that is being read.
-CELL_BYTES = 8 << 20
-NEAR_CELLS, DISTANT_CELLS = (0, 1, -1, -2, 2), (3, -3, 4, -4, 5, 6, 7, 8, 9, 10)
+WEIGHTS = re.compile(r"(\.(safetensors|gguf|pth?|ckpt)|/pytorch_model[^/]*\.bin)$")
+WEIGHTS_BYTES_MIN, PLACES_MIN = 16 << 20, 3  # a header and one tensor are not enough
+PIECE_BYTES_MIN, JOINED_BYTES_MIN = 2 << 20, 32 << 20
+CELL_BYTES = 8 << 20  # fetched with one call
 # Reads that would begin a further range are left out, which makes readers look sparser.
 RANGES_MAX = 4096
 
@@ -106,30 +103,28 @@ class Ranges:
 class Coverage:
     """The reads of one file by all who have it open. Processes that map it each cause only some of its page faults."""
 
-    def __init__(self, length_bytes: int) -> None:
+    def __init__(self, path: str, length_bytes: int) -> None:
         self._length_bytes = length_bytes
+        self._has_weights = WEIGHTS.search(path) is not None
         self._read = Ranges()
-        self._requested = Ranges()  # read, or fetched ahead
-        self._regions: set[int] = set()
-        self._meetings = 0
+        self._requested = Ranges()  # read, fetched ahead, or found in the cache
+        self._cached_bytes = 0
+        self._place_count = 0
+        self._have_pieces_met = False
         self._last_reader = self._last_end = 0
-
-    @property
-    def is_dense(self) -> bool:
-        touched_bytes = min(len(self._regions) * REGION_BYTES, self._length_bytes)
-        return self._meetings >= MEETINGS_MIN and 2 * self._read.total_bytes >= max(touched_bytes, FILE_BYTES_MIN)
 
     def note_read(self, reader: int, begin: int, end: int) -> None:
         """Record that a reader needs a range; `reader` is any number that tells it from the others."""
-        if self._meetings < MEETINGS_MIN and not self._read.around(begin):
-            later = self._read.after(begin)
+        if not self._read.around(begin):
+            earlier, later = self._read.around(begin - 1), self._read.after(begin)
             closes_gap = len(later) >= PIECE_BYTES_MIN and later.start <= end
             takes_over = begin == self._last_end and reader != self._last_reader
-            self._meetings += closes_gap or (takes_over and len(self._read.around(begin - 1)) >= PIECE_BYTES_MIN)
+            joined_bytes = len(earlier) + (later.stop if closes_gap else end) - begin
+            self._have_pieces_met |= (closes_gap or takes_over) and joined_bytes >= JOINED_BYTES_MIN
+            self._place_count += takes_over or not earlier
         self._last_reader, self._last_end = reader, end
         self._read.add(begin, end)
         self._requested.add(begin, end)
-        self._regions.update(range(begin // REGION_BYTES, -(-end // REGION_BYTES)))
 
     def note_ahead(self, begin: int, end: int) -> None:
         """Record the read-ahead of a run."""
@@ -146,15 +141,31 @@ class Coverage:
 
     def take_cells(self, position: int, is_cached: Callable[[int, int], bool]) -> Iterator[list[range]]:
         """Yield the ranges to fetch for a reader at a position, cell by cell. From then on they count as requested."""
-        for step in NEAR_CELLS + DISTANT_CELLS if self.is_dense else ():
-            begin = (position // CELL_BYTES + step) * CELL_BYTES
+        requested, earned_bytes = self._requested, self._earned_bytes()
+        while earned_bytes and (missing := self._nearest_missing(position)) is not None:
+            begin = missing - missing % CELL_BYTES
             end = min(begin + CELL_BYTES, self._length_bytes)
-            if not 0 <= begin < end or not (gaps := self._requested.gaps(begin, end)) or is_cached(begin, end):
-                continue
-            unread_bytes = self._requested.total_bytes - self._read.total_bytes + sum(map(len, gaps))
-            if (2 if step in NEAR_CELLS else 4) * unread_bytes > self._read.total_bytes:
+            gaps = requested.gaps(begin, end)
+            unread_bytes = requested.total_bytes - self._cached_bytes - self._read.total_bytes + sum(map(len, gaps))
+            if unread_bytes > earned_bytes:
                 return
-            self._requested.add(begin, end)
+            requested.add(begin, end)
             if self.requested_to(begin) < end:  # see RANGES_MAX
                 return
-            yield gaps
+            if is_cached(begin, end):
+                self._cached_bytes += sum(map(len, gaps))
+            else:
+                yield gaps
+
+    def _earned_bytes(self) -> int:
+        """Return how many bytes may have been fetched ahead, and still be unread."""
+        read_bytes = self._read.total_bytes
+        if self._has_weights and read_bytes >= WEIGHTS_BYTES_MIN and self._place_count >= PLACES_MIN:
+            return read_bytes * GROWTH
+        return read_bytes // 2 if self._have_pieces_met else 0
+
+    def _nearest_missing(self, position: int) -> int | None:
+        """Return the byte next to a position that was not requested; None if all were."""
+        known = self._requested.around(position)
+        edges = (edge for edge in (known.stop, known.start - 1) if 0 <= edge < self._length_bytes)
+        return min(edges, key=lambda edge: abs(edge - position), default=None)

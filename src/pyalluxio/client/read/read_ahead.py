@@ -10,7 +10,7 @@ Rule 1: what a caller needs or announces is requested at once, however long, up 
 Rule 2: after a jump, nothing is requested ahead that was read before: a reader that fills a gap ends there.
 Rule 3: a positioned read that begins where an earlier one ends continues its run. Until a run earns read-ahead, its
         reads ask for their ranges alone: the storage answers them sooner side by side than in one request.
-Rule 4: the ranges around dense readers wait in the workers' cache, and take nothing of the budget.
+Rule 4: the ranges that a `Coverage` predicts wait in the workers' cache, and take nothing of the budget.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ class ReadAhead:
         status = self.sources.status
         if status.length < FILE_BYTES_MIN or not self.sources.is_caching or status.is_direct:
             return None
-        return _COVERAGES.setdefault((self.context, status.file_id), Coverage(status.length))
+        return _COVERAGES.setdefault((self.context, status.file_id), Coverage(status.path, status.length))
 
     async def fill(self, offset: int, view: memoryview, callers_ahead_bytes: int, *, is_part: bool) -> None:
         """Fill `view`, which ends within the file.
@@ -155,7 +155,7 @@ class ReadAhead:
         return max(offset - run.start, run.expected_to - offset) >= STREAM_AFTER_BYTES
 
     def note_read(self, begin: int, end: int, *, may_fetch_around: bool = True) -> None:
-        """Record that a range is needed. If the file's readers are dense, have workers fetch what is around it."""
+        """Record that a range is needed, and have workers fetch as much around it as the readers have earned."""
         if (coverage := self.coverage) is None or begin >= end:
             return
         coverage.note_read(id(self), begin, end)
