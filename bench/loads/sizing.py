@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import random
 import time
 from collections.abc import Iterator
@@ -23,10 +24,10 @@ from pyalluxio.journal.entries import (
     UpdateInodeEntry,
 )
 from pyalluxio.processes.master.backup_source import SOURCE
-from pyalluxio.worker.disk.blocks import HISTORY_FILE
+from pyalluxio.worker.disk.saved_folder import INDEX, SavedFolder
 from pyalluxio.worker.store import BlockStore, DirectorySpec
 from pyalluxio.worker.store.policy import HISTORY_PER_BLOCK
-from pyalluxio.worker.store.saved_policy import saved
+from pyalluxio.worker.store.saved_store import saved
 
 from bench.interfaces import NO_SHORT_CIRCUIT, connect, pids_of
 from bench.meters import cost_of, in_threads, median_ms, memory_bytes
@@ -97,7 +98,7 @@ def multiply(source: Path, target: Path, folder_count: int) -> list[BlockId]:
     return blocks
 
 
-def write_history(path: Path, blocks: list[BlockId]) -> None:
+def write_history(tier: Path, blocks: list[BlockId]) -> None:
     """Write the history of a worker whose blocks were read again, and which has missed many others."""
     store = BlockStore([DirectorySpec(0, "MEM", "MEM", len(blocks))])
     for block in blocks:
@@ -106,8 +107,9 @@ def write_history(path: Path, blocks: list[BlockId]) -> None:
         store.note_read(block)
     for number in range(HISTORY_PER_BLOCK * len(blocks)):
         store.policy.note_further_miss(block_id(FIRST_CONTAINER + len(blocks) + number, 0), 1, 1)
-    with path.open("wb") as file:
-        file.writelines(saved(store))
+    (folder := SavedFolder(str(tier))).begin(INDEX)
+    folder.append(INDEX, b"".join(saved(store, json.loads((tier / ".worker").read_text())["clusterId"])))
+    folder.publish(INDEX)
 
 
 def path_of(number: int) -> str:
@@ -156,7 +158,7 @@ def sizing(site: Site, way: Way, load: str) -> Iterator[Cell]:
     worker.stop()
     for block in blocks:
         make_sparse(servers.tier / str(block))
-    write_history(servers.tier / HISTORY_FILE, blocks)
+    write_history(servers.tier, blocks)
     worker.start()
     wait_until(lambda: fs.get_status(path_of(len(blocks) - 1)).in_alluxio_percentage == 100, TIMEOUT_S, "all blocks")
     resting = partial(cost_of, partial(time.sleep, 3), pids_of(servers))

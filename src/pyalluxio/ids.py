@@ -11,6 +11,7 @@ too, so the layout is part of the protocol.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, NewType
 
 BlockId = NewType("BlockId", int)
@@ -74,4 +75,12 @@ def block_mark(block: int) -> int:
     blocks differ in their last bits only.
     """
     scattered = (block + 1) * _MARK_FACTOR
+    return (scattered ^ (scattered >> 31)) & _MARK_MASK
+
+
+def block_marks(blocks: Iterable[int]) -> int:
+    """Return the marks of some blocks, joined by xor, without a call for each."""
+    scattered = 0
+    for block in blocks:
+        scattered ^= (block + 1) * _MARK_FACTOR
     return (scattered ^ (scattered >> 31)) & _MARK_MASK

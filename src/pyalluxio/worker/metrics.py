@@ -111,8 +111,8 @@ class WorkerMetrics:
         """Simulate other sizes of a cache from now on, beginning with the blocks that it has."""
         capacity_bytes = sum(store.capacity_bytes_on_tiers().values())
         store.curve = MissCurve(capacity_bytes, SIZE_FACTORS, SPAN_BYTES, is_lru=store.policy.is_lru)
-        for block in store.blocks():
-            store.curve.note_placed(block)
+        for part in store.parts():
+            store.curve.note_found(part)
         self._store = store
 
     def add(self, name: str, amount: int = 1, ufs: str = "") -> None:

@@ -36,10 +36,11 @@ from pyalluxio.wire.links import read_link, read_links
 from pyalluxio.wire.server import listener, open_files, read_port
 from pyalluxio.wire.server.options import authenticator, direct_port, server_options
 from pyalluxio.wire.server.server import Server
-from pyalluxio.worker.disk import block_index
+from pyalluxio.worker.disk import block_index, saved_folder
 from pyalluxio.worker.disk import blocks as block_files
 from pyalluxio.worker.disk import disk as disk_threads
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.startup import Saved
 from pyalluxio.worker.hits import hit_log
 from pyalluxio.worker.leases import renewals
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
@@ -83,8 +84,8 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
     """Return the changes that connect the product to the simulated network, disks and bucket."""
     open_blocks = worker_process._open_blocks
 
-    def remembering_blocks(conf: Configuration) -> LocalBlocks:
-        blocks = cluster.workers[current().host].blocks = open_blocks(conf)
+    def remembering_blocks(conf: Configuration, saved: Saved) -> LocalBlocks:
+        blocks = cluster.workers[current().host].blocks = open_blocks(conf, saved)
         return blocks
 
     def announce(**addresses: str) -> None:
@@ -123,6 +124,7 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (system_calls, "is_in_page_cache", lambda *_: True),
         (system_calls, "map_file", lambda *_: 0),
         (hit_log, "os", os),
+        (saved_folder, "os", os),  # LMDB writes to its descriptors
         (worker_port, "die", lambda error: cluster.fail(error, current().name)),
         (worker_process, "_open_blocks", remembering_blocks),
         (worker_process, "bind", lambda *_: _NoPages()),

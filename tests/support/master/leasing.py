@@ -16,6 +16,7 @@ from pyalluxio.wire.blocks.read_frames import OPENS
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.methods import Method
 from pyalluxio.wire.server.handlers import Call
+from pyalluxio.worker.disk.saved_folder import SavedFolder
 from pyalluxio.worker.leases import renewals, table, tenure
 from tests.support.master.master_harness import OWNER, Disk, Harness
 from tests.support.waiting import until
@@ -45,11 +46,19 @@ class Holder:
             raise Unavailable("The worker is cut off.")
         return reply
 
-    async def stop(self) -> None:
+    async def stop(self, folder: SavedFolder | None = None) -> None:
         self._task.cancel()
         await asyncio.wait([self._task])
-        await self.renewals.close()
+        await self.renewals.close(folder)
         assert self._task.cancelled(), self._task.result()
+
+    async def start_again(self, folder: SavedFolder, name: str = "") -> None:
+        """Start with a saved table, and wait for the first renewal."""
+        self.renewals, self.is_cut_off = renewals.Renewals(self.table, self._call), False
+        await self.renewals.open_saved(1 << 26, folder)
+        self.renewals.identify(name)
+        self._task = asyncio.create_task(self.renewals.run(lambda: self.id))
+        await until(lambda: self.renewals._tenure.until_s > 0)
 
     def find(self, path: str, user: str = OWNER, flags: int = OPENS, **terms: Any) -> Any:
         """Return the FileInfo with which this worker answers, or None."""

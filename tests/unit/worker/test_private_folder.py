@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.ids import BlockId
-from pyalluxio.worker.disk.history_file import HistoryFile
 from pyalluxio.worker.disk.identity import Identity
+from pyalluxio.worker.disk.index_file import IndexFile
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
@@ -59,9 +59,9 @@ async def test_a_used_directory_is_closed_and_opened_again(folder: Path) -> None
         await blocks.create(new_session(), BlockId(6), 10)
         os.close(blocks.files.create_partial(blocks.store.locations[0], BlockId(7)))
         blocks.store.note_read(BlockId(1))
-        await HistoryFile(blocks)._write(blocks.store.locations[0])
+        await IndexFile(blocks, Identity(())).save()
         inside = [path for path in folder.rglob("*") if path.name != ".worker" and ".checksums" not in path.parent.name]
-        assert {"1", "5", ".history", "7.pages"} <= {path.name for path in inside}
+        assert {"1", "5", "index", "7.pages"} <= {path.name for path in inside}
         assert [path for path in inside if path.lstat().st_mode & 0o077 or path.lstat().st_uid] == []
         assert not another_user_can("cat", folder / "1") and not another_user_can("ls", folder)
         assert not another_user_can("mv", folder, folder.parent / "replaced")

@@ -13,7 +13,7 @@ from pyalluxio.ids import BlockId, SessionId, block_id, file_id_of_block
 from pyalluxio.worker.store import Role, SimulatedCache
 from pyalluxio.worker.store import shares as module
 from pyalluxio.worker.store.accounts import Priority
-from pyalluxio.worker.store.saved_policy import restore, saved
+from pyalluxio.worker.store.saved_store import load, saved
 from pyalluxio.worker.store.shares import Quota, Rules
 from tests.support.cache_traces import LOADS, Loads, Use, hit_percent
 from tests.support.worker.stores import MB, new_store
@@ -278,9 +278,7 @@ def test_charges_and_orders_survive_a_restart() -> None:
     for user, path, use in turns[:200]:
         worker.read(user, [use], path)
     other.store.set_rules(None)
-    for block in worker.store.blocks():
-        other.store.adopt(block.block_id, block.length_bytes, block.location)
-    restore(other.store, b"".join(saved(worker.store)))
+    load(other.store, b"".join(saved(worker.store)))
     other.store.set_rules(other.rules)
     assert other.usage() == worker.usage()
     hits = [[each.read(user, [use], path) for user, path, use in turns[200:]] for each in (worker, other)]

@@ -291,6 +291,8 @@ class Supply:
         self._recalls.end_overdue()
         calling = ledger.holders.keys() - ledger.parked.holders
         self.outboxes = {key: outbox for key, outbox in self.outboxes.items() if outbox.holder in calling}
+        if ledger.parked.unjournaled:  # recalls that no commit has followed, as those of `free`
+            await self._master.pipeline.submit(self._recalls.complete)
         for top in self._loading:
             self.demand.used(top, self._now_s())
         self.demand.drop_unused(self._now_s())

@@ -61,11 +61,12 @@ from pyalluxio.wire.server.options import direct_port, group_mapping
 from pyalluxio.wire.server.server import Server
 from pyalluxio.wire.server.version_service import SERVICE as VERSION_SERVICE
 from pyalluxio.wire.server.version_service import ServiceVersionService
+from pyalluxio.worker.disk import index_file
 from pyalluxio.worker.disk.disk import in_own_thread
-from pyalluxio.worker.disk.history_file import HistoryFile
 from pyalluxio.worker.disk.identity import Identity, Membership, are_missing
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.scrub import BackgroundScrub
+from pyalluxio.worker.disk.startup import Saved
 from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import permissions, tier_directories
 from pyalluxio.worker.leases.renewals import Renewals
@@ -181,11 +182,9 @@ async def _serve(conf: Configuration) -> None:
         refuse_foreign(conf)
         process_count = serving_pool.process_count(conf)
         # Its pages are served meanwhile.
-        blocks = await in_own_thread(_open_blocks, conf)
+        is_lru = conf.is_set_by_user("alluxio.worker.block.annotator.class")
+        blocks = await in_own_thread(_open_blocks, conf, await index_file.load(tier_directories(conf), is_lru=is_lru))
         on_exit.callback(blocks.close)
-        history = HistoryFile(blocks)
-        await history.load()
-        on_exit.push_async_callback(history.close)
         # Otherwise the first reader of each worker would wait for it, one worker after the other.
         await in_own_thread(load_libraries, conf.text("alluxio.master.mount.table.root.ufs"))
         # The data of a million blocks stays in memory; scanning it again and again would pause the worker.
@@ -195,6 +194,9 @@ async def _serve(conf: Configuration) -> None:
         lost = {path for paths in blocks.lost_storage.values() for path in paths}
         identity = Identity(tier_directories(conf), lost)
         membership.begin(identity, blocks)
+        index = index_file.IndexFile(blocks, identity)
+        await index.import_history()
+        on_exit.push_async_callback(index.close)
         for alias, paths in (await _abandoned(identity)).items():
             blocks.lost_storage.setdefault(alias, []).extend(paths)
         metrics = WorkerMetrics()
@@ -205,7 +207,8 @@ async def _serve(conf: Configuration) -> None:
         address = common_pb2.WorkerNetAddress()
         leases = LeaseTable()
         renewals = Renewals(leases, link.once)
-        renewals.open(conf.size_bytes("alluxio.worker.lease.table.size"))
+        table_bytes = conf.size_bytes("alluxio.worker.lease.table.size")
+        await renewals.open_saved(table_bytes, index.folder, has_same_blocks=blocks.is_as_saved)
         report_settings = _report_settings(conf, holds_leases=renewals.shared is not None)
         reporting = Reporting(
             link,
@@ -326,7 +329,9 @@ async def _serve(conf: Configuration) -> None:
             conf.size_bytes("alluxio.worker.block.scrub.rate"),
             conf.duration_ms("alluxio.worker.block.scrub.interval") / 1000,
         )
-        on_exit.push_async_callback(renewals.close)  # first, since recalls are no longer answered
+        renewals.identify(f"{reporting.worker_id} at {address.host}:{server.port}")
+        # First, since recalls are no longer answered.
+        on_exit.push_async_callback(lambda: renewals.close(index.folder, index.stop_timeout_s))
         await _all_of(
             pool.watch(),
             hits.counter.run(),
@@ -341,7 +346,7 @@ async def _serve(conf: Configuration) -> None:
             storage.run(),
             storage.run_lists(),
             scrub.run(),
-            history.run(),
+            index.run(),
             spares.run(),
             attributes.run(),
             lengths.run(),
@@ -414,7 +419,7 @@ async def _until_it_works(attempt: Any, what: str, pages: WorkerPages) -> None:
                 raise Unavailable(f"This worker could not {what}: {error}") from error
 
 
-def _open_blocks(conf: Configuration) -> LocalBlocks:
+def _open_blocks(conf: Configuration, saved: Saved) -> LocalBlocks:
     if conf.enum("alluxio.worker.block.store.type") != "FILE":
         raise ConfigurationError("alluxio.worker.block.store.type must be FILE; a paged store is not offered.")
     directories = tier_directories(conf)
@@ -423,13 +428,13 @@ def _open_blocks(conf: Configuration) -> LocalBlocks:
         conf.text("alluxio.worker.data.folder.tmp"),
         conf.integer("alluxio.worker.data.tmp.subdir.max"),
         permissions(conf),
-        is_lru=conf.is_set_by_user("alluxio.worker.block.annotator.class"),
+        saved=saved,
         is_private=conf.boolean(SECURE),
     )
     for directory in directories:
         spec = directory.spec
         log.info("Tier %s: %s, %d MB", spec.tier_alias, directory.path, spec.capacity_bytes >> 20)
-    log.info("Found %d blocks", blocks.store.block_count)
+    log.info("Found %d blocks%s", blocks.store.block_count, ", as at the last stop" if blocks.is_as_saved else "")
     return blocks
 
 

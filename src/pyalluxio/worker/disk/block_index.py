@@ -41,6 +41,8 @@ _SLOTS: Final = 1 << _SLOT_BITS
 _WORDS: Final = LEVELS * _SLOTS
 _SERIAL_SHIFT, _SERIAL_MAX = 9, 2047
 _STRIDE: Final = 648_055  # between the blocks of a file: the golden section of the slots
+_FILE_SHIFT: Final = SEQUENCE_BITS + _SLOT_BITS
+_UNUSUAL_BITS: Final = -1 << 63 | SEQUENCE_MAX  # of an id that is invalid, or not the first of its file
 _NEVER_USED, _DELETED = 0, -1
 _NEXT_RECORD, _BLOCK_COUNT = _WORDS, _WORDS + 1  # two numbers behind the places
 _RECORDS_AT: Final = 8 * _WORDS + 4 * (_WORDS + 2)
@@ -114,6 +116,26 @@ class WrittenIndex(BlockIndex):
         if self.descriptor >= 0:
             os.close(self.descriptor)
             self.descriptor = -1
+
+    def fill(self, blocks: Sequence[CommittedBlock]) -> None:
+        """Add the blocks with which a worker starts, like `change`, but several times as fast."""
+        words, location, flags, count = self._words, None, 0, 0
+        self._serial = max(self._serial, 1)
+        for block in blocks:
+            if block.location is not location:
+                directory = self._directories.get(location := block.location)
+                flags = 0 if directory is None else 1 << _SERIAL_SHIFT | directory
+            file = block.block_id >> SEQUENCE_BITS
+            if block.block_id & _UNUSUAL_BITS or type(block) is PartialBlock or not flags:
+                self.change(block, True)
+                continue
+            at = file % _SLOTS
+            while at < _WORDS and words[at]:
+                at += _SLOTS
+            if at < _WORDS:
+                words[at] = file >> _SLOT_BITS << _FILE_SHIFT | flags
+                count += 1
+        self._places[_BLOCK_COUNT] += count
 
     def change(self, block: CommittedBlock, is_served: bool) -> None:
         """Add a block that is not in the table, or remove one."""

@@ -6,7 +6,7 @@
         .checksums/16777216                                      its checksums, unless they are an attribute of its file
         .partial/16777217.pages                                  some pages of a block (`page_file`)
         .worker                                                  which worker the disk belongs to (`identity`)
-        .history                                                 which blocks were used when (`history_file`)
+        .saved/                                                  the index, and the table of leases (`saved_folder`)
         .private                                                 only the worker's user has access (`private_folder`)
 
 Outside secure mode everything is world-writable: short-circuit clients run as other users, and write temporary files.
@@ -15,7 +15,8 @@ survive a restart. Format 1 only marked those that were to be persisted; officia
 missing or has a format below 2, all blocks are marked when the directory is opened. Format 3 adds the checksums
 (`wire.checksums`); blocks without any are read unverified until the scrub has adopted them. Format 4 adds the partial
 blocks; official and older workers delete their folder when they start, like everything else that is not a block.
-In format 5 a file may be longer than its block, whose checksums then have the length (`extensions`).
+In format 5 a file may be longer than its block, whose checksums then have the length (`extensions`). Format 6 has
+`.saved` in place of `.history`.
 
 Committing stores the checksums and then renames the file: a crash leaves a temporary file or checksums without a block,
 which the next start deletes, or a complete block, which it adds. Every call here may wait for a disk, so `disk.Disk`
@@ -33,6 +34,7 @@ import os
 import shutil
 import stat
 import threading
+from array import array
 from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
@@ -44,7 +46,7 @@ from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.ufs.local.host_mounts import file_system_type
 from pyalluxio.wire.blocks import checksums as records
 from pyalluxio.wire.blocks.checksums import Checksums, record_path, stored_checksums
-from pyalluxio.worker.disk import private_folder
+from pyalluxio.worker.disk import private_folder, saved_folder
 from pyalluxio.worker.disk.block_io import failed, write_all
 from pyalluxio.worker.disk.page_file import Pages, read_pages
 from pyalluxio.worker.store import Location
@@ -56,7 +58,7 @@ TEMPORARY_FOLDER = ".tmp_blocks"
 PARTIAL_FOLDER, PARTIAL_SUFFIX = ".partial", ".pages"
 IDENTITY_FILE = ".worker"
 HISTORY_FILE = ".history"
-FORMAT = 5
+FORMAT = 6
 FORMAT_WITH_MARKS = 2
 SUBFOLDERS_MAX = 1024
 PERMISSIONS = 0o777
@@ -102,6 +104,29 @@ class FoundPartial(NamedTuple):
     block_id: BlockId
     block_bytes: int
     held_bytes: int
+
+
+Stamp = tuple[int, int]
+
+
+def stamp_of(directory: str) -> Stamp:
+    """Return what changes whenever a directory gains or loses a name, and cannot be set back."""
+    status = os.stat(directory)
+    return status.st_ino, status.st_ctime_ns
+
+
+class Known(NamedTuple):
+    """What a saved index says about a directory.
+
+    stamp     if the directory still has it, the index has exactly its blocks
+    can_wait  returns whether the file of a block may be examined later
+    """
+
+    stamp: Stamp | None = None
+    can_wait: Callable[[BlockId], bool] | None = None
+
+
+_UNKNOWN = Known()
 
 
 class OpenBlock(NamedTuple):
@@ -177,9 +202,13 @@ class BlockFiles:
         self._found_count: dict[Location, int] = {}  # grows while a directory is opened
         self._remembered: OrderedDict[BlockId, Checksums] = OrderedDict()
         self.found_partial: dict[Location, list[FoundPartial]] = {}  # by `open`, until its caller takes them
+        self.unchanged: set[Location] = set()  # directories in which `open` has found the known stamp
+        self.unexamined: dict[Location, array[int]] = {}  # blocks that it has only listed, in the order of the disk
         self.emptied: set[Location] = set()  # directories that were created again; `storage_check` clears this
 
-    def open_all(self, capacities: Mapping[Location, int]) -> dict[Location, list[FoundBlock] | ConfigurationError]:
+    def open_all(
+        self, capacities: Mapping[Location, int], known: Mapping[Location, Known]
+    ) -> dict[Location, list[FoundBlock] | ConfigurationError]:
         """Open all directories at the same time; return the blocks in each, or why it cannot be used.
 
         One in which nothing is found for `PROGRESS_S` counts as hung, and its thread is left behind.
@@ -188,7 +217,7 @@ class BlockFiles:
 
         def open_one(location: Location) -> None:
             try:
-                outcomes[location] = self.open(location, capacities[location])
+                outcomes[location] = self.open(location, capacities[location], known[location])
             except ConfigurationError as error:
                 outcomes[location] = error
 
@@ -210,8 +239,8 @@ class BlockFiles:
                 raise InvariantViolated(f"Opening {self._directories[location]} failed; its thread printed the error.")
         return dict(outcomes)
 
-    def open(self, location: Location, capacity_bytes: int) -> list[FoundBlock]:
-        """Lock the directory and clean it up; return every block in it.
+    def open(self, location: Location, capacity_bytes: int, known: Known = _UNKNOWN) -> list[FoundBlock]:
+        """Lock the directory and clean it up; return the blocks in it, except those that `known` spares.
 
         Deletes everything that is not a block, as 2.9 does: other files take space that the quota does not count.
         Raises:   ConfigurationError: another worker uses the directory, it cannot be created, or it is too small.
@@ -224,8 +253,13 @@ class BlockFiles:
             self._make_directory(path)
             self._lock(location, path)
             self._check_room(location, path, capacity_bytes)
+            is_unchanged = stamp_of(path) == known.stamp and _has_marks(path)
             self._empty_temporary_folder(path)
-            found = _in_order(self._scan(location))
+            if is_unchanged:
+                self.found_partial[location] = sorted(self._scan_partial(location))
+                self.unchanged.add(location)
+                return []
+            found = _in_order(self._scan(location, known.can_wait))
             self._delete_stray_checksums(location)
             self.found_partial[location] = sorted(self._scan_partial(location))
             return found
@@ -621,7 +655,7 @@ class BlockFiles:
         shutil.rmtree(folder, ignore_errors=True)
         self._make_folder(folder)
 
-    def _scan(self, location: Location) -> list[FoundBlock]:
+    def _scan(self, location: Location, can_wait: Callable[[BlockId], bool] | None) -> list[FoundBlock]:
         path = self._directories[location]
         blocks: list[FoundBlock] = []
         has_marks, progress = _has_marks(path), itertools.count(1)
@@ -629,23 +663,31 @@ class BlockFiles:
         by_inodes: dict[int, list[str]] = {}
         with os.scandir(path) as entries:
             for entry in entries:
+                if (name := entry.name).isdigit() and name.isascii() and entry.is_file(follow_symlinks=False):
+                    by_inodes.setdefault(entry.inode() // _INODES_PER_GROUP, []).append(name)
+                    self._found_count[location] = next(progress)
+                    continue
                 if entry.name in (self._temporary_folder, IDENTITY_FILE, private_folder.MARK_FILE):
                     continue
                 if entry.name == HISTORY_FILE and entry.is_file(follow_symlinks=False):
                     continue
-                if entry.name in (records.FOLDER, PARTIAL_FOLDER) and entry.is_dir(follow_symlinks=False):
+                if name in (records.FOLDER, PARTIAL_FOLDER, saved_folder.FOLDER) and entry.is_dir(
+                    follow_symlinks=False
+                ):
                     continue
                 if entry.is_dir(follow_symlinks=False):
                     log.warning("Deleting folder %s: it contains no blocks", entry.path)
                     shutil.rmtree(entry.path)
-                elif entry.name.isascii() and entry.name.isdigit() and entry.is_file(follow_symlinks=False):
-                    by_inodes.setdefault(entry.inode() // _INODES_PER_GROUP, []).append(entry.name)
-                    self._found_count[location] = next(progress)
                 else:
                     log.warning("Deleting file %s: it is not a block", entry.path)
                     os.unlink(entry.path)
+        unexamined = self.unexamined[location] = array("q")
         for group in sorted(by_inodes):
+            self._found_count[location] = next(progress)
             for name in by_inodes.pop(group):
+                if can_wait is not None and has_marks and can_wait(block_id := BlockId(int(name))):
+                    unexamined.append(block_id)
+                    continue
                 found = os.lstat(f"{path}/{name}")
                 is_pinned = bool(found.st_mode & PINNED_BIT) or not has_marks
                 if not has_marks:
@@ -653,6 +695,17 @@ class BlockFiles:
                         os.chmod(f"{path}/{name}", self._permissions | PINNED_BIT)
                 blocks.append(FoundBlock(BlockId(int(name)), found.st_size, is_pinned, found.st_mtime))
                 self._found_count[location] = next(progress)
+        return blocks
+
+    def examine(self, location: Location, block_ids: Iterable[int]) -> list[FoundBlock]:
+        """Return what the disk says about some `unexamined` blocks. One that it does not describe counts as pinned."""
+        blocks, path = [], self._directories[location]
+        for block_id in map(BlockId, block_ids):
+            try:
+                found = os.lstat(f"{path}/{block_id}")
+                blocks.append(FoundBlock(block_id, found.st_size, bool(found.st_mode & PINNED_BIT)))
+            except OSError:
+                blocks.append(FoundBlock(block_id, 0, is_pinned=True))
         return blocks
 
     def _scan_partial(self, location: Location) -> list[FoundPartial]:

@@ -60,6 +60,10 @@ class Disk:
             return function(*args)
         return await self._claimed(self._begin(self._changes, function, args, unclaimed))
 
+    async def after_changes(self, function: Callable[..., _T], *args: object) -> _T:
+        """Like `change`, but always in the thread, and a cancelled caller does not wait for the end."""
+        return await shield(self._begin(self._changes, function, args, _drop).done)
+
     def post(self, function: Callable[..., None], *args: object, is_slow: bool = False) -> None:
         """Queue a change without waiting for it; `function` reports its own errors.
 

@@ -22,7 +22,6 @@ from msgspec import Struct
 
 from pyalluxio.errors import (
     BlockDoesNotExist,
-    ConfigurationError,
     DeadlineExceeded,
     OutOfSpace,
     Unavailable,
@@ -36,6 +35,7 @@ from pyalluxio.worker.disk.block_io import ReadFile, checksums_of, despite_full_
 from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, BlockUnreadable, FoundBlock, OpenBlock, unwritten
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.open_blocks import GROW_BYTES_MIN, BlockReader, BlockWriter, copy_block
+from pyalluxio.worker.disk.startup import Saved, open_directories
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.disk.waiting_writers import WaitingWriters
 from pyalluxio.worker.store import (
@@ -56,6 +56,7 @@ REMOVE_TIMEOUT_S = 60.0
 MEASURED_FOR_S = 1.0
 # How long a client's new block waits for space while pins are being released.
 ROOM_TIMEOUT_S = 10.0
+EXAMINED_TIMEOUT_S = 60.0  # likewise, while nothing may be evicted after a crash
 # Deleting more files takes milliseconds even in memory.
 DELETED_AT_ONCE_MAX = 32
 # Larger numbers are evicted or forgotten in steps, between which the event loop serves other tasks.
@@ -91,6 +92,8 @@ class LocalBlocks:
         self.has_doubts = asyncio.Event()
         # Found at the start and not compared with the master yet. Clients that open files themselves wait for that.
         self.unchecked: set[BlockId] = set()
+        self.is_as_saved = False  # this process has begun with exactly the blocks that the last one stopped with
+        self.examined = asyncio.Event()  # the store has learned all pins after a crash: see `found_blocks`
         self.counts = BlockCounts()
         # Releases pins that are no longer needed, and returns whether there were any: see `pins`.
         self.make_room: Callable[[], Awaitable[bool]] = _no_room
@@ -115,8 +118,7 @@ class LocalBlocks:
         self.index = WrittenIndex(store.locations)
         store.on_readable = self.index.change
         for part in store.parts(with_partial=True):
-            for block in part:
-                self.index.change(block, True)
+            self.index.fill(part)
         self.waiting_writers = WaitingWriters(store, lambda file_ids: self.stored_files(file_ids))
         # The space that partial blocks have for pages that are not on the disk yet; see `open_pages`.
         self.unwritten_bytes = dict.fromkeys(store.locations, 0)
@@ -138,7 +140,7 @@ class LocalBlocks:
         permissions: int = PERMISSIONS,
         boot_s: float | None = None,
         *,
-        is_lru: bool = False,
+        saved: Saved | None = None,
         is_private: bool = False,
     ) -> LocalBlocks:
         """Open every directory and add the blocks found there.
@@ -149,7 +151,8 @@ class LocalBlocks:
 
         Raises:   ConfigurationError: no directory can be used.
         """
-        store = BlockStore([directory.spec for directory in directories], is_lru=is_lru)
+        saved = saved or Saved(BlockStore([directory.spec for directory in directories]))
+        store = saved.store
         ordered = sorted(directories, key=lambda directory: directory.spec.tier)
         paths = {where: directory.path for where, directory in zip(store.locations, ordered, strict=True)}
         files = BlockFiles(
@@ -159,46 +162,20 @@ class LocalBlocks:
             permissions=permissions,
             is_private=is_private,
         )
-        capacities = {each.location: each.capacity_bytes for each in store.directories}
-        found: dict[Location, list[FoundBlock]] = {}
-        lost: dict[Location, ConfigurationError] = {}
-        for where, outcome in files.open_all(capacities).items():
-            if isinstance(outcome, ConfigurationError):
-                lost[where] = outcome
-            else:
-                found[where] = outcome
-        if not found:
-            files.close()
-            if len(lost) == 1:
-                raise next(iter(lost.values()))
-            errors = " ".join(str(error) for error in lost.values())
-            raise ConfigurationError(f"No storage directory of this worker can be used. {errors}")
-        beyond_quota: list[tuple[Location, FoundBlock]] = []
-        for where in (where for where in store.locations if where in found):
-            for block in found[where]:
-                if store.committed(block.block_id) is not None:
-                    log.warning("Deleting block %d in %s: another directory has it, too", block.block_id, paths[where])
-                    files.remove(where, block.block_id)
-                elif not store.adopt(block.block_id, block.length_bytes, where):
-                    beyond_quota.append((where, block))
-                elif block.is_pinned:
-                    store.pin_at_creation(file_id_of_block(block.block_id))
-        overfull = {where for where, _ in beyond_quota}
-        for where in found:
-            for some in files.found_partial.pop(where):
-                if where in overfull or not store.adopt_partial(*some, where):
-                    files.remove_partial(where, [some.block_id])
+        outcome = open_directories(saved, files)
         opened = cls(store, files)
-        opened.beyond_quota = beyond_quota
-        for where, error in lost.items():
+        opened.beyond_quota = outcome.beyond_quota
+        opened.is_as_saved = len(files.unchanged) == len(paths) and not (outcome.beyond_quota or outcome.lost)
+        for where, error in outcome.lost.items():
             opened._disks[where].give_up(str(error).rstrip("."))
             store.lose(where)
             opened.lost_storage.setdefault(where.tier_alias, []).append(paths[where])
             log.error("Lost storage: %s", error)
-        on_disks = [blocks for where, blocks in found.items() if not files.is_in_memory(where)]
+        on_disks = [blocks for where, blocks in outcome.new.items() if not files.is_in_memory(where)]
         boot_s = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) if boot_s is None else boot_s
         opened.doubtful = unwritten([block for blocks in on_disks for block in blocks], boot_s)
-        opened.unchecked = {block.block_id for blocks in found.values() for block in blocks}
+        opened.unchecked = saved.unchecked
+        opened.unchecked.update(block.block_id for blocks in outcome.new.values() for block in blocks)
         return opened
 
     def close(self) -> None:
@@ -383,6 +360,10 @@ class LocalBlocks:
                 self.count_hits()
                 return await reserve()
             except OutOfSpace:
+                if may_unpin and not self.store.knows_pins:
+                    with suppress(TimeoutError):
+                        await asyncio.wait_for(self.examined.wait(), EXAMINED_TIMEOUT_S)
+                        continue
                 if not (may_unpin and time.monotonic() < until_s and await self.make_room()):
                     raise
 
@@ -628,7 +609,7 @@ class LocalBlocks:
                 self.store.shorten(block, opened.checksums.length_bytes)
             return BlockReader(self, block, disk, opened)
         self.unlock(block)
-        self._drop_damaged(block)
+        self.drop_damaged(block)
         return None
 
     def doubt(self, block_id: BlockId) -> None:
@@ -705,7 +686,7 @@ class LocalBlocks:
         log.error("%s has %d of %d bytes. It stays, as it may be the only copy", reader.path, found_bytes, length_bytes)
         return True
 
-    def _drop_damaged(self, block: CommittedBlock) -> None:
+    def drop_damaged(self, block: CommittedBlock) -> None:
         if self.store.committed(block.block_id) is not block:
             return  # another reader has already handled it
         try:

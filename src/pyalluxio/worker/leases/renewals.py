@@ -18,14 +18,17 @@ from typing import Any, NamedTuple
 import lmdb
 from msgspec import msgpack
 
-from pyalluxio.errors import AlluxioError, Status
+from pyalluxio.errors import AlluxioError, DataLoss, Status
 from pyalluxio.system_calls import memfd_create
 from pyalluxio.wire import pace
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, REPORTED_MAX, SERVICE, Renewal
 from pyalluxio.wire.methods import Method, method
+from pyalluxio.worker.disk.disk import in_own_thread
+from pyalluxio.worker.disk.saved_folder import SavedFolder
+from pyalluxio.worker.leases import saved_table
 from pyalluxio.worker.leases.table import Expired, LeaseTable, OpenTree, Shared, boot_time_s, open_environment
-from pyalluxio.worker.leases.table_writer import TableWriter
+from pyalluxio.worker.leases.table_writer import Suspended, TableWriter
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN, Tenure
 
 log = logging.getLogger(__name__)
@@ -36,6 +39,7 @@ ADOPT_TIMEOUT_S = 10.0  # it waits for commits
 REPORT_S = 0.5
 ASK_S = 5.0  # between two calls that only ask for permits
 LEAVE_TIMEOUT_S = 1.0
+LOAD_TIMEOUT_S = 60.0
 RETRY_SOON_S, RETRY_S = 0.05, 0.5
 UNSUPPORTED_RETRY_S = 5.0
 # So many misses are reported without waiting for the next renewal. The number doubles as long as they go on, since a
@@ -43,6 +47,7 @@ UNSUPPORTED_RETRY_S = 5.0
 MISSES_MIN, MISSES_MAX = 4, 128
 SPARE_BYTES = 256 << 20  # for the pages that a transaction copies
 _DATAGRAM_BYTES_MAX = 256 << 10
+_DISCARDED = "Discarding the saved table of leases, so the leader fills it again: %s"
 
 
 class Moment(NamedTuple):
@@ -65,6 +70,8 @@ class Renewals:
         self._call = call
         self._tenure = Tenure()
         self._files = ExitStack()
+        self._environment: Any = None
+        self._worker = ""  # see `identify`
         self._worker_id: Callable[[], int] = int
         self._reads = pb.Reads()
         self._holder_count = 0
@@ -82,20 +89,25 @@ class Renewals:
         if size_bytes <= 0:
             return
         try:
-            self._notes, sending = socket.socketpair(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-            self._files.enter_context(self._notes)
-            self._files.enter_context(sending)
-            self._files.callback(os.close, data := memfd_create("leases"))
-            self._files.callback(os.close, lock := memfd_create("lease-readers"))
-            shared = Shared(data, lock, sending.fileno())
-            environment = self._files.enter_context(open_environment(shared, size_bytes + SPARE_BYTES))
-            self._writer = TableWriter(environment, size_bytes)
+            self._open(size_bytes)
         except (OSError, lmdb.Error) as error:
             log.warning(
                 "This worker holds no leases, so its readers ask the leader. Check TMPDIR and ulimit: %s", error
             )
-            return
-        self.shared = shared
+
+    def _open(self, size_bytes: int, saved_data: int | None = None) -> None:
+        self._files.callback(os.close, data := memfd_create("leases") if saved_data is None else saved_data)
+        self._notes, sending = socket.socketpair(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        self._files.enter_context(self._notes)
+        self._files.enter_context(sending)
+        self._files.callback(os.close, lock := memfd_create("lease-readers"))
+        shared = Shared(data, lock, sending.fileno())
+        environment = self._files.enter_context(open_environment(shared, size_bytes + SPARE_BYTES))
+        label = None if saved_data is None else saved_table.take_label(environment)
+        self._writer = TableWriter(environment, size_bytes, None if label is None else label.writer)
+        if label is not None:
+            self._tenure, self._worker = Tenure(label.renewal), label.worker
+        self.shared, self._environment = shared, environment
         self._table.attach(shared, environment)
 
     async def run(self, worker_id: Callable[[], int]) -> None:
@@ -112,17 +124,59 @@ class Renewals:
         finally:
             loop.remove_reader(self._notes.fileno())
 
-    async def close(self) -> None:
-        """Stop answering, and return the lease, so that no change waits for its end."""
+    async def close(self, folder: SavedFolder | None = None, timeout_s: float = LOAD_TIMEOUT_S) -> None:
+        """Stop answering, and return the lease, so that no change waits for its end. Save the table in `folder`."""
         self._table.detach()
-        with self._files, suppress(AlluxioError, TimeoutError, lmdb.Error):
-            if holder := self._tenure.last.holder:
-                self._tenure = Tenure()
-                self._writer.clear()
-                self._take_notes()
-                request = pb.RenewRequest(holder=holder, isLeaving=True, reads=self._take_reads())
+        last, self._tenure = self._tenure.last, Tenure()
+        with self._files, suppress(lmdb.Error):
+            if not last.holder:
+                return
+            suspended = self._writer.suspend()
+            self._take_notes()
+            request = pb.RenewRequest() if folder is None else _naming_saved(last)
+            request.MergeFrom(pb.RenewRequest(holder=last.holder, isLeaving=True, reads=self._take_reads()))
+            with suppress(AlluxioError, TimeoutError):
                 async with asyncio.timeout(LEAVE_TIMEOUT_S):
                     await self._call(method(SERVICE, "RenewLease"), request, LEAVE_TIMEOUT_S)
+            if folder is not None and self._environment.stat()["entries"] > 1:
+                await self._save(folder, last, suspended, timeout_s)
+
+    # --- restarts --------------------------------------------------------------------------------------------------
+
+    async def open_saved(self, size_bytes: int, folder: SavedFolder | None, *, has_same_blocks: bool = True) -> None:
+        """Like `open`, but with the table that the last process has saved, if possible. Then call `identify`."""
+        if folder is not None:
+            try:
+                bytes_max = size_bytes + SPARE_BYTES // 2 if size_bytes > 0 else 0
+                data = await in_own_thread(_loaded, folder, bytes_max, has_same_blocks, timeout_s=LOAD_TIMEOUT_S)
+                await in_own_thread(self._open, size_bytes, data)
+                return
+            except FileNotFoundError:
+                self._files.close()
+            except (OSError, DataLoss, lmdb.Error) as error:
+                self._files.close()
+                log.warning(_DISCARDED, str(error) or f"{folder.path} has not answered for {LOAD_TIMEOUT_S:g} s")
+        self.open(size_bytes)
+
+    def identify(self, worker: str) -> None:
+        """Name this worker's id and address. With others than before, it has other paths and locations."""
+        if self._tenure.is_saved and worker != self._worker:
+            log.warning(_DISCARDED, f"it is from worker {self._worker}, and this is {worker}")
+            self._tenure = Tenure()
+        self._worker = worker
+
+    async def _save(self, folder: SavedFolder, last: Renewal, suspended: Suspended, timeout_s: float) -> None:
+        files = self._files.pop_all()  # a thread that waits for its disk still needs them
+
+        def save() -> None:
+            with files:
+                saved_table.save(folder, self._environment, self._worker, last, suspended)
+
+        try:
+            await in_own_thread(save, timeout_s=timeout_s)
+        except (OSError, lmdb.Error) as error:
+            why = str(error) or f"it has taken more than {timeout_s:.0f} s"
+            log.warning("Cannot save the table of leases in %s, so the leader fills it again: %s", folder.path, why)
 
     # --- for those who ask the buckets -----------------------------------------------------------------------------
 
@@ -194,14 +248,25 @@ class Renewals:
         request = pb.RenewRequest(
             holder=last.holder, leadership=last.leadership, number=last.number, waitS=wait_s, reads=reads
         )
+        if is_saved := self._tenure.is_saved:
+            request, self._read_s, self._is_idle = _naming_saved(last), asked_s, False  # its readers will return
+            wait_s = 0
         reply = await self._call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
         self._replied_s = boot_time_s(), reply.nowS
         self._holder_count = reply.holderCount
         for kind in ("used", "opened", "checked"):
             self._limits[kind] = min(REPORTED_MAX[kind], pace.share(pace.HIT_PATHS, reply.holderCount))
-        if self._tenure.accept(Renewal(*(getattr(reply.renewal, name) for name in Renewal._fields)), asked_s):
+        tenure, self._tenure = self._tenure, Tenure()  # a table must not be saved with half of a reply
+        if tenure.accept(Renewal(*(getattr(reply.renewal, name) for name in Renewal._fields)), asked_s):
             self._writer.clear()
-        self._writer.apply(reply, asked_s, self._tenure.until_s)
+            if is_saved:
+                log.warning(
+                    _DISCARDED, "the leader has other settings, or no record of what has changed since the stop"
+                )
+        elif is_saved:
+            log.info("Keeping the saved table of leases; %d paths have changed", len(reply.renewal.recalled))
+        self._writer.apply(reply, asked_s, tenure.until_s)
+        self._tenure = tenure
         if reply.statuses:
             self._read_s = boot_time_s()  # readers follow a load
         if self._writer.has_work:
@@ -272,3 +337,16 @@ class Renewals:
             except AlluxioError as error:
                 log.debug("Reads were not reported: %s", error)
                 await asyncio.sleep(RETRY_S)
+
+
+def _loaded(folder: SavedFolder, bytes_max: int, has_same_blocks: bool) -> int:
+    """Return the descriptor of shared memory with the saved table. Raises OSError and DataLoss."""
+    with ExitStack() as on_error:
+        on_error.callback(os.close, data := memfd_create("leases"))
+        saved_table.load(folder, data, bytes_max, has_same_blocks=has_same_blocks)
+        on_error.pop_all()
+    return data
+
+
+def _naming_saved(last: Renewal) -> pb.RenewRequest:
+    return pb.RenewRequest(savedHolder=last.holder, leadership=last.leadership, savedSequence=last.sequence)

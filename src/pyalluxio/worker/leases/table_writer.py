@@ -45,10 +45,18 @@ class _Sweep(Struct):
     asked_s: float = 0.0
 
 
+class Suspended(Struct):
+    """What the writer of the next process needs beside the table."""
+
+    recalls: list[_Sweep]
+    loss_count: int
+    template_count: int
+
+
 class TableWriter:
     """Its methods raise lmdb.Error; the next reply must then be applied as void."""
 
-    def __init__(self, environment: Any, size_bytes: int) -> None:
+    def __init__(self, environment: Any, size_bytes: int, suspended: Suspended | None = None) -> None:
         self._environment = environment
         self._size_bytes = size_bytes
         self._head = Head()
@@ -59,8 +67,27 @@ class TableWriter:
         self.open_trees: dict[str, OpenTree] = {}  # by prefix
         self._tree_numbers = itertools.count(1)
         self._has_warned = False
-        self._serial = 0
-        self.clear()
+        self._serial = self._template_count = 0
+        if suspended is None:
+            self.clear()
+            return
+        self._recalls += suspended.recalls
+        self._head.loss_count, self._template_count = suspended.loss_count, suspended.template_count
+        self.step()
+
+    def suspend(self) -> Suspended:
+        """End the lease for good, and keep only lasting statuses and their templates."""
+        with self._environment.begin(write=True) as tx, tx.cursor() as cursor:
+            for key in self._transient:
+                tx.delete(key)
+            start = b"\0"
+            while cursor.set_range(start):
+                if (first := cursor.key()[0]) in b"/%":
+                    start = bytes([first + 1])
+                else:
+                    cursor.delete()
+            tx.put(HEAD, msgpack.encode(Head()))
+        return Suspended(list(self._recalls), self._head.loss_count, self._template_count)
 
     @property
     def has_work(self) -> bool:

@@ -69,6 +69,7 @@ class BlockSpace:
         self.master_pins = FileIds()  # changed by `change_master_pins` only
         self.waived_pins = FileIds()  # those of them that do not count; changed by `waive_pins` only
         self._creation_pins = FileIds()
+        self.knows_pins = True  # if not, any block may have a writer's pin, and none is evicted
         self._new_pins: list[InodeId] = []  # see `take_new_pins`
         # Files that the master reports as incomplete; `writers_pins` keeps this up to date.
         self.unfinished_files: Collection[InodeId] = ()
@@ -145,7 +146,7 @@ class BlockSpace:
 
     def has_creation_pin(self, block_id: BlockId) -> bool:
         """Return whether a client wrote this block's file here, at least in part, so that it may be the only copy."""
-        return file_id_of_block(block_id) in self._creation_pins
+        return file_id_of_block(block_id) in self._creation_pins or not self.knows_pins
 
     def creation_pins_after(self, key: int) -> tuple[int, list[InodeId]]:
         """Return the next few thousand files with such a pin, and the key to continue after.
@@ -419,6 +420,8 @@ class BlockSpace:
     ) -> tuple[int, dict[Account, int]] | None:
         """Return how many bytes each account gives so that `length` are available, as `Shares.donors` does."""
         missing = length - directory.available_bytes
+        if missing > 0 and not self.knows_pins:
+            return None
         if demand is None or missing <= 0:
             return (0, {self.shares.unowned: missing}) if missing <= self._evictable_now_bytes(directory) else None
         location = directory.location
@@ -463,6 +466,11 @@ class BlockSpace:
         return directory.evictable_bytes - self._read_bytes(directory)
 
     def _no_room(self, block_id: BlockId, length: int, directories: list[Directory]) -> OutOfSpace:
+        if not self.knows_pins:
+            return OutOfSpace(
+                f"Cannot place block {block_id} ({length} bytes): this worker is full, and evicts nothing until it "
+                "has checked its files after a crash. Try again in a minute."
+            )
         places = []
         for alias in dict.fromkeys(directory.location.tier_alias for directory in directories):
             group = [directory for directory in directories if directory.location.tier_alias == alias]

@@ -20,10 +20,10 @@ its file stays pinned until `release_creation_pins`, whatever the master's list 
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable
 from functools import reduce
-from operator import xor
+from operator import attrgetter, xor
 
 from msgspec import Struct
 
@@ -35,7 +35,7 @@ from pyalluxio.errors import (
     InvariantViolated,
     Unavailable,
 )
-from pyalluxio.ids import BlockId, InodeId, SessionId, block_mark, file_id_of_block
+from pyalluxio.ids import SEQUENCE_MAX, BlockId, InodeId, SessionId, block_mark, block_marks, file_id_of_block
 from pyalluxio.worker.store.accounts import Account
 from pyalluxio.worker.store.block_space import BlockSpace, Evicted, TemporaryBlock
 from pyalluxio.worker.store.block_table import CommittedBlock, Location, PartialBlock
@@ -45,6 +45,8 @@ from pyalluxio.worker.store.use_order import NONE, Role
 
 # See `displaces_too_much`.
 FILE_SHARE_MAX = 0.5
+# Saved blocks are sorted in spans of 2^14 uses: one large sort would stop all threads for seconds.
+_SPAN_BITS = 14
 
 
 class Placed(Struct, frozen=True):
@@ -70,6 +72,50 @@ class BlockStore(BlockSpace):
             return False
         self._add(CommittedBlock(block_id, length_bytes, location=location))
         return True
+
+    def adopt_creation_pins(self, file_ids: list[InodeId]) -> None:
+        """Like `pin_at_creation` for many files, before `adopt_all`."""
+        self._creation_pins.add_all(file_ids)
+        self._new_pins += file_ids
+
+    def adopt_all(self, groups: Iterable[list[CommittedBlock]]) -> None:
+        """Fill an empty store with saved blocks, which keep their uses. Nothing is reported, and no quota is checked.
+
+        groups  the blocks of each have the same part of the table, class, location, account and role
+        """
+        has_pins = bool(self.master_pins or self._creation_pins)
+        queues: dict[tuple[int, Location, Role], defaultdict[int, list[CommittedBlock]]] = {}
+        for blocks in groups:
+            first = blocks[0]
+            self._committed.add_all(blocks)
+            self._count_all(blocks)
+            spans = queues.setdefault((first.account, first.location, first.role), defaultdict(list))
+            for block in self._without_pinned(blocks) if has_pins else blocks:
+                spans[block.last_use >> _SPAN_BITS].append(block)
+        for (number, location, role), spans in queues.items():
+            account = self._accounts[number]
+            for span in sorted(spans):
+                account.policy.add_saved(account.orders[location], sorted(spans.pop(span), key=attrgetter("last_use")))
+            self._directories[location].evictable_bytes += account.orders[location].role_bytes[role]
+
+    def _without_pinned(self, blocks: list[CommittedBlock]) -> list[CommittedBlock]:
+        file_ids = [block.block_id | SEQUENCE_MAX for block in blocks]
+        pinned = {*self.master_pins.among(file_ids), *self._creation_pins.among(file_ids)}
+        return [block for block in blocks if block.block_id | SEQUENCE_MAX not in pinned] if pinned else blocks
+
+    def _count_all(self, blocks: list[CommittedBlock]) -> None:
+        location, account = blocks[0].location, self._accounts[blocks[0].account]
+        sum_bytes = sum(map(attrgetter("length_bytes"), blocks))
+        self._directories[location].committed_bytes += sum_bytes
+        account.committed_bytes += sum_bytes
+        account.block_count += len(blocks)
+        self.shares.changed.add(account)
+        if type(blocks[0]) is PartialBlock:
+            self.partial_count += len(blocks)
+        else:
+            count, marks = self._digests[location.tier_alias]
+            marks ^= block_marks(map(attrgetter("block_id"), blocks))
+            self._digests[location.tier_alias] = count + len(blocks), marks
 
     def lengthen(self, block: CommittedBlock, length_bytes: int) -> list[Evicted] | None:
         """Give a pinned block that was adopted with a cut file its real length; None, and no change, if it cannot."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from pyalluxio.ids import SEQUENCE_BITS, BlockId, InodeId
+from pyalluxio.ids import SEQUENCE_BITS, SEQUENCE_MAX, BlockId, InodeId
 from pyalluxio.untracked import untracked_dict
 from pyalluxio.worker.store.use_order import Entry
 
@@ -96,6 +96,17 @@ class BlockTable:
             else:
                 files[file] = (block_id,) if later is None else {*later, block_id}
         self._count += 1
+
+    def add_all(self, blocks: list[CommittedBlock]) -> None:
+        """Add some blocks that `parts` of another table has yielded together."""
+        part = self._blocks[(blocks[0].block_id >> SEQUENCE_BITS) % PARTS]
+        count = self._count + len(blocks)
+        for block in blocks:
+            if block.block_id & SEQUENCE_MAX:
+                self.add(block)
+            else:
+                part[block.block_id] = block
+        self._count = count
 
     def remove(self, block_id: BlockId) -> None:
         file = block_id >> SEQUENCE_BITS

@@ -28,6 +28,11 @@ class FileIds:
     def __len__(self) -> int:
         return sum(map(len, self._groups.values()))
 
+    def among(self, file_ids: Iterable[int]) -> list[int]:
+        """Return those that are here."""
+        groups = self._groups
+        return [each for each in file_ids if each in groups.get(each >> GROUP_BITS, ())] if groups else []
+
     def add_all(self, file_ids: Iterable[int]) -> None:
         groups = self._groups
         for file_id in file_ids:

@@ -231,6 +231,13 @@ class MissCurve:
         elif not is_missed and block.role is not Role.REPLICA:
             self.note_stored(block.block_id, block_bytes, is_written=block.role is Role.TRIAL)
 
+    def note_found(self, blocks: Sequence[CommittedBlock]) -> None:
+        """Count the blocks with which a worker starts. Most first blocks of files are ruled out without a call."""
+        spread_max = (max((block.length_bytes for block in blocks), default=0) << 64) // self._unit_bytes
+        for block in blocks:
+            if block.block_id & SEQUENCE_MAX or (block.block_id >> SEQUENCE_BITS) * _FILE_STEP & _MASK <= spread_max:
+                self.note_placed(block)
+
     def note_stored(self, block_id: BlockId, block_bytes: int, *, is_written: bool) -> None:
         """Cache a block at every size: after a write, a load or a restart."""
         if self._is_sampled(block_id, block_bytes):

@@ -27,7 +27,7 @@ a constant, run `python -m bench policies`.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from heapq import merge
 from operator import attrgetter
@@ -217,6 +217,12 @@ class Policy:
         self.recency.add(self.clock, entry.length_bytes, self.capacity_bytes)
         order.append(entry)
         self._count += 1
+
+    def add_saved(self, order: UseOrder, entries: Sequence[Entry]) -> None:
+        """Make blocks of one role evictable, in the order of their saved uses, which `recency` has counted."""
+        order.extend(entries)
+        self.clock = max(self.clock, entries[-1].last_use)
+        self._count += len(entries)
 
     def remove(self, order: UseOrder, entry: Entry) -> None:
         """Stop considering a block, because it is deleted, moved or pinned."""

@@ -1,4 +1,4 @@
-"""The policy's knowledge as bytes, so that a restarted worker evicts as if it had kept running.
+"""Reads the file `.history`, in which versions 0.3 and 0.4 kept what the policy has learned; see `saved_store`.
 
     MAGIC, then sections of (kind, length, content), then a CRC-32 of all that
 
@@ -13,29 +13,30 @@ from __future__ import annotations
 import struct
 import zlib
 from bisect import bisect_right
-from collections import defaultdict
 from collections.abc import Iterator
-from itertools import chain, pairwise
+from itertools import pairwise
 
 import msgspec
 
 from pyalluxio.errors import DataLoss
 from pyalluxio.worker.store.accounts import Account
 from pyalluxio.worker.store.block_store import BlockStore
-from pyalluxio.worker.store.history import RECORD, History, packed, unpacked
+from pyalluxio.worker.store.history import RECORD, History, unpacked
+from pyalluxio.worker.store.policy import Policy
 from pyalluxio.worker.store.recency import SPANS_MAX
 from pyalluxio.worker.store.shares import ACCOUNTS_MAX
 from pyalluxio.worker.store.use_order import Role
 
 MAGIC = b"pyalluxio history 1\n"
-BUCKETS_PER_STEP = 128
 _SECTION = struct.Struct("<BI")
 _POSITION = struct.Struct("<I")  # of an account among those that were named before
 _CRC = struct.Struct("<I")
 _BUCKET, _NUMBERS, _ACCOUNT, _SELECT = 100, 101, 102, 103  # the other kinds are roles
 
 
-class _Numbers(msgspec.Struct):
+class Numbers(msgspec.Struct):
+    """What a policy has learned, apart from the uses of single blocks."""
+
     clock: int
     trial_share: float
     lead_bytes: float
@@ -53,61 +54,30 @@ class _Numbers(msgspec.Struct):
         if not 0 <= self.trial_share <= 1 or not all(0 <= size < 1 << 62 for size in self.span_bytes):
             raise ValueError("its sizes are out of range")
 
+    @classmethod
+    def of(cls, policy: Policy) -> Numbers:
+        spans = policy.recency.starts, policy.recency.span_bytes
+        return cls(policy.clock, policy.trial_share, policy.lead_bytes, policy.last_gain, policy.last_new, *spans)
+
+    def apply_to(self, policy: Policy) -> None:
+        policy.clock = max(policy.clock, self.clock)
+        policy.trial_share, policy.lead_bytes = self.trial_share, self.lead_bytes
+        policy.last_gain, policy.last_new = self.last_gain, self.last_new
+        policy.recency.starts, policy.recency.span_bytes = self.span_starts, self.span_bytes
+
 
 class _Saved(msgspec.Struct):
     """The sections of one account."""
 
     user: str | None = None
     folder: str = ""
-    numbers: _Numbers | None = None
+    numbers: Numbers | None = None
     buckets: list[bytearray] = []
     cached: list[tuple[Role, memoryview]] = []
 
 
-def saved(store: BlockStore) -> Iterator[bytes]:
-    """Yield the content of the file in small pieces; the store may change between two of them."""
-    crc = 0
-    for piece in chain([MAGIC], _sections(store)):
-        crc = zlib.crc32(piece, crc)
-        yield piece
-    yield _CRC.pack(crc)
-
-
-def _sections(store: BlockStore) -> Iterator[bytes]:
-    shares = store.shares
-    positions, selected = {shares.unowned: 0}, shares.unowned
-
-    def select(account: Account) -> bytes:
-        nonlocal selected
-        before, selected = selected, account
-        if account in positions:
-            return b"" if account is before else _section(_SELECT, _POSITION.pack(positions[account]))
-        positions[account] = len(positions)
-        return _section(_ACCOUNT, msgspec.json.encode((account.user, account.folder)))
-
-    for part in store.parts(with_partial=True):
-        records: defaultdict[tuple[int, Role], bytearray] = defaultdict(bytearray)
-        for block in part:
-            record = packed(block.block_id, block.last_use, block.earlier_use, block.length_bytes)
-            records[block.account, block.role] += record
-        yield b"".join(select(shares.accounts[key[0]]) + _section(key[1], records[key]) for key in sorted(records))
-    for account in reversed(list(shares.accounts.values())):
-        policy = account.policy
-        buckets = list(policy.history.buckets)  # a split replaces a bucket, so these keep their layout
-        yield select(account)
-        for start in range(0, len(buckets), BUCKETS_PER_STEP):
-            yield b"".join(_section(_BUCKET, bucket) for bucket in buckets[start : start + BUCKETS_PER_STEP])
-        numbers = policy.clock, policy.trial_share, policy.lead_bytes, policy.last_gain, policy.last_new
-        spans = policy.recency.starts, policy.recency.span_bytes
-        yield _section(_NUMBERS, msgspec.json.encode(_Numbers(*numbers, *spans)))
-
-
-def _section(kind: int, content: bytes | bytearray) -> bytes:
-    return _SECTION.pack(kind, len(content)) + content
-
-
 def restore(store: BlockStore, data: bytes) -> None:
-    """Give a store that has just adopted its blocks what `saved` has yielded. Blocks it lacks count as the newest.
+    """Give a store that has just adopted its blocks the content of the file. Blocks it lacks count as the newest.
 
     Raises:   DataLoss: the data is damaged or of another format; the store is unchanged.
     """
@@ -122,12 +92,9 @@ def restore(store: BlockStore, data: bytes) -> None:
             _restore_policy(store, account, each, each.numbers)
 
 
-def _restore_policy(store: BlockStore, account: Account, sections: _Saved, numbers: _Numbers) -> None:
+def _restore_policy(store: BlockStore, account: Account, sections: _Saved, numbers: Numbers) -> None:
     policy = account.policy
-    policy.clock = max(policy.clock, numbers.clock)
-    policy.trial_share, policy.lead_bytes = numbers.trial_share, numbers.lead_bytes
-    policy.last_gain, policy.last_new = numbers.last_gain, numbers.last_new
-    policy.recency.starts, policy.recency.span_bytes = numbers.span_starts, numbers.span_bytes
+    numbers.apply_to(policy)
     policy.history = History(sections.buckets)
     policy.capacity_bytes = policy.capacity_bytes or store.policy.capacity_bytes
     for order in account.orders.values():
@@ -161,7 +128,7 @@ def _parsed(data: bytes) -> list[_Saved]:
             content = body[offset + _SECTION.size : offset + _SECTION.size + length]
             offset += _SECTION.size + length
             if kind == _NUMBERS:
-                selected.numbers = msgspec.json.decode(content, type=_Numbers)
+                selected.numbers = msgspec.json.decode(content, type=Numbers)
             elif kind == _ACCOUNT and len(accounts) < 4 * ACCOUNTS_MAX:
                 accounts.append(selected := _Saved(*msgspec.json.decode(content, type=tuple[str | None, str])))
             elif kind == _SELECT:

@@ -6,7 +6,7 @@ million blocks.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from itertools import chain
 from typing import Protocol
@@ -85,6 +85,18 @@ class UseOrder:
         self._newest[role] = entry.block_id
         self.role_bytes[role] += entry.length_bytes
         self.sum_bytes += entry.length_bytes
+
+    def extend(self, entries: Sequence[Entry]) -> None:
+        """Like `append` for each of some new entries of one role."""
+        self.append(older := entries[0])
+        more_bytes = 0
+        for entry in entries[1:]:
+            entry.is_evictable, entry.older, older.newer = True, older.block_id, entry.block_id
+            more_bytes += entry.length_bytes
+            older = entry
+        self._newest[older.role] = older.block_id
+        self.role_bytes[older.role] += more_bytes
+        self.sum_bytes += more_bytes
 
     def remove(self, entry: Entry) -> None:
         """Remove an entry, if it is in a queue; it and its neighbours must still be in the table."""

@@ -1,0 +1,165 @@
+"""Keeps a worker's store (`store/saved_store.py`) across restarts, in the file `.saved/index`.
+
+The file is in the last usable directory, which is the most likely one to outlast a reboot. It is replaced as a whole,
+from time to time and when the worker stops. A clean stop adds the *seal*: when each directory was last changed. The
+next start deletes the seal, and need not read a directory that still has that time (`startup`).
+
+Without an index, or with a damaged one, every file is examined, and the policy learns anew.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import stat
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+
+from msgspec import DecodeError, msgpack
+
+from pyalluxio.errors import AlluxioError, DataLoss
+from pyalluxio.worker.disk import found_blocks
+from pyalluxio.worker.disk.blocks import HISTORY_FILE, Stamp, stamp_of
+from pyalluxio.worker.disk.disk import Disk, in_own_thread
+from pyalluxio.worker.disk.identity import Identity
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.saved_folder import INDEX, SEAL, SavedFolder
+from pyalluxio.worker.disk.startup import Saved
+from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.store import BlockStore, saved_policy, saved_store
+
+log = logging.getLogger(__name__)
+
+# Saving takes about a second for a million blocks, so a large cache is saved less often, and a stop waits longer.
+INTERVAL_S_MIN, BLOCKS_PER_S = 60.0, 2000
+READ_TIMEOUT_S, STOP_TIMEOUT_S, STOP_S_PER_BLOCK = 60.0, 5.0, 10e-6
+WRITE_BYTES = 64 << 10
+# `.history` has about 72 bytes for each block, and a history for each account. A much larger one is not ours.
+BYTES_PER_BLOCK_MAX, SPARE_BYTES = 256, 128 << 20
+
+
+async def load(directories: Sequence[TierDirectory], *, is_lru: bool = False) -> Saved:
+    """Return what the last process has saved, or else an empty store."""
+    new_store = partial(BlockStore, [directory.spec for directory in directories], is_lru=is_lru)
+    for directory in reversed(directories):
+        try:
+            data, stamps, cluster_id = await in_own_thread(_read, directory, timeout_s=READ_TIMEOUT_S)
+            unchecked = await in_own_thread(saved_store.load, store := new_store(), data, cluster_id)
+            return Saved(store, unchecked, stamps, has_cluster=bool(cluster_id))
+        except FileNotFoundError:
+            continue
+        except (OSError, DataLoss) as error:
+            why = str(error) or f"its disk has not answered for {READ_TIMEOUT_S:g} s"
+            log.warning("Ignoring the saved index in %s, so this start takes longer: %s", directory.path, why)
+    return Saved(new_store())
+
+
+def _read(directory: TierDirectory) -> tuple[bytes, dict[str, Stamp], str]:
+    folder, stamps = SavedFolder(directory.path), {}
+    with suppress(OSError, DataLoss, DecodeError):  # as after a crash
+        stamps = msgpack.decode(b"".join(folder.chunks(SEAL, once=True)), type=dict[str, Stamp])
+    return b"".join(folder.chunks(INDEX)), stamps, Identity([directory]).cluster_id
+
+
+class IndexFile:
+    """Saves the index of a worker: `run` it while that serves, and `close` it when nothing changes any more."""
+
+    def __init__(self, blocks: LocalBlocks, identity: Identity) -> None:
+        self._blocks = blocks
+        self._identity = identity
+        self._has_served = False
+
+    @property
+    def folder(self) -> SavedFolder | None:
+        """Where this worker saves its state; None if all its disks have failed."""
+        usable = self._blocks.store.usable_locations
+        return SavedFolder(self._blocks.files.directory(usable[-1])) if usable else None
+
+    @property
+    def stop_timeout_s(self) -> float:
+        return STOP_TIMEOUT_S + STOP_S_PER_BLOCK * self._blocks.store.block_count
+
+    async def run(self) -> None:
+        """Examine what the start has left, and then save from time to time, so that a crash loses little."""
+        self._has_served, store = True, self._blocks.store
+        saved_use_count = store.use_count if self._blocks.is_as_saved else -1
+        await found_blocks.examine(self._blocks)
+        while True:
+            await asyncio.sleep(max(INTERVAL_S_MIN, store.block_count / BLOCKS_PER_S))
+            if (use_count := store.use_count) != saved_use_count and await self.save():
+                saved_use_count = use_count
+
+    async def close(self) -> None:
+        """Save and seal the index, unless its disk is too slow. A start that has failed leaves the old one."""
+        try:
+            if self._has_served:
+                await asyncio.wait_for(self.save(is_last=True), self.stop_timeout_s)
+        except TimeoutError:
+            log.warning("The index was not saved within %.0f s, so the next start takes longer", self.stop_timeout_s)
+
+    async def save(self, *, is_last: bool = False) -> bool:
+        """Replace the file, and return whether that has worked."""
+        blocks, store = self._blocks, self._blocks.store
+        if (folder := self.folder) is None:
+            return False
+        disk = blocks.disk(store.usable_locations[-1])
+        try:
+            await disk.after_changes(folder.begin, INDEX)
+            # Before the store is read, so that any later change of a directory breaks the seal.
+            stamps = await self._stamps() if is_last else {}
+            is_settled = store.knows_pins and not store.files_being_written()
+            await self._write(disk, folder)
+            if is_last and is_settled:
+                await disk.after_changes(_seal, folder, stamps)
+        except (OSError, AlluxioError) as error:
+            log.warning("Cannot save the index in %s, so the next start takes longer: %s", folder.path, error)
+            disk.post(folder.abandon, INDEX)
+            return False
+        return True
+
+    async def _stamps(self) -> dict[str, Stamp]:
+        disks = [disk for disk in map(self._blocks.disk, self._blocks.store.locations) if disk.is_usable]
+        return {disk.path: await disk.after_changes(stamp_of, disk.path) for disk in disks}
+
+    async def _write(self, disk: Disk, folder: SavedFolder) -> None:
+        pending = bytearray()
+        for piece in saved_store.saved(self._blocks.store, self._identity.cluster_id, list(self._blocks.unchecked)):
+            pending += piece
+            if len(pending) >= WRITE_BYTES:
+                await disk.after_changes(folder.append, INDEX, bytes(pending))
+                pending.clear()
+        await disk.after_changes(folder.append, INDEX, bytes(pending))
+        await disk.after_changes(folder.publish, INDEX)
+
+    async def import_history(self) -> None:
+        """Take over the file `.history` of versions 0.3 and 0.4; call it before any block is used."""
+        store = self._blocks.store
+        bytes_max = SPARE_BYTES + BYTES_PER_BLOCK_MAX * (store.block_count + store.partial_count)
+        for disk in map(self._blocks.disk, reversed(store.usable_locations)):
+            path = f"{disk.path}/{HISTORY_FILE}"
+            try:
+                data = await disk.probe(_take_history, path, bytes_max, timeout_s=READ_TIMEOUT_S)
+                await in_own_thread(saved_policy.restore, store, data)
+                return
+            except FileNotFoundError:
+                continue
+            except (OSError, AlluxioError) as error:
+                log.warning("Ignoring %s, so the cache learns anew which blocks to keep: %s", path, error)
+
+
+def _seal(folder: SavedFolder, stamps: dict[str, Stamp]) -> None:
+    folder.begin(SEAL)
+    folder.append(SEAL, msgpack.encode(stamps))
+    folder.publish(SEAL)
+
+
+def _take_history(path: str, bytes_max: int) -> bytes:
+    # Any user may put something else into the directory, such as a pipe.
+    with os.fdopen(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
+        os.unlink(path)  # noqa: PTH108
+        found = os.fstat(file.fileno())
+        if not stat.S_ISREG(found.st_mode) or found.st_size > bytes_max:
+            raise DataLoss(f"it is not a file of at most {bytes_max} bytes")
+        return file.read(found.st_size)
