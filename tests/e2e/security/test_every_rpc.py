@@ -190,6 +190,7 @@ async def table_of(site: Site, address: str) -> list[Method]:
     async with opened(address, site.anonymous(authentication="NOSASL")) as channel:
         for rpc in (rpc for service in SERVICES for rpc in methods_of(service)):
             payload = b"\xff"  # not a message of any type
+            assert channel._channel is not None
             call = channel._channel.unary_stream(rpc.path)(payload, timeout=TIMEOUT_S)
             if "is not served here" not in await call.details():
                 found.append(rpc)

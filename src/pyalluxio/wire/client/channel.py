@@ -124,7 +124,7 @@ class Channel:
         self.address = address
         self.options = options or ChannelOptions()
         self._credentials: grpc.ChannelCredentials | None = None
-        self._channel = self._open()
+        self._channel: aio.Channel | None = self._open()  # None once it is closed
         self._replaced: aio.Channel | None = None
         self._server = MovedServer(address)
         self._stubs: dict[str, Any] = {}
@@ -161,7 +161,7 @@ class Channel:
 
         The old channel is only closed with the next one: a stopping server may still be answering calls on it.
         """
-        if self._is_closed or not self._server.can_move:
+        if self._is_closed or self._channel is None or not self._server.can_move:
             return
         if await self._server.needs_new_channel(self._channel.get_state()) and not self._is_closed:
             before, self._replaced, self._channel = self._replaced, self._channel, self._open()
@@ -329,6 +329,8 @@ class Channel:
     def _stub(self, rpc: Method) -> Any:
         stub = self._stubs.get(rpc.path)
         if stub is None:
+            if self._channel is None:
+                raise self._closed()
             if rpc.client_streaming:
                 stub = self._channel.stream_stream(rpc.path, _registered_method=True)
             elif rpc.server_streaming:
@@ -489,9 +491,11 @@ class Channel:
         self._sasl = None
         if self._renewals is not None:
             self._renewals.cancel()
-        if self._replaced is not None:
-            await self._replaced.close()
-        await self._channel.close()
+        for channel in (self._replaced, self._channel):
+            if channel is not None:
+                await channel.close()
+        # grpcio 1.66 prints an error if its last channel is only freed while the interpreter ends.
+        self._channel, self._replaced, self._stubs = None, None, {}
 
 
 async def _renew_login(stream: Any, options: ChannelOptions) -> None:
