@@ -47,6 +47,19 @@ PROGRAMS = {
         group("locked", "A write a, A write b, A point e a, C read e, A point e b, C read e"),
         group("locked", "A mkdir d, A write d/a, C read d/a, A rename d e, A mkdir d, C stat d/a, C walk"),
     ],
+    "a link moves through itself": [group("locked", "A mkdir d, A point e d, A rename e e/a")],
+    "a replaced file does not end early": [
+        Group(
+            "locked",
+            [
+                Step("A", "write"),
+                Step("B", "open"),
+                Step("B", "write", size=70_000),
+                Step("C", "point"),
+                Step("B", "pread"),
+            ],
+        )
+    ],
     "a lock works beside a reader": [group("counter", "B watch, A set, B get, B set, A get", each) for each in (0, 3)],
     "an emptied log has no zeros": [group("log", "A sync, A burst, A sync, A burst, A line")],
     "a logger outlasts rotations": [

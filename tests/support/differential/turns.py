@@ -43,6 +43,14 @@ def content(file: FileIO) -> bytes:
     return data + part
 
 
+def _until_end(file: FileIO) -> bytes:
+    """If a read fails after some cached pages, the kernel returns those, and leaves the error to the next read."""
+    data = b""
+    while part := os.pread(file.fileno(), _READ_BYTES, len(data)):
+        data += part
+    return data
+
+
 def _by_descriptor(file: FileIO, step: Step) -> object:
     match step.call:
         case "get" | "pread":
@@ -225,11 +233,13 @@ class Turns:
             keeps_number = False
             place.allow(Allowed.LINKS if self._has_links else Allowed.REMEMBERED)
         number = keeps_number and outcome(lambda: (folder / step.name).lstat().st_ino)
+        target = place.local / (step.other if step.call == "rename" else step.name)
+        parent = os.path.realpath(target.parent)  # a rename may move the link that leads there
         actual = outcome(_by_path, folder, step)
         self._store(step.client)
         place.compare(step.call, actual, outcome(_by_path, place.local, step), step)
         if keeps_number and actual is None:
-            path = folder / (step.other if step.call == "rename" else step.name)
+            path = folder / Path(parent).relative_to(place.local.resolve()) / target.name
             place.compare("inode", outcome(lambda: path.lstat().st_ino), number, step)
 
     def _store(self, mount: str) -> None:
@@ -254,7 +264,7 @@ class Turns:
             actual = outcome(_by_descriptor, opened.actual, step)
             place.compare(step.call, actual, _by_descriptor(opened.local, step), step)
             self._store(step.client)
-        elif (actual := outcome(content, opened.actual)) in ("ESTALE", *opened.versions):
+        elif (actual := outcome(_until_end, opened.actual)) in ("ESTALE", *opened.versions):
             place.allow(Allowed.VERSION)
         else:
             place.compare("pread", actual, opened.versions[0], step)
