@@ -59,7 +59,6 @@ class Plan(NamedTuple):
     client_count: int
     worker_count: int
     has_ages: bool = False  # each hit is reported as a revalidation, too
-    heartbeat_s: float = HEARTBEAT_S
 
 
 class _Calls(asyncio.Protocol):
@@ -210,7 +209,8 @@ class _Worker:
         self._pins = {"listId": 0, "version": 0}
 
     async def start(self, plan: Plan) -> None:
-        self._has_ages, self._heartbeat_s = plan.has_ages, plan.heartbeat_s
+        self._has_ages = plan.has_ages
+        self._heartbeat_s = HEARTBEAT_S * pace.poll_factor(plan.worker_count)  # as the masters ask for
         self._is_crowded = plan.worker_count > WORKERS_PER_CORE_MAX * len(os.sched_getaffinity(0))
         address = {"host": self._host, **dict.fromkeys(("rpcPort", "dataPort", "webPort"), plan.worker_port)}
         self._leader = await _Channel().open(plan.ports[0])

@@ -36,7 +36,7 @@ def imitated(site: Site, load: str) -> tuple[FullCache, list[Child]]:
     ]
     children = []
     for plan in (
-        Plan(ports, free_port(), files, 0, count, load == "default", 5 if load == "5s" else 1),
+        Plan(ports, free_port(), files, 0, count, load == "default"),
         Plan(ports, 0, [], site.scaled(CLIENTS), count),
     ):
         children.append(site.child(imitate, plan))
@@ -45,11 +45,11 @@ def imitated(site: Site, load: str) -> tuple[FullCache, list[Child]]:
     return cache, children
 
 
-@benchmark({"ours": Way("pyalluxio", imitated)}, loads=("immutable", "default", "5s"), is_fresh=True)
+@benchmark({"ours": Way("pyalluxio", imitated)}, loads=("immutable", "default"), is_fresh=True)
 def many_workers(site: Site, way: Way, load: str) -> Iterator[Cell]:
     """The masters' CPU time under 1,000 workers, 10,000 clients, and the reports of a million hits a second.
 
-    The load `5s` is `immutable` with that interval of heartbeats. The hard limit of open files must be 20,000 or more.
+    The hard limit of open files must be 20,000 or more.
     """
     cache, children = way.start(site, load)
 

@@ -38,6 +38,7 @@ class Blocks:
         self.store = BlockStore(specs)
         self.files = SimpleNamespace(directory=str)
         self.lost_storage: dict[str, list[str]] = {}
+        self.is_as_saved = False
 
     def post_to(self, path: str, function: Any) -> None:
         function()
@@ -54,7 +55,7 @@ class Network(ReportCalls):
     async def once(self, rpc: Any, request: Any, timeout_s: float, *, authenticated: bool = True) -> Any:
         return await self._sent(rpc.name, request)
 
-    async def register(self, messages: Any, deadline_s: float) -> None:
+    async def register(self, messages: Any, deadline_s: float, replies: list[Any]) -> None:
         await self._sent("RegisterWorkerStream", list(messages))
 
     async def open_stream(self, rpc: Any, deadline_s: float) -> Any:

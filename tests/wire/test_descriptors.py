@@ -43,7 +43,11 @@ ADDITIONS = {
         "run": 10003,
         "holdsLeases": 10090,
         **PARTIAL_BLOCKS,
+        "digestTiers": 10140,
+        "blockCounts": 10141,
+        "blockMarks": 10142,
     },
+    "alluxio.grpc.block.RegisterWorkerPResponse": {"knowsBlocks": 10140},
     "alluxio.grpc.file.FileInfo": {"isVolatile": 10001, "grant": 10040, "stableId": 10120},
     "alluxio.grpc.block.GetBlockInfoPRequest": {"askedBlockIds": 10001, "wantsReplicaCounts": 10002},
     "alluxio.grpc.block.GetBlockInfoPResponse": {"lengths": 10001, "replicaCounts": 10002},
@@ -330,6 +334,7 @@ ADDITIONS = {
         "onlyHere": 10004,
         "mastersVersion": 10005,
         "workerCount": 10130,
+        "paceMs": 10140,
     },
 }
 # Our messages in official packages. The journal needs them there.

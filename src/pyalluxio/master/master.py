@@ -331,7 +331,13 @@ class Master:
         self.sessions = Sessions(self.file_system, self.publications, Leftovers(store.read), session_timeout_s)
         self.lost_files.on_incomplete = self.sessions.leftovers.add
         self.forgetting = Forgetting(
-            conf, self.file_system, self.metadata, self.block_master.holds, self.recalls, self.jobs.running_paths
+            conf,
+            self.file_system,
+            self.metadata,
+            self.block_master.holds,
+            self.recalls,
+            self.jobs.running_paths,
+            self.block_master.registry.blocks.is_parked,
         )
         self.restore = Restore(conf, store, self.pipeline, user)
         self._drain = WorkerDrain(self.file_system, self.block_master, fetches.copy, self.persistence)
@@ -588,6 +594,7 @@ class Master:
         if any(block_id in blocks.missing or not self.block_master.locations(block_id) for block_id in cached):
             return False
         interval_ms = self.conf.duration_ms("alluxio.worker.block.heartbeat.interval")
+        interval_ms = max(interval_ms, self.block_master.heartbeat_pace_ms())
         for block_id in {frozenset(blocks.workers_of(block_id)): block_id for block_id in cached}.values():
             silent_ms = began_ms - self._heard_ms(block_id)
             if 0 < silent_ms <= OVERDUE_HEARTBEATS * interval_ms:

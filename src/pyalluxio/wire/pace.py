@@ -1,6 +1,7 @@
 """How workers and clients hold back in a large cluster, so that the leader's work does not grow with it. Pure.
 
-Heartbeats and renewals of leases keep their intervals, since the detection of failures depends on them.
+Each master names the pause between heartbeats in its replies, since it detects failures by them. Renewals of leases
+keep their interval.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 SMALL_CLUSTER_WORKERS: Final = 200
+HEARTBEAT_MS: Final = 1000  # the default of alluxio.worker.block.heartbeat.interval
 POLL_FACTOR_MAX: Final = 5.0  # the leader takes a worker for one that persists files if it has asked within 15 s
 # Counts of reads in one heartbeat of all workers together. A master looks up only half as many files a second.
 READ_ROWS: Final = 2048

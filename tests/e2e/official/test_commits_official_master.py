@@ -57,10 +57,10 @@ class Worker(MasterLink):
         self.ordered.update(answer.command.data)
         return answer
 
-    async def register(self, messages: Iterable[Any], deadline_s: float) -> None:
+    async def register(self, messages: Iterable[Any], deadline_s: float, replies: list[Any]) -> None:
         messages = list(messages)
         await self.before_registration()
-        await super().register(messages, deadline_s)
+        await super().register(messages, deadline_s, replies)
 
     async def once(self, rpc: Method, request: Any, timeout_s: float, *, authenticated: bool = True) -> Any:
         if rpc.name == "CommitBlock":

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from pyalluxio.journal.entries import TO_BE_PERSISTED
+from pyalluxio.processes.worker.worker_port import STOP_GRACE_S
 from pyalluxio.wire.leases import LEASE_S
 from tests.sim.cluster.disks import SIZE_BYTES
 from tests.sim.cluster.history import ABSENT, Change, Content, Outcome
@@ -32,6 +33,7 @@ KINDS = (
     "ambush_process",
     "kill_some_client",
     "kill_some_worker",
+    "restart_worker",
     "kill_some_master",
     "replace_disk",
     "fill_disk",
@@ -192,6 +194,14 @@ class Faults:
             self._cluster.trace(worker.name, "is killed")
             worker.kill()
             self._cluster.after(self._duration_s(), worker.start)
+
+    def restart_worker(self) -> None:
+        """A worker stops cleanly, and returns with its index and its table of leases."""
+        if (worker := self._worker()).is_ready:
+            self._cluster.count("fault: worker restarted")
+            self._cluster.trace(worker.name, "is stopped")
+            self._duration_s(at_least_s=STOP_GRACE_S)
+            worker.stop()
 
     def pause_worker(self) -> None:
         """A worker stops, often beyond the end of its lease, and then finds old requests and replies in its sockets."""

@@ -190,7 +190,12 @@ class Worker:
     def start(self) -> None:
         self._cluster.trace(self.name, "starts")
         self.process = Process(self._cluster, self.name, self.name)
-        self.process.spawn(self._serve())
+        self._serving = self.process.spawn(self._serve())
+
+    def stop(self) -> None:
+        """As SIGTERM does. The worker starts again a while after its end."""
+        self.is_ready = False
+        self.process.call(self._serving.cancel)
 
     def kill(self) -> None:
         self.process.kill()
@@ -200,6 +205,8 @@ class Worker:
         cluster = self._cluster
         try:
             await worker_process._serve(self._conf)
+        except asyncio.CancelledError:
+            cluster.after(0.0, cluster.faults.kill_worker, self)
         except Exception as error:
             if isinstance(error, ConfigurationError) and "Too many open files" in str(error):
                 cluster.after(0.0, cluster.faults.kill_worker, self)  # it cannot start, says why, and is restarted

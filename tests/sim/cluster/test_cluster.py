@@ -51,6 +51,7 @@ FAULTS = (
     "reply late",
     "client killed",
     "worker killed",
+    "worker restarted",
     "worker paused",
     "master killed",
     "disk emptied",

@@ -52,8 +52,8 @@ def use(store: BlockStore) -> None:
 
 
 @asynccontextmanager
-async def started(folder: Path, quota_bytes: int = 3) -> AsyncIterator[tuple[LocalBlocks, IndexFile]]:
-    directories = [TierDirectory(DirectorySpec(0, "MEM", "MEM", quota_bytes), str(folder))]
+async def started(folder: Path, quota_bytes: int = 3, *more: Path) -> AsyncIterator[tuple[LocalBlocks, IndexFile]]:
+    directories = [TierDirectory(DirectorySpec(0, "MEM", "MEM", quota_bytes), str(path)) for path in (folder, *more)]
     with closing(LocalBlocks.open(directories, ".tmp_blocks", 16, saved=await index_file.load(directories))) as blocks:
         index = IndexFile(blocks, Identity(directories))
         await index.import_history()
@@ -165,6 +165,15 @@ async def test_nothing_is_evicted_after_a_crash_until_pins_are_known(folder: Pat
                 continue
             await asyncio.gather(blocks.create(new_session(), NEW, 2, pin=True), found_blocks.examine(blocks))
             assert [block.block_id for block in blocks.store.blocks()] == [A] and blocks.counts.lost == 1
+
+
+async def test_directories_may_change_places(folder: Path, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """Each block would be looked for on the other disk."""
+    ((other := tmp_path_factory.mktemp("other")) / ".worker").write_text(IDENTITY)
+    async with started(folder, 3, other) as (_, index):
+        await index.save(is_last=True)
+    async with started(other, 3, folder) as (blocks, _):
+        assert await get(blocks, A) == b"x"
 
 
 async def test_a_lowered_quota_leaves_the_decision_to_the_masters(folder: Path) -> None:

@@ -38,6 +38,10 @@ class BlockIds(Set[int]):
         for block_id in block_ids:
             self.discard(block_id)
 
+    def changing(self) -> Iterator[int]:
+        """Yield the ids while the set may change."""
+        return self._ids.changing()
+
     def some(self, begin: int, count: int) -> list[int]:
         """Return up to `count` ids from a position on, which is valid until something is removed."""
         return self._ids.some(begin, count)

@@ -21,7 +21,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from pyalluxio.ids import BlockId, WorkerId, block_mark, file_id_of_block
+from pyalluxio.ids import BlockId, WorkerId, block_mark, block_marks, file_id_of_block
 from pyalluxio.master.blocks.block_ids import BlockIds
 from pyalluxio.master.blocks.unknown_blocks import UnknownBlocks
 from pyalluxio.master.id_map import IdMap
@@ -33,6 +33,10 @@ class LocationState(Enum):
     PENDING = 1  # its worker is registering for the first time: not shown to clients yet
     LIVE = 2
     GONE = 3
+    PARKED = 4  # its worker has stopped: like GONE, but its entries stay for that worker's next process
+
+
+_PRESENT = (LocationState.LIVE, LocationState.PENDING)
 
 
 class Location(Struct, eq=False, gc=False):
@@ -137,7 +141,7 @@ class BlockLocations:
     def holds(self, worker_id: int, block_id: int) -> bool:
         """Return whether a worker has the block, even if its registration is not complete."""
         return any(
-            location.worker_id == worker_id and location.state is not LocationState.GONE
+            location.worker_id == worker_id and location.state in _PRESENT
             for location in _parts(self._entries.get(block_id))
         )
 
@@ -151,7 +155,7 @@ class BlockLocations:
                 continue
             entry = self._entries.get(block_id)
             if isinstance(entry, Location):  # the usual case, inlined, since this loop visits every block of a worker
-                held = entry.worker_id == worker_id and entry.state is not LocationState.GONE
+                held = entry.worker_id == worker_id and entry.state in _PRESENT
             else:
                 held = self.holds(worker_id, block_id)
             if held:
@@ -161,16 +165,16 @@ class BlockLocations:
     def places_of(self, worker_id: int, block_id: int) -> Iterator[Location]:
         """Yield the location of a block on a worker, if any."""
         for location in _parts(self._entries.get(block_id)):
-            if location.worker_id == worker_id and location.state is not LocationState.GONE:
+            if location.worker_id == worker_id and location.state in _PRESENT:
                 yield location
 
     def workers_of(self, block_id: int) -> list[WorkerId]:
         """Return the workers that have a block, including those that are registering."""
-        return [
-            location.worker_id
-            for location in _parts(self._entries.get(block_id))
-            if location.state is not LocationState.GONE
-        ]
+        return [location.worker_id for location in _parts(self._entries.get(block_id)) if location.state in _PRESENT]
+
+    def is_parked(self, block_id: int) -> bool:
+        """Return whether a worker has stopped with a block, and may return with it."""
+        return any(location.state is LocationState.PARKED for location in _parts(self._entries.get(block_id)))
 
     def add(self, location: Location, block_ids: Iterable[int]) -> list[int]:
         """Move blocks to a location, from any other on the same worker; return those that the worker did not have."""
@@ -186,8 +190,7 @@ class BlockLocations:
                 entries[block_id] = self._joined(block_id, entry, location)
             added.append(block_id)
         location.count += len(added)
-        for block_id in added:
-            location.marks ^= block_mark(block_id)
+        location.marks ^= block_marks(added)
         self.version += 1
         self.no_longer_lost(added)
         if location.state is LocationState.LIVE:
@@ -195,8 +198,9 @@ class BlockLocations:
         return added
 
     def lose(self, block_id: int) -> None:
-        """Record that a known block has no location any more."""
-        self.lost.add(block_id)
+        """Record that a known block has no location any more. A parked one is lost only when that is dropped."""
+        if block_id not in self._entries:
+            self.lost.add(block_id)
         if self.files_with_losses is not None:
             self.files_with_losses.add(file_id_of_block(block_id))
 
@@ -231,6 +235,12 @@ class BlockLocations:
         self.version += 1
         for location in locations:
             location.state = LocationState.LIVE
+
+    def hide(self, locations: Iterable[Location], state: LocationState) -> None:
+        """Make locations PARKED, or PENDING when their worker returns."""
+        self.version += 1
+        for location in locations:
+            location.state, location.message = state, None
 
     def drop(self, locations: Iterable[Location], block_ids: array[int]) -> None:
         """Remove all blocks of the locations at once; `block_ids` says where `purge` finds them, and stays as it is."""
@@ -274,6 +284,8 @@ class BlockLocations:
                 self.lose(block_id)
         elif len(kept) < len(_parts(entry)):
             self._entries[block_id] = self._share(kept)
+            if not any(location.state in _PRESENT for location in kept):
+                self.lose(block_id)
 
     def _joined(self, block_id: int, entry: _Entry, location: Location) -> _Entry:
         kept: list[Location] = []

@@ -21,6 +21,7 @@ from pyalluxio.master.blocks.block_locations import Location
 from pyalluxio.master.blocks.holds import Holds
 from pyalluxio.master.blocks.removals import Removal, name_of
 from pyalluxio.master.blocks.workers import Worker, WorkerRegistry, WorkerState
+from pyalluxio.wire import pace
 from pyalluxio.wire.gen.common_pb2 import BlockInfo, BlockLocation
 
 log = logging.getLogger(__name__)
@@ -99,6 +100,7 @@ class BlockMasterOptions(Struct, frozen=True):
     lease_ttl_ms: int = 60_000
     register_stream_timeout_ms: int = 600_000
     grants_read_leases: bool = True
+    sets_pace: bool = True  # of heartbeats
 
     @classmethod
     def of(cls, conf: Configuration) -> BlockMasterOptions:
@@ -115,6 +117,7 @@ class BlockMasterOptions(Struct, frozen=True):
             lease_count_max=conf.integer("alluxio.master.worker.register.lease.count"),
             lease_ttl_ms=conf.duration_ms("alluxio.master.worker.register.lease.ttl"),
             register_stream_timeout_ms=conf.duration_ms("alluxio.master.worker.register.stream.response.timeout"),
+            sets_pace=not conf.is_set_by_user("alluxio.worker.block.heartbeat.interval"),
             # The audit log records a call before it is answered, which a worker cannot do.
             grants_read_leases=conf.boolean("alluxio.master.read.leases.enabled")
             and not conf.boolean("alluxio.master.audit.logging.enabled"),
@@ -198,6 +201,14 @@ class BlockMaster:
                 raise Unavailable(f"{error} This master has just begun to lead; try again.") from None
             raise
 
+    def heartbeat_pace_ms(self) -> int:
+        """Return the pause that the workers of a large cluster should make between two heartbeats; else 0."""
+        factor, options = pace.poll_factor(self.registry.worker_count), self.options
+        if factor == 1 or not options.sets_pace:
+            return 0
+        # A new leader has to hear every worker in its safe mode, and a few lost heartbeats must not lose one.
+        return min(round(pace.HEARTBEAT_MS * factor), options.worker_connect_wait_ms, options.worker_timeout_ms // 10)
+
     def check_leads(self) -> None:
         if not self.leads():
             raise NotLeader("This master does not lead. Ask the other masters for the leader.")
@@ -244,6 +255,8 @@ class BlockMaster:
     def state_replaced(self) -> None:
         """Check all blocks again, since a snapshot has replaced the journaled state without reporting deletions."""
         self._is_state_replaced = True
+        for worker_id in list(self.registry.parked):
+            self.registry.drop_parked(worker_id)
 
     # --- taking workers out of service -------------------------------------------------------------------------------
 

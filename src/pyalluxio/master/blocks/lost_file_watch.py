@@ -4,6 +4,7 @@ Most blocks that lose their last location were simply evicted, and their files a
 needs the inode, and there may be millions, so each file is examined only when something happens to it:
 
     a new leader             reads the files that are not persisted, once; the journal does not record locations
+    a worker stops           the same: its locations are parked, and none of its blocks is visited
     a block loses its last location                          -> its file is examined
     a worker falls silent, or is heard again                 -> the files of its blocks are examined
     a commit changes a file that has missing blocks          -> it is examined again: it may be persisted or deleted
@@ -87,18 +88,12 @@ class LostFileWatch:
             while not self._blocks.safe_mode.is_settled(self._blocks.clock.now_ms()):  # noqa: ASYNC110 - a time passes
                 await asyncio.sleep(INTERVAL_S)
             locations.files_with_losses = self._to_examine
-            start: int | None = 0
-            while start is not None:
-                began_s = time.monotonic()
-                with self._store.read() as tx:
-                    inodes, start = tx.unpersisted_inodes(start, PAGE)
-                    for inode in inodes:
-                        self._examine(tx, inode.id, inode)
-                for inode in inodes:
-                    if inode.is_incomplete:
-                        self.on_incomplete(inode.id)
-                await _rest(began_s)
+            parking_count = self._blocks.registry.parking_count
+            await self._examine_unpersisted(is_first=True)
             while True:
+                if parking_count != self._blocks.registry.parking_count:
+                    parking_count = self._blocks.registry.parking_count
+                    await self._examine_unpersisted(is_first=False)
                 await self._notice_silence()
                 await self._examine_all(self._to_examine)
                 undecided, self._undecided = self._undecided, BlockIds()
@@ -108,6 +103,19 @@ class LostFileWatch:
             locations.files_with_losses, self._silent = None, set()
             for ids in (locations.missing, self._to_examine, self._being_written, self._undecided, self.lost_versions):
                 ids.clear()
+
+    async def _examine_unpersisted(self, *, is_first: bool) -> None:
+        start: int | None = 0
+        while start is not None:
+            began_s = time.monotonic()
+            with self._store.read() as tx:
+                inodes, start = tx.unpersisted_inodes(start, PAGE)
+                for inode in inodes:
+                    self._examine(tx, inode.id, inode)
+            for inode in inodes:
+                if is_first and inode.is_incomplete:
+                    self.on_incomplete(inode.id)
+            await _rest(began_s)
 
     async def _notice_silence(self) -> None:
         registry, earlier = self._blocks.registry, self._silent

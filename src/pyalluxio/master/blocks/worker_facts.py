@@ -63,6 +63,7 @@ class RegisterFacts(Struct, frozen=True):
 
     `configuration` is ((property, source, value), …), for the comparison of configurations. `report_session` and
     `report_number` are those of the registration, which later reports continue; 0 for official workers.
+    `kept_digests` are (count, marks) of the blocks that it has kept from a clean stop.
     """
 
     storage_tiers: tuple[str, ...]
@@ -77,6 +78,7 @@ class RegisterFacts(Struct, frozen=True):
     report_number: int = 0
     run: int = 0
     holds_leases: bool = False
+    kept_digests: Mapping[str, tuple[int, int]] = field(default_factory=dict)
 
 
 class DirectorySpace(Struct, frozen=True):
@@ -114,6 +116,21 @@ class Heartbeat(Struct, frozen=True):
     continues: bool = False
     directories: Sequence[DirectorySpace] = ()
     partial: Sequence[tuple[int, str, int]] = ()
+
+
+class ParkedBlocks(Struct, frozen=True):
+    """The fields of a `Worker` when it announced its stop."""
+
+    locations: dict[tuple[str, str], Location]
+    block_ids: array[int]
+
+    def match(self, digests: Mapping[str, tuple[int, int]]) -> bool:
+        """Return whether these are the blocks with a count and marks on each tier."""
+        rest = dict(digests)
+        for location in self.locations.values():
+            count, marks = rest.get(location.tier_alias, (0, 0))
+            rest[location.tier_alias] = count - location.count, marks ^ location.marks
+        return rest.keys() == digests.keys() and set(rest.values()) == {(0, 0)}
 
 
 class Worker(Struct, eq=False):
@@ -181,3 +198,4 @@ class Registration(Struct, eq=False):
     worker: Worker
     facts: RegisterFacts
     earlier_ids: array[int]
+    has_parked_blocks: bool = False  # so the worker need not list them

@@ -18,6 +18,9 @@ Rule 4: the cost of a call grows with the blocks passed to it, not with those of
 
 A registration replaces what a worker was known to have. Blocks reported during it go to new `Location` objects; at the
 end, the earlier ones are dropped, and with them all blocks that were not reported again.
+
+A worker that announces its stop usually returns with the same blocks, and dropping and adding millions takes minutes.
+So its locations are *parked* for the worker timeout. A registration with their count and marks shows them again.
 """
 
 from __future__ import annotations
@@ -40,6 +43,7 @@ from pyalluxio.master.blocks.worker_facts import (
     Command,
     CommandKind,
     Heartbeat,
+    ParkedBlocks,
     RegisterFacts,
     Registration,
     Worker,
@@ -81,6 +85,8 @@ class WorkerRegistry:
         self.blocks = BlockLocations(self.unknown)
         self.partial = PartialBlocks()
         self.changes = WorkerChanges()
+        self.parked: dict[WorkerId, ParkedBlocks] = {}
+        self.parking_count = 0  # how often locations were parked
         self._worker_timeout_ms = worker_timeout_ms
         self._deletion_timeout_ms = lost_worker_deletion_timeout_ms
         self._workers: dict[WorkerId, Worker] = {}
@@ -239,6 +245,15 @@ class WorkerRegistry:
         worker.earlier_locations = worker.all_locations
         worker.locations = {}
         worker.block_ids = array("q")
+        if (parked := self.parked.get(worker.id)) is not None and parked.match(facts.kept_digests):
+            del self.parked[worker.id]
+            self.blocks.hide(parked.locations.values(), LocationState.PENDING)
+            worker.locations, worker.block_ids, registration.has_parked_blocks = (
+                parked.locations,
+                parked.block_ids,
+                True,
+            )
+        self.drop_parked(worker.id)
         worker.registration = registration
         worker.committed_meanwhile = None
         self.blocks.version += self.partial.drop_worker(worker.id)
@@ -269,6 +284,13 @@ class WorkerRegistry:
                 worker.reports.reported(block_id)
         self.unknown.watch(unknown, now_ms)
         worker.last_contact_ms = now_ms
+
+    def find_missing(self, registration: Registration, count_max: int) -> Iterator[None]:
+        """Stop counting the parked blocks of a registration as missing; yields after each `count_max` ids."""
+        missing = self.blocks.missing.changing()
+        while some := list(islice(missing, count_max)):
+            self.blocks.no_longer_lost([each for each in some if self.blocks.holds(registration.worker.id, each)])
+            yield
 
     def register_partial(self, registration: Registration, partial: Sequence[tuple[int, str, int]]) -> None:
         """Add partial blocks to a registration; otherwise as `register_blocks`."""
@@ -370,6 +392,7 @@ class WorkerRegistry:
         if report.leaving:
             # One from an earlier process may arrive after its successor has registered.
             if worker is not None and numbering is not None and numbering.session == worker.reports.session:
+                self._park(worker)
                 self.leave(worker)
             return Command(CommandKind.NOTHING)
         known = self._reporting(worker, report)
@@ -547,7 +570,8 @@ class WorkerRegistry:
     def delete_blocks(self, block_ids: Sequence[int], now_ms: int, held: Container[int] = ()) -> None:
         """Remove blocks that the master has deleted from all workers, except the `held` ones; none counts as lost."""
         self.free_blocks(block_id for block_id in block_ids if block_id not in held)
-        self.unknown.watch((block_id for block_id in block_ids if self.blocks.workers_of(block_id)), now_ms)
+        stored = (each for each in block_ids if self.blocks.workers_of(each) or self.blocks.is_parked(each))
+        self.unknown.watch(stored, now_ms)
         self.blocks.no_longer_lost(block_ids)
 
     # --- coming and going --------------------------------------------------------------------------------------------
@@ -557,6 +581,8 @@ class WorkerRegistry:
         lost: list[Worker] = []
         for worker in list(self._workers.values()):
             silent_ms = now_ms - worker.last_contact_ms
+            if silent_ms > self._worker_timeout_ms:
+                self.drop_parked(worker.id)
             if worker.contact is WorkerState.LIVE:
                 if silent_ms > self._worker_timeout_ms:
                     self.leave(worker)
@@ -664,6 +690,18 @@ class WorkerRegistry:
         worker.to_remove.clear()
         self._take_blocks(worker)
 
+    def _park(self, worker: Worker) -> None:
+        if worker.state is WorkerState.LIVE and worker.registration is None and not worker.earlier_locations:
+            self.parked[worker.id] = ParkedBlocks(worker.locations, worker.block_ids)
+            self.parking_count += 1
+            self.blocks.hide(worker.locations.values(), LocationState.PARKED)
+            worker.locations, worker.block_ids = {}, array("q")
+
+    def drop_parked(self, worker_id: WorkerId) -> None:
+        """Give up the locations that a stopped worker has left, if any."""
+        if (parked := self.parked.pop(worker_id, None)) is not None:
+            self.blocks.drop(parked.locations.values(), parked.block_ids)
+
     def _take_blocks(self, worker: Worker) -> None:
         self.blocks.drop(worker.all_locations, worker.block_ids)
         self.blocks.version += self.partial.drop_worker(worker.id)
@@ -673,6 +711,7 @@ class WorkerRegistry:
 
     def _forget(self, worker: Worker) -> None:
         self.leave(worker)
+        self.drop_parked(worker.id)
         self._workers.pop(worker.id, None)
         if self._by_address.get(worker.address.key) is worker:
             del self._by_address[worker.address.key]

@@ -31,6 +31,7 @@ from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.forget_unused import forgettable_path
 from pyalluxio.master.ops.step_budget import StepBudget
+from pyalluxio.master.state import inode_tree
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, LOADED, SYNC_POINTS
 
 log = logging.getLogger(__name__)
@@ -61,7 +62,10 @@ class Forgetting:
         holds: Holds,
         recalls: Recalls,
         job_paths: Callable[[], Iterable[str]],
+        is_parked: Callable[[int], bool],
     ) -> None:
+        """is_parked  returns whether a block is on a worker that is restarting"""
+        self._is_parked = is_parked
         self._master = master
         self._metadata = metadata
         self._holds = holds
@@ -158,7 +162,12 @@ class Forgetting:
         if self._used.is_waiting(inode_id):
             return None  # its turn comes later
         storages = self._master.under_storages
-        return forgettable_path(context, inode_id, lambda mount_id: storages.of_mount(mount_id).is_object_store)
+        path = forgettable_path(context, inode_id, lambda mount_id: storages.of_mount(mount_id).is_object_store)
+        return (
+            None
+            if path is None or any(map(self._is_parked, inode_tree.inode(context.tx, inode_id).block_ids))
+            else path
+        )
 
     async def _forget(self, candidates: list[int], *, were_recalled: bool) -> None:
         rest, parts = candidates[::-1], list[dict[int, str]]()

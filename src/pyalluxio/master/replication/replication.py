@@ -213,7 +213,8 @@ class Replication:
         self._sites = {
             worker.id: _site(worker, self._coming[worker.id]) for worker in answering if worker.removal is None
         }
-        self._lost_ids += [ids for key, ids in self._ids_of.items() if key not in self._sites and ids]
+        expected = self._sites.keys() | registry.parked.keys()  # the look at all files covers a worker that restarts
+        self._lost_ids += [ids for key, ids in self._ids_of.items() if key not in expected and ids]
         self._ids_of = {key: self._workers[key].block_ids for key in self._sites}
         seen = frozenset((key, self._workers[key].registration_count) for key in self._sites)
         if seen != self._seen:

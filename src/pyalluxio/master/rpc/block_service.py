@@ -311,7 +311,7 @@ class BlockMasterWorkerService:
     async def register_worker_stream(
         self, requests: AsyncIterator[pb.RegisterWorkerPRequest], call: Call
     ) -> AsyncIterator[pb.RegisterWorkerPResponse]:
-        """Register a worker message by message; each gets an empty reply, and the end of the stream completes it."""
+        """Register a worker message by message; each gets a reply, and the end of the stream completes it."""
         registration: Registration | None = None
         complete = False
         try:
@@ -322,8 +322,11 @@ class BlockMasterWorkerService:
                             f"The first registration message of worker {request.workerId} has no storage tiers."
                         )
                     registration = self._begin(request)
+                    if registration.has_parked_blocks:
+                        for _ in self._blocks.registry.find_missing(registration, SLICE_COUNT):
+                            await asyncio.sleep(0)
                 await self._take_blocks(registration, request)
-                yield pb.RegisterWorkerPResponse()
+                yield pb.RegisterWorkerPResponse(knowsBlocks=registration.has_parked_blocks or None)
             if registration is None:
                 raise InvalidArgument("The registration stream ended without a message.")
             self._finish(registration)
@@ -357,6 +360,8 @@ class BlockMasterWorkerService:
             return response
         response.leads, response.term = leads, self._blocks.term()
         response.workerCount = self._blocks.registry.worker_count
+        if pace_ms := self._blocks.heartbeat_pace_ms():
+            response.paceMs = pace_ms
         if leads:
             response.mastersVersion = self._masters_version()
         worker = self._blocks.registry.worker(request.workerId)
@@ -477,6 +482,7 @@ class BlockMasterWorkerService:
             report_number=request.reportNumber,
             run=request.run,
             holds_leases=request.holdsLeases and self._blocks.options.grants_read_leases,
+            kept_digests=_digests(request),
         )
         return self._blocks.registry.begin_registration(request.workerId, facts, self._blocks.clock.now_ms())
 
@@ -503,11 +509,12 @@ class BlockMasterWorkerService:
         worker = self._blocks.registry.finish_registration(registration, self._blocks.clock.now_ms())
         self._blocks.leases.release(worker.id)
         log.info(
-            "Worker %s:%d registered with %d blocks, %d bytes.",
+            "Worker %s:%d registered with %d blocks, %d bytes%s.",
             worker.address.host,
             worker.address.rpc_port,
             worker.block_count,
             worker.capacity_bytes,
+            "; they are those of its last stop" if registration.has_parked_blocks else "",
         )
 
     async def _next(self, requests: AsyncIterator[pb.RegisterWorkerPRequest]) -> pb.RegisterWorkerPRequest | None:
@@ -642,8 +649,11 @@ def _numbering(request: pb.BlockHeartbeatPRequest) -> Numbering | None:
     """Return the number of a report; None for one of an official worker."""
     if not request.HasField("reportNumber"):
         return None
-    digests = zip(request.digestTiers, zip(request.blockCounts, request.blockMarks, strict=False), strict=False)
-    return Numbering(request.reportSession, request.reportNumber, request.acknowledgedReport, dict(digests))
+    return Numbering(request.reportSession, request.reportNumber, request.acknowledgedReport, _digests(request))
+
+
+def _digests(request: pb.BlockHeartbeatPRequest | pb.RegisterWorkerPRequest) -> dict[str, tuple[int, int]]:
+    return dict(zip(request.digestTiers, zip(request.blockCounts, request.blockMarks, strict=False), strict=False))
 
 
 def _gained(reports: ReportOrder, metrics: Iterable[Any]) -> list[Any]:

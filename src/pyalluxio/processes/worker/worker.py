@@ -580,6 +580,7 @@ def _report_settings(conf: Configuration, *, holds_leases: bool = False) -> Repo
         register_deadline_s=conf.duration_ms("alluxio.worker.register.stream.deadline") / 1000,
         asks_for_lease=conf.boolean("alluxio.worker.register.lease.enabled"),
         holds_leases=holds_leases,
+        follows_pace=not conf.is_set_by_user("alluxio.worker.block.heartbeat.interval"),
         build_version=conf.text("alluxio.version"),
     )
 

@@ -399,7 +399,7 @@ class BlockHeartbeatPRequest(_message.Message):
     def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., removedBlockIds: _Optional[_Iterable[int]] = ..., addedBlocksOnTiers: _Optional[_Mapping[str, TierList]] = ..., options: _Optional[_Union[BlockHeartbeatPOptions, _Mapping]] = ..., lostStorage: _Optional[_Mapping[str, StorageList]] = ..., addedBlocks: _Optional[_Iterable[_Union[LocationBlockIdListEntry, _Mapping]]] = ..., reportSession: _Optional[int] = ..., reportNumber: _Optional[int] = ..., acknowledgedReport: _Optional[int] = ..., digestTiers: _Optional[_Iterable[str]] = ..., blockCounts: _Optional[_Iterable[int]] = ..., blockMarks: _Optional[_Iterable[int]] = ..., leaving: _Optional[bool] = ..., activeStreams: _Optional[int] = ..., directories: _Optional[_Iterable[_Union[_problems_pb2.DirectorySpace, _Mapping]]] = ..., partialBlockIds: _Optional[_Iterable[int]] = ..., partialBytes: _Optional[_Iterable[int]] = ..., partialTiers: _Optional[_Iterable[str]] = ..., reads: _Optional[_Union[_cache_use_pb2.ReadBatch, _Mapping]] = ...) -> None: ...
 
 class BlockHeartbeatPResponse(_message.Message):
-    __slots__ = ("command", "acknowledgedReport", "leads", "term", "onlyHere", "mastersVersion", "workerCount")
+    __slots__ = ("command", "acknowledgedReport", "leads", "term", "onlyHere", "mastersVersion", "workerCount", "paceMs")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGEDREPORT_FIELD_NUMBER: _ClassVar[int]
     LEADS_FIELD_NUMBER: _ClassVar[int]
@@ -407,6 +407,7 @@ class BlockHeartbeatPResponse(_message.Message):
     ONLYHERE_FIELD_NUMBER: _ClassVar[int]
     MASTERSVERSION_FIELD_NUMBER: _ClassVar[int]
     WORKERCOUNT_FIELD_NUMBER: _ClassVar[int]
+    PACEMS_FIELD_NUMBER: _ClassVar[int]
     command: _common_pb2.Command
     acknowledgedReport: int
     leads: bool
@@ -414,7 +415,8 @@ class BlockHeartbeatPResponse(_message.Message):
     onlyHere: int
     mastersVersion: int
     workerCount: int
-    def __init__(self, command: _Optional[_Union[_common_pb2.Command, _Mapping]] = ..., acknowledgedReport: _Optional[int] = ..., leads: _Optional[bool] = ..., term: _Optional[int] = ..., onlyHere: _Optional[int] = ..., mastersVersion: _Optional[int] = ..., workerCount: _Optional[int] = ...) -> None: ...
+    paceMs: int
+    def __init__(self, command: _Optional[_Union[_common_pb2.Command, _Mapping]] = ..., acknowledgedReport: _Optional[int] = ..., leads: _Optional[bool] = ..., term: _Optional[int] = ..., onlyHere: _Optional[int] = ..., mastersVersion: _Optional[int] = ..., workerCount: _Optional[int] = ..., paceMs: _Optional[int] = ...) -> None: ...
 
 class CommitBlockPResponse(_message.Message):
     __slots__ = ("tookMoreBlocks", "mayGrowFiles", "takenOtherIds")
@@ -549,7 +551,7 @@ class RegisterWorkerPOptions(_message.Message):
     def __init__(self, configs: _Optional[_Iterable[_Union[_common_pb2.ConfigProperty, _Mapping]]] = ..., buildVersion: _Optional[_Union[_common_pb2.BuildVersion, _Mapping]] = ..., numVCpu: _Optional[int] = ...) -> None: ...
 
 class RegisterWorkerPRequest(_message.Message):
-    __slots__ = ("workerId", "storageTiers", "totalBytesOnTiers", "usedBytesOnTiers", "currentBlocksOnTiers", "options", "lostStorage", "currentBlocks", "reportSession", "reportNumber", "run", "holdsLeases", "partialBlockIds", "partialBytes", "partialTiers")
+    __slots__ = ("workerId", "storageTiers", "totalBytesOnTiers", "usedBytesOnTiers", "currentBlocksOnTiers", "options", "lostStorage", "currentBlocks", "reportSession", "reportNumber", "run", "holdsLeases", "partialBlockIds", "partialBytes", "partialTiers", "digestTiers", "blockCounts", "blockMarks")
     class TotalBytesOnTiersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -593,6 +595,9 @@ class RegisterWorkerPRequest(_message.Message):
     PARTIALBLOCKIDS_FIELD_NUMBER: _ClassVar[int]
     PARTIALBYTES_FIELD_NUMBER: _ClassVar[int]
     PARTIALTIERS_FIELD_NUMBER: _ClassVar[int]
+    DIGESTTIERS_FIELD_NUMBER: _ClassVar[int]
+    BLOCKCOUNTS_FIELD_NUMBER: _ClassVar[int]
+    BLOCKMARKS_FIELD_NUMBER: _ClassVar[int]
     workerId: int
     storageTiers: _containers.RepeatedScalarFieldContainer[str]
     totalBytesOnTiers: _containers.ScalarMap[str, int]
@@ -608,8 +613,13 @@ class RegisterWorkerPRequest(_message.Message):
     partialBlockIds: _containers.RepeatedScalarFieldContainer[int]
     partialBytes: _containers.RepeatedScalarFieldContainer[int]
     partialTiers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, workerId: _Optional[int] = ..., storageTiers: _Optional[_Iterable[str]] = ..., totalBytesOnTiers: _Optional[_Mapping[str, int]] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., currentBlocksOnTiers: _Optional[_Mapping[str, TierList]] = ..., options: _Optional[_Union[RegisterWorkerPOptions, _Mapping]] = ..., lostStorage: _Optional[_Mapping[str, StorageList]] = ..., currentBlocks: _Optional[_Iterable[_Union[LocationBlockIdListEntry, _Mapping]]] = ..., reportSession: _Optional[int] = ..., reportNumber: _Optional[int] = ..., run: _Optional[int] = ..., holdsLeases: _Optional[bool] = ..., partialBlockIds: _Optional[_Iterable[int]] = ..., partialBytes: _Optional[_Iterable[int]] = ..., partialTiers: _Optional[_Iterable[str]] = ...) -> None: ...
+    digestTiers: _containers.RepeatedScalarFieldContainer[str]
+    blockCounts: _containers.RepeatedScalarFieldContainer[int]
+    blockMarks: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, workerId: _Optional[int] = ..., storageTiers: _Optional[_Iterable[str]] = ..., totalBytesOnTiers: _Optional[_Mapping[str, int]] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., currentBlocksOnTiers: _Optional[_Mapping[str, TierList]] = ..., options: _Optional[_Union[RegisterWorkerPOptions, _Mapping]] = ..., lostStorage: _Optional[_Mapping[str, StorageList]] = ..., currentBlocks: _Optional[_Iterable[_Union[LocationBlockIdListEntry, _Mapping]]] = ..., reportSession: _Optional[int] = ..., reportNumber: _Optional[int] = ..., run: _Optional[int] = ..., holdsLeases: _Optional[bool] = ..., partialBlockIds: _Optional[_Iterable[int]] = ..., partialBytes: _Optional[_Iterable[int]] = ..., partialTiers: _Optional[_Iterable[str]] = ..., digestTiers: _Optional[_Iterable[str]] = ..., blockCounts: _Optional[_Iterable[int]] = ..., blockMarks: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class RegisterWorkerPResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("knowsBlocks",)
+    KNOWSBLOCKS_FIELD_NUMBER: _ClassVar[int]
+    knowsBlocks: bool
+    def __init__(self, knowsBlocks: _Optional[bool] = ...) -> None: ...

@@ -106,13 +106,13 @@ class FoundPartial(NamedTuple):
     held_bytes: int
 
 
-Stamp = tuple[int, int]
+Stamp = tuple[str, int, int]
 
 
 def stamp_of(directory: str) -> Stamp:
     """Return what changes whenever a directory gains or loses a name, and cannot be set back."""
     status = os.stat(directory)
-    return status.st_ino, status.st_ctime_ns
+    return directory, status.st_ino, status.st_ctime_ns
 
 
 class Known(NamedTuple):

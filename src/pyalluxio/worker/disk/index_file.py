@@ -28,7 +28,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.saved_folder import INDEX, SEAL, SavedFolder
 from pyalluxio.worker.disk.startup import Saved
 from pyalluxio.worker.disk.tier_config import TierDirectory
-from pyalluxio.worker.store import BlockStore, saved_policy, saved_store
+from pyalluxio.worker.store import BlockStore, Location, saved_policy, saved_store
 
 log = logging.getLogger(__name__)
 
@@ -56,10 +56,10 @@ async def load(directories: Sequence[TierDirectory], *, is_lru: bool = False) ->
     return Saved(new_store())
 
 
-def _read(directory: TierDirectory) -> tuple[bytes, dict[str, Stamp], str]:
+def _read(directory: TierDirectory) -> tuple[bytes, dict[Location, Stamp], str]:
     folder, stamps = SavedFolder(directory.path), {}
     with suppress(OSError, DataLoss, DecodeError):  # as after a crash
-        stamps = msgpack.decode(b"".join(folder.chunks(SEAL, once=True)), type=dict[str, Stamp])
+        stamps = msgpack.decode(b"".join(folder.chunks(SEAL, once=True)), type=dict[Location, Stamp])
     return b"".join(folder.chunks(INDEX)), stamps, Identity([directory]).cluster_id
 
 
@@ -119,9 +119,9 @@ class IndexFile:
             return False
         return True
 
-    async def _stamps(self) -> dict[str, Stamp]:
-        disks = [disk for disk in map(self._blocks.disk, self._blocks.store.locations) if disk.is_usable]
-        return {disk.path: await disk.after_changes(stamp_of, disk.path) for disk in disks}
+    async def _stamps(self) -> dict[Location, Stamp]:
+        disks = {where: self._blocks.disk(where) for where in self._blocks.store.usable_locations}
+        return {where: await disk.after_changes(stamp_of, disk.path) for where, disk in disks.items()}
 
     async def _write(self, disk: Disk, folder: SavedFolder) -> None:
         pending = bytearray()
@@ -149,7 +149,7 @@ class IndexFile:
                 log.warning("Ignoring %s, so the cache learns anew which blocks to keep: %s", path, error)
 
 
-def _seal(folder: SavedFolder, stamps: dict[str, Stamp]) -> None:
+def _seal(folder: SavedFolder, stamps: dict[Location, Stamp]) -> None:
     folder.begin(SEAL)
     folder.append(SEAL, msgpack.encode(stamps))
     folder.publish(SEAL)

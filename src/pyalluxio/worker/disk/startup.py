@@ -35,13 +35,13 @@ class Saved(Struct):
     """What an earlier process has left.
 
     unchecked    see `LocalBlocks`
-    stamps       of the directories after a clean stop, by their paths
+    stamps       of the directories after a clean stop
     has_cluster  the store and the files name the same cluster. Official masters have no id, and reuse those of blocks
     """
 
     store: BlockStore
     unchecked: set[BlockId] = set()
-    stamps: dict[str, Stamp] = {}
+    stamps: dict[Location, Stamp] = {}
     has_cluster: bool = False
 
 
@@ -58,7 +58,7 @@ def open_directories(saved: Saved, files: BlockFiles) -> Opened:
     store, opened = saved.store, Opened()
     may_defer = saved.has_cluster and store.block_count > EXAMINED_AT_ONCE_MAX
     known = {
-        where: Known(saved.stamps.get(files.directory(where)), partial(_can_wait, store, where) if may_defer else None)
+        where: Known(saved.stamps.get(where), partial(_can_wait, store, where) if may_defer else None)
         for where in store.locations
     }
     outcomes = files.open_all({each.location: each.capacity_bytes for each in store.directories}, known)

@@ -17,7 +17,7 @@ import os
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any
 
@@ -56,6 +56,7 @@ CHANGES_PER_REPORT_MAX = 2_500
 GOODBYE_TIMEOUT_S = 1.0
 _REFUSALS = frozenset({Status.UNIMPLEMENTED, Status.UNAUTHENTICATED, Status.PERMISSION_DENIED})
 
+Digests = dict[str, tuple[int, int]]  # see `BlockStore.digests`
 Identify = Callable[[ReportCalls], Awaitable[tuple[int, str]]]
 OnRole = Callable[[int, bool], bool]
 
@@ -74,6 +75,7 @@ class ReportSettings(Struct, frozen=True):
     # Lets masters distinguish a restarted worker from one that only registers again.
     run: int = field(default_factory=lambda: secrets.randbits(62) + 1)
     holds_leases: bool = False
+    follows_pace: bool = True  # a master may ask for a longer interval
 
 
 class MasterReporter:
@@ -111,6 +113,9 @@ class MasterReporter:
         self._clock = clock
         self._changes = blocks.store.open_change_log()
         self._partial_changes = blocks.store.open_change_log(of_partial=True)
+        # Of the blocks with which that log begins; a master may have parked their locations when this worker stopped.
+        self._kept_digests = blocks.store.digests() if blocks.is_as_saved else {}
+        self._pace_s = 0.0
         self._reported = metrics.open_reports()
         self._session = secrets.randbits(62) + 1
         self._number = 0
@@ -194,10 +199,15 @@ class MasterReporter:
         if self._settings.asks_for_lease:
             await self._wait_for_lease()
         # From here on, changes are collected for the first heartbeat; the registration contains everything before.
-        self._changes.reset()
+        kept_digests, self._kept_digests = {} if self._changes.has_overflowed else self._kept_digests, {}
+        if not kept_digests:
+            self._changes.reset()
         self._partial_changes.reset()
         self._number += 1
-        await self._master.register(self._registration(), self._settings.register_deadline_s)
+        replies: list[pb.RegisterWorkerPResponse] = []
+        await self._master.register(
+            self._registration(kept_digests, replies), self._settings.register_deadline_s, replies
+        )
         self._identity.keep(self.worker_id, cluster_id, self._blocks.post_to)
         self._registered.set()
         self.registration_count += 1
@@ -218,8 +228,8 @@ class MasterReporter:
             log.info("%s has no free registration lease; asking again", self.name)
             await retry.wait()
 
-    def _registration(self) -> Iterator[Any]:
-        """Return the messages; each block id is in one of them."""
+    def _registration(self, kept_digests: Digests, replies: list[pb.RegisterWorkerPResponse]) -> Iterator[Any]:
+        """Return the messages; each block id is in one of them, unless the master knows the kept blocks."""
         store = self._blocks.store
         # Changes while they are sent are in the change log.
         batches = _batches(store.parts(), min(self._settings.blocks_per_message_max, BLOCKS_PER_MESSAGE_MAX))
@@ -237,14 +247,15 @@ class MasterReporter:
                 ),
                 numVCpu=os.cpu_count() or 1,
             ),
-            currentBlocks=next(batches, []),
+            currentBlocks=[] if kept_digests else next(batches, []),
             reportSession=self._session,
             reportNumber=self._number,
             run=self._settings.run,
             holdsLeases=self._settings.holds_leases or None,
+            **_digest_fields(kept_digests),
         )
         yield first
-        for batch in batches:
+        for batch in () if kept_digests and replies[0].knowsBlocks else batches:
             yield pb.RegisterWorkerPRequest(workerId=self.worker_id, currentBlocks=batch)
         if store.partial_count:
             parts = store.parts(with_partial=True)
@@ -276,8 +287,7 @@ class MasterReporter:
                 self._soon = None
             self._began_s = self._clock()
             try:
-                if await self._beat():
-                    pause_s = 0.0
+                pause_s = 0.0 if await self._beat() else max(pause_s, self._pace_s)
                 if self.last_error is not None:
                     log.info("%s answers again", self.name)
                 self.last_error = None
@@ -311,6 +321,12 @@ class MasterReporter:
         """Notify the master that this worker is stopping, so that clients are no longer sent here."""
         if not (self.is_registered and self._is_numbering):
             return
+        await self._orders.close()
+        with suppress(AlluxioError, TimeoutError):  # the master then needs all blocks of the next process
+            async with asyncio.timeout(GOODBYE_TIMEOUT_S):
+                while changed := self._changes.take(CHANGES_PER_REPORT_MAX):
+                    self._number += 1
+                    await self._master.heartbeat(self._report(changed, set(), {}), GOODBYE_TIMEOUT_S)
         self._number += 1
         request = pb.BlockHeartbeatPRequest(
             workerId=self.worker_id, reportSession=self._session, reportNumber=self._number, leaving=True
@@ -354,6 +370,7 @@ class MasterReporter:
         is_numbering = self._is_numbering = answer.HasField("term")
         self._is_in_step = not is_numbering
         self.worker_count = answer.workerCount
+        self._pace_s = answer.paceMs / 1000 if self._settings.follows_pace else 0.0
         self._reported.rows_max = pace.share(pace.READ_ROWS, self.worker_count)
         if is_numbering and answer.acknowledgedReport != number:
             self._changes.restore(changed)
@@ -400,9 +417,7 @@ class MasterReporter:
             reportSession=self._session,
             reportNumber=self._number,
             acknowledgedReport=self._acknowledged,
-            digestTiers=list(digests),
-            blockCounts=[count for count, _ in digests.values()],
-            blockMarks=[marks for _, marks in digests.values()],
+            **_digest_fields(digests),
             activeStreams=self._metrics.active_reads + self._metrics.active_writes,
             reads=self._reported.read_batch(),
             directories=[
@@ -447,6 +462,14 @@ class MasterReporter:
                 free(block_id for block_id in command.data if block_id not in self._changes)
         elif kind not in (common_pb2.Nothing, common_pb2.Delete, common_pb2.Decommissioned):
             log.error("%s sent an unknown command: %s", self.name, kind)
+
+
+def _digest_fields(digests: Digests) -> dict[str, Any]:
+    return {
+        "digestTiers": list(digests),
+        "blockCounts": [count for count, _ in digests.values()],
+        "blockMarks": [marks for _, marks in digests.values()],
+    }
 
 
 def _entry(place: tuple[str, str], block_ids: list[BlockId] | list[int]) -> Any:

@@ -49,15 +49,18 @@ class ReportCalls(ABC):
         reply = await self.once(method(BLOCKS, "RequestRegisterLease"), request, timeout_s)
         return bool(reply.allowed)
 
-    async def register(self, messages: Iterable[Any], deadline_s: float) -> None:
-        """Register by a stream: one message, one acknowledgement, and so on."""
+    async def register(
+        self, messages: Iterable[Any], deadline_s: float, replies: list[pb.RegisterWorkerPResponse]
+    ) -> None:
+        """Register by a stream. The reply to each message is added to `replies` before the next one is taken."""
         stream = await self.open_stream(method(BLOCKS, "RegisterWorkerStream"), deadline_s)
         try:
             for message in messages:
                 await stream.write(message)
                 async with asyncio.timeout(REGISTER_ACKNOWLEDGED_TIMEOUT_S):
-                    if await stream.read() is None:
+                    if (reply := await stream.read()) is None:
                         raise Unavailable("The master ended the registration before all blocks were reported.")
+                replies.append(reply)
             await stream.done_writing()
             while await stream.read() is not None:
                 pass

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio.errors import Aborted, Internal, WorkerNotFound
+from pyalluxio.ids import WorkerId, block_marks
 from pyalluxio.master.blocks.block_locations import LocationState
 from pyalluxio.master.blocks.removals import Removal
 from pyalluxio.master.blocks.report_order import Numbering
@@ -460,3 +461,38 @@ def test_a_dropped_place_is_marked_once_for_all_its_blocks() -> None:
     assert location.count == 10
     assert workers.purge(4) == 6
     assert location.count == 6
+
+
+def returned(workers: WorkerRegistry, worker_id: WorkerId, blocks: tuple[int, ...]) -> bool:
+    """Register a worker by the digest of its blocks; return whether that was enough."""
+    facts = replace(MEM, kept_digests={"MEM": (len(blocks), block_marks(blocks))})
+    registration = workers.begin_registration(worker_id, facts, 0)
+    list(workers.find_missing(registration, 1))
+    workers.finish_registration(registration, 0)
+    return registration.has_parked_blocks
+
+
+def test_a_worker_returns_to_its_parked_locations() -> None:
+    """Each restart would cost two passes over all its blocks; a deleted one would stay, or a file count as missing."""
+    workers, moved = registry(), list[int]()
+    worker_id = numbered(workers, 7, blocks=(1, 2, 3))
+    workers.blocks.on_moved = moved.extend
+    workers.heartbeat(worker_id, goodbye(7), 0)
+    sweep(workers)
+    assert not (workers.blocks.of(1) or workers.blocks.workers_of(1) or workers.blocks.lost)
+    workers.blocks.missing.update((1, 9))
+    workers.delete_blocks([3], 0)
+    assert returned(workers, worker_id, (1, 2, 3))
+    assert workers.blocks.of(1) and not moved
+    assert list(workers.blocks.missing) == [9] and 3 in workers.unknown
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_parked_locations_are_dropped_unless_they_are_right(returns: bool) -> None:
+    """Clients would be sent to a block that is gone, and its loss would never be noticed."""
+    workers = registry()
+    worker_id = numbered(workers, 7, blocks=(1, 2))
+    workers.heartbeat(worker_id, goodbye(7), 0)
+    assert not (returned(workers, worker_id, (1, 3)) if returns else workers.detect_lost(300_001))
+    sweep(workers)
+    assert set(workers.blocks.lost) == {1, 2} and not len(workers.blocks)
