@@ -32,12 +32,17 @@ BUGS = {
     "vacant files stand for subfolders": ("upwards(path) if is_folder else scopes_of(path)", "scopes_of(path)"),
     "trees below a folder are not recalled": ("upwards(path) + below", "upwards(path)"),
     "filter is cleared too soon": ("if not self.trees:", "if not trees:"),
-    "new leader takes trees for closed": ("dict.fromkeys(self.holders_of)", "{}"),
-    "survey outlives a change": ("self.surveyed.difference_update(tops)", "pass"),
-    "open tree without a journaled lease": (" and self.covers(holder, top)", ""),
-    "trees below a folder stay open": ("tops += sorted(", "sorted("),
-    "tree counts as closed before the acknowledgement": ("self._open[top] = recall", "pass"),
-    "new survey forgets open trees": ("if recall is None or recall.waiting", "if recall and recall.waiting"),
+    "new leader knows of no tickets": ("dict.fromkeys(self.holders_of)", "{}"),
+    "unknown tickets below a folder stay": ("tops += sorted(", "sorted("),
+    "unknown tickets end before the acknowledgement": ("self._unknown[top] = recall", "pass"),
+    "leased ticket without a journaled lease": ("now_s, self.covers(holder, path))", "now_s, True)"),
+    "ticket during the commit": ("self._touched = touched", "pass"),
+    "second ticket hides the first": ("if path in self.tickets or ", "if "),
+    "tickets below a folder stay": ("if each.startswith(inside)", "if False"),
+    "recall of a ticket is not awaited": ("return ticket.recall", "return None"),
+    "leader forgets a ticket too soon": ("issued_s + RETURNED_WITHIN_S", "issued_s + 1"),
+    "ticket outlives its recall": (" and ticket.number >= oldest.number", ""),
+    "ticket outlives its holder and leader": ("ticket[:2] == oldest[:2] and ", ""),
     "clocks run alike": (" * CLOCK_RATE_MIN", ""),
     "table outlives its holder": ("is_other_table or ", ""),
     "table outlives the settings": (" or renewal.settings != last.settings", ""),
@@ -56,7 +61,7 @@ BUGS = {
 def test_faults_never_cause_an_old_answer_or_a_long_wait() -> None:
     """A reader would get a file that was replaced or closed to it, or writers would hang."""
     counts = sum((World(seed).run() for seed in range(SEEDS)), Counter[str]())
-    assert all(counts[name] > SEEDS for name in ("answers", "commits", "expiries", "leaders", "open trees")), counts
+    assert all(counts[name] > SEEDS for name in ("answers", "commits", "expiries", "leaders", "tickets")), counts
     assert counts["saved answers"] > SEEDS, counts
 
 
@@ -77,4 +82,4 @@ def test_planted_bug_is_found(bug: str) -> None:
     for source in sources:
         exec(source.replace(right, wrong).replace(f"from {parking.__name__} ", "# "), names)
     with pytest.raises(AssertionError, match=r"old answer|waits too long"):
-        all(World(seed, names["Ledger"], names["Tenure"]).run() for seed in range(300))
+        all(World(seed, names).run() for seed in range(300))

@@ -178,11 +178,8 @@ ADDITIONS = {
         "needsObjectAttributes": 10120,
         "confirmsAbsence": 10012,
         "willRead": 10020,
-        "readsWhole": 10021,
-        "takesContent": 10022,
     },
     "alluxio.proto.dataserver.OpenUfsBlockOptions": {"contentHash": 10020},
-    "alluxio.grpc.file.GetStatusPResponse": {"lookedUpBlockId": 10020, "lookedUpAt": 10021, "lookedUpGrant": 10040},
     "alluxio.grpc.file.GetPinnedFileIdsPRequest": {
         "listId": 10001,
         "version": 10002,

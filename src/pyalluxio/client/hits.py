@@ -1,16 +1,17 @@
-"""Asks a worker for a path in place of the leader: one round trip brings a cached file's status and bytes.
+"""Asks a worker for a path in place of the leader: one round trip brings a file's status and bytes.
 
-The worker answers under a lease (`docs/internals/leases.md`), so its answer is the one that the leader would give.
+The worker answers a hit under a lease, and asks the leader for a miss (`docs/internals/leases.md`). So its answer is
+the one that the leader would give.
 
 Rule 1: the path's worker follows from a hash (`ownership.py`). A hot file is asked for at a worker that has the range,
         which saves the second round trip, and spreads its readers over its replicas.
-Rule 2: nothing here fails. After a miss, an error or a late reply, the caller asks the leader.
+Rule 2: nothing here fails. After a refusal, an error or a late reply, the caller asks the leader.
 Rule 3: no read waits for a worker that has failed here, or for a newer list of workers. Both are asked in the
         background, so that readers of cached files do not notice a fail-over.
 Rule 4: a reader beside a worker gets only small ranges, and only from that worker. Otherwise it opens the file, to read
         the blocks on its host itself.
 Rule 5: a request names its cluster, since a worker of another one may have taken the address of a listed worker.
-Rule 6: the path's worker may have to ask the bucket. It says so first, and the wait is then hedged as a cold read.
+Rule 6: the path's worker may have to ask the leader or the bucket. It says so first; that wait is hedged as cold.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import AbstractContextManager, suppress
 from functools import partial
@@ -28,6 +30,7 @@ from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo, file
 from pyalluxio.client.ownership import owner, slot_of
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, DeadlineExceeded
+from pyalluxio.hedging.policy import SAMPLES_MAX, STORAGE_AFTER_S
 from pyalluxio.wire.blocks.read_frames import (
     ASKS_STORAGE,
     CHECKS,
@@ -170,6 +173,7 @@ class Hits:
         self._kept: dict[str, _Status] = {}  # by path
         self._kept_bytes = 0
         self._failed: dict[WorkerAddress, float] = {}  # when each is tried again
+        self._unwatched_s: deque[float] = deque(maxlen=SAMPLES_MAX)  # of misses that were answered in time
         self._tasks: set[asyncio.Future[None]] = set()
         self._is_closed = False
 
@@ -227,7 +231,10 @@ class Hits:
             silent.hit_count += 1
             if link.marks & ASKS_STORAGE:
                 link.timeout_s, link.when_late = STORAGE_WAIT_S + TIMEOUT_S, partial(self._watch_cold, path, address)
+                link.late_s, began_s = STORAGE_AFTER_S, self._context.clock()
                 is_hit = await link.next_frame()
+                if (waited_s := self._context.clock() - began_s) < STORAGE_AFTER_S:
+                    self._unwatched_s.append(waited_s)
             if not is_hit:
                 return None
             if link.stamp != status.stamp:
@@ -335,7 +342,9 @@ class Hits:
 
     def _watch_cold(self, path: str, address: WorkerAddress) -> AbstractContextManager[object]:
         timeout_s, leaving = STORAGE_WAIT_S + TIMEOUT_S, self._context.silent.leaving
-        return leaving(path, address, timeout_s, "looked up", SMALL_BLOCK_BYTES_MAX, is_cold=True).after(LATE_S)
+        while self._unwatched_s:
+            self._context.silent.hedges.record("miss", self._unwatched_s.popleft())
+        return leaving(path, address, timeout_s, "miss", SMALL_BLOCK_BYTES_MAX, is_cold=True).after(STORAGE_AFTER_S)
 
     async def _link_to(self, route: _Route, path: str) -> ReadLink | None:
         """Return a link, after a login if necessary; None if the worker fails, or has failed before."""

@@ -205,7 +205,7 @@ class PathCalls:
         """Return the status of a path. Raises NotFound if it does not exist.
 
         confirm_absence  ask the bucket for a name that a young listing lacks, as an open does
-        will_read        the file is read next, so one request to its bucket may fetch both its status and its content
+        will_read        the file is read next, so its status comes with the right to read its blocks
         """
         path = self._path_to_read(path)
         wanted = options.get_status(
@@ -214,7 +214,7 @@ class PathCalls:
         if confirm_absence:
             wanted.confirmsAbsence = True
         if will_read:
-            wanted.willRead = self._context.reads_at_owners(path)
+            wanted.willRead = True
         async with self._naming_files_on_the_way(path):
             return await self._lookups.get_status(path, wanted)
 
@@ -224,13 +224,13 @@ class PathCalls:
         """Return a status whose `xattr` has the content type and user metadata that the file has in its bucket.
 
         The master requests them once for each version. With `with_tags` it requests them again, with the tags.
-        `will_read` is as for `get_status`.
+        `will_read` is as for `get_status`. `is_read_whole` has no effect; versions before 0.5 took it.
         """
         path = self._path_to_read(path)
         wanted = options.get_status(self._defaults_at(path))
         wanted.withObjectAttributes, wanted.withObjectTags = True, with_tags
         if will_read:
-            wanted.willRead, wanted.readsWhole = self._context.reads_at_owners(path), is_read_whole
+            wanted.willRead = True
         async with self._naming_files_on_the_way(path):
             return await self._master.get_status(path, wanted)
 
@@ -590,7 +590,7 @@ class PathCalls:
         """Drop cached copies of persisted files; `forced` unpins first."""
         path = self._path(path)
         if (cold_count := self.prefetcher.cold_count) > self._awaited_cold_count:
-            from pyalluxio.client.read.looked_up import until_cached
+            from pyalluxio.client.read.new_copies import until_cached
 
             await until_cached(self._context)
             self._awaited_cold_count = cold_count
@@ -693,18 +693,14 @@ class PathCalls:
                 flags, length = WITH_STATUS, 0
             hit = await context.hits.look_up(path, flags | OPENS | FETCHES, 0, length, kind)
             if hit is not None and hit.is_fetched and hit.data is not None:
-                await on_loop(context.loop)
-                self.prefetcher.looked_up(kind)
+                context.loop.call_soon_threadsafe(self.prefetcher.looked_up, kind)
             if hit is not None and hit.data is not None and (is_whole or takes_hit):
                 return hit if takes_hit else hit.data
             if hit is not None:
                 status, content = hit.status, hit.data
         if status is None:
             await on_loop(context.loop)
-            found = await self._open_at_leader(path, kind, is_whole=is_whole, is_prefetched=prefetched is not None)
-            if isinstance(found, bytes):
-                return found
-            status = found
+            status = await self._open_at_leader(path)
         if status.is_directory or not status.is_completed:
             from pyalluxio.client.read.file_reader import check_readable
 
@@ -714,26 +710,12 @@ class PathCalls:
             reader.hold(content)
         return reader
 
-    async def _open_at_leader(self, path: str, kind: str, *, is_whole: bool, is_prefetched: bool) -> FileInfo | bytes:
+    async def _open_at_leader(self, path: str) -> FileInfo:
         settings = self._context.settings_at(path)
         wanted = options.get_status(settings.defaults, for_reading=True, update_timestamps=settings.update_access_time)
-        wanted.willRead, wanted.readsWhole = self._context.reads_at_owners(path), is_whole
+        wanted.willRead = True
         async with self._naming_files_on_the_way(path):
-            if is_whole and not is_prefetched and self._lookups is self._master:
-                wanted.takesContent = True
-                answer = await self._master.status_or_worker(path, wanted)
-                if isinstance(answer, FileInfo):
-                    return answer
-                if (content := await self._looked_up(path, answer, kind)) is not None:
-                    self.prefetcher.looked_up(kind)
-                    return content
-                wanted.takesContent = False
             return await self._lookups.get_status(path, wanted)
-
-    async def _looked_up(self, path: str, reply: Any, read_type: str) -> bytes | None:
-        from pyalluxio.client.read.looked_up import content_of
-
-        return await content_of(self._context, path, reply, no_cache=read_type == "NO_CACHE")
 
     async def create_file(
         self,

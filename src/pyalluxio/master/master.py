@@ -17,10 +17,8 @@ from pyalluxio.journal.node import JournalNode
 from pyalluxio.master.backup.restore import UNUSABLE_BACKUP, Restore
 from pyalluxio.master.blocks import removals
 from pyalluxio.master.blocks.block_master import BlockMaster, BlockMasterOptions
-from pyalluxio.master.blocks.look_up_calls import LookUpCalls
 from pyalluxio.master.blocks.lost_file_watch import LostFileWatch
 from pyalluxio.master.blocks.worker_drain import WorkerDrain
-from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.clock import Clock
 from pyalluxio.master.cluster.cache_use import CacheUse
 from pyalluxio.master.cluster.cluster_metrics import ClusterMetrics
@@ -255,12 +253,7 @@ class Master:
         self.calls = LeaderCalls(self.file_system.check_serving, self.pipeline.confirmation, clock.monotonic_s)
         self.file_system.spare_time.had_calls = self.calls.had_calls
         options = ChannelOptions(user=user, tls=Tls.of(conf))
-        self._look_ups = LookUpCalls(
-            lambda: self.block_master.registry.in_state(WorkerState.LIVE),
-            options,
-            self.file_system.under_storages.of_mount,
-        )
-        self.metadata = Metadata(self.file_system, conf, self._look_ups.owner_of)
+        self.metadata = Metadata(self.file_system, conf, self.recalls.until_returned)
         self.cache_use.age_costs_of = self.metadata.revalidation.age_costs
         self.evidence = EvidenceMessages(self.metadata.revalidation.inheritance, store.read, clock.monotonic_s)
         self.leases = self._supply_of_leases()
@@ -348,7 +341,7 @@ class Master:
     def _supply_of_leases(self) -> Supply:
         """Connect leases to everything that changes a status without a commit."""
         files, registry, times = self.file_system, self.block_master.registry, self.metadata.times
-        supply = Supply(files, self.metadata, registry, self.recalls, self.block_master.options.grants_read_leases)
+        supply = Supply(files, registry, self.recalls, self.block_master.options.grants_read_leases)
 
         def blocks_moved(block_ids: Sequence[int]) -> None:
             supply.blocks_moved(block_ids)
@@ -357,7 +350,7 @@ class Master:
         registry.blocks.on_moved = registry.partial.on_moved = blocks_moved
         times.on_listed, times.on_invalid = supply.listed, self.recalls.send
         files.recall, files.choose_container = self.recalls.withdraw, supply.container_for
-        files.closing, files.note_cold_read = self.recalls.closing, supply.read_cold
+        files.voiding = self.recalls.voiding
         return supply
 
     def _properties_changed(self) -> None:
@@ -391,7 +384,6 @@ class Master:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-        await self._look_ups.close()
         await self.file_system.under_storages.close()
         if self.audit is not None:
             await asyncio.to_thread(self.audit.close)

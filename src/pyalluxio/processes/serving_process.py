@@ -23,13 +23,17 @@ import uvloop
 
 from pyalluxio import __version__
 from pyalluxio.client.masters.connection import channel_options
+from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.processes.worker import worker_port
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.wire.server import own_user
 from pyalluxio.wire.server.options import group_mapping
+from pyalluxio.worker.hits.misses import Misses
 from pyalluxio.worker.leases.table import LeaseTable
+from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.hit_sharing import BorrowedHits
 from pyalluxio.worker.serving.link import Link
@@ -85,7 +89,9 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     borrower = Borrower(link, conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes"), transfers)
     handlers = borrower.handlers(settings.calls)
     hits = BorrowedHits(link)
-    replies = await hits.replies(leases, borrower, borrower.disks)
+    options = channel_options(conf)
+    leader = MasterLink(LeaderFinder.of(conf, master_rpc_addresses(conf), options), options)
+    replies = await hits.replies(leases, borrower, Misses(leases, leader.once, mounts, borrower), borrower.disks)
     borrower.replies = replies
     gc.freeze()
     gc.set_threshold(*settings.gc_threshold)

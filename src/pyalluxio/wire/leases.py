@@ -2,7 +2,7 @@
 
 A *scope* is what a recall names: a path with everything below it, or, with a slash appended, only the paths directly
 in a folder. So `/a/b` is in the scopes `/a/b`, `/a/`, `/a` and `/`, and `/a` is also in `//`. The scope
-`/a/?` contains no path, since no name has a question mark, but the open trees at and below `/a`.
+`/a/?` contains no path, since no name has a question mark, but the tickets at and below `/a`.
 """
 
 from __future__ import annotations
@@ -20,8 +20,9 @@ IDLE_WAIT_S: Final = 20.0  # the longest time for which the leader holds a renew
 PATH_BYTES_MAX: Final = 500  # a key of LMDB; the leader answers for longer paths
 # Of each kind in one report. A few uses are enough to keep a tree busy (`busy_trees.py`).
 REPORTED_MAX: Final = {"missed": 256, "expired": 256, "used": 256, "opened": 4096, "questions": 64, "checked": 256}
-ADOPTED_MAX: Final = 128  # objects in one call
-ADOPTED_WITHIN_S: Final = 30.0  # of their request
+TICKETS_PER_CALL: Final = 128
+FETCHED_WITHIN_S: Final = 5.0  # of the question for a ticket
+RETURNED_WITHIN_S: Final = 15.0
 OPEN: Final = "/?"
 
 
@@ -49,6 +50,14 @@ class Renewal(NamedTuple):
     predecessor: int = 0
 
 
+class Standing(NamedTuple):
+    """How far a holder's recalls were when a ticket was issued, or when its worker last had to give tickets up."""
+
+    holder: int = 0
+    leadership: int = 0
+    number: int = 0
+
+
 def folder_of(scope: str) -> str | None:
     """Return the folder of a scope that has only its direct content; None for that of a whole tree."""
     return scope[:-1] if len(scope) > 1 and scope[-1] == "/" else None
@@ -70,5 +79,5 @@ def scopes_of(path: str) -> list[str]:
 
 
 def may_be_fetched(path: str) -> bool:
-    """Return whether a path in an open tree is simply its key: canonical, and none of the cluster's own names."""
+    """Return whether a path in a bucket is simply its key: canonical, and none of the cluster's own names."""
     return len(path) <= PATH_BYTES_MAX and is_plain(path) and path.isprintable() and ".alluxio" not in path

@@ -17,10 +17,8 @@ import pytest
 from pyalluxio.client import ownership
 from pyalluxio.errors import NotFound, PermissionDenied
 from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE
-from pyalluxio.wire.blocks.small_blocks import FIRST_READS, SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.fetched_object_pb2 import ReportAttributesRequest
-from pyalluxio.wire.gen.first_read_pb2 import LookUpRequest
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.masters.master_link import FETCHED_OBJECTS
 from tests.support.e2e import cluster, mounted, proxy
@@ -210,15 +208,14 @@ def test_files_that_were_just_read_can_be_freed(front: Front) -> None:
 
 
 @pytest.mark.parametrize("interface", sample(["read_bytes", "endpoint"], "read_bytes"))
-def test_many_files_of_a_folder_take_one_request_each_and_a_listing(front: Front, interface: str) -> None:
+def test_many_files_of_a_folder_take_one_request_each(front: Front, interface: str) -> None:
     keys = [f"manifest-{interface}/{number}" for number in random.Random(1).sample(range(20), 20)]
     store(front, keys)
     with ThreadPoolExecutor(3) as threads:
         assert list(threads.map(reader_of(front, interface), keys)) == [key.encode() for key in keys]
     wait_until_cached_at_owners(front, keys)
     asked = Counter(each.split()[0] for each in front.requests() if "manifest" in each)
-    assert (asked["GET"], asked["LIST"]) == (20, 1)
-    assert asked.total() <= 22, "the first listing of a mount asks for the encryption of an object"
+    assert asked == {"GET": 20}
 
 
 @mounted.needs_fuse
@@ -248,8 +245,11 @@ def test_a_large_file_wastes_only_its_start(front: Front) -> None:
     content = random.Random(2).randbytes(1_100_000)
     front.service.put(front.name, "large/f", content)
     assert front.fs.read_bytes(f"/{front.name}/large/f") == content
-    assert front.recorder.requests[0].headers["range"] == f"bytes=0-{SMALL_BLOCK_BYTES_MAX - 1}"
+    assert front.recorder.requests[0].headers["range"] == f"bytes=0-{(1 << 20) - 1}"
     assert front.requests() == ["GET large/f"] * 2
+    front.service.put(front.name, "large/next", content * 3)  # the next one is expected
+    assert front.fs.read_bytes(f"/{front.name}/large/next") == content * 3
+    assert front.requests() == ["GET large/next"]
 
 
 def test_empty_and_missing_files_and_no_cache(front: Front) -> None:
@@ -288,14 +288,3 @@ def test_a_user_without_permission_gets_no_byte(front: Front) -> None:
     with front.servers.file_system(security_login_username="stranger") as stranger, pytest.raises(PermissionDenied):
         stranger.read_bytes(f"/{front.name}/private/f")
     assert "GET" not in methods(front)
-
-
-async def test_only_masters_may_have_objects_looked_up(front: Front) -> None:
-    channel = Channel(front.fs.workers()[0].address.target, ChannelOptions(user="stranger"))
-    request = LookUpRequest(blockId=1 << 24, mountId=1, ufsPath=f"s3://{front.name}/private/f", lengthMax=100)
-    try:
-        with pytest.raises(PermissionDenied, match="Only a master"):
-            await channel.unary(method(FIRST_READS, "LookUp"), request, 30)
-    finally:
-        await channel.close()
-    assert not front.requests()

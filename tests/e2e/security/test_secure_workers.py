@@ -24,19 +24,17 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.official_hashes import by_hash
 from pyalluxio.client.ownership import owner
-from pyalluxio.client.read import looked_up
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write import block_links
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
 from pyalluxio.errors import NotFound, PermissionDenied, Status, Unauthenticated
 from pyalluxio.wire import holds
 from pyalluxio.wire.auth.tls import Tls
-from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, FIRST_READS, SMALL_BLOCKS, WORKER
+from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, SMALL_BLOCKS, WORKER
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_link_pb2 as links
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2 as files
-from pyalluxio.wire.gen import first_read_pb2
 from pyalluxio.wire.gen import small_block_pb2 as small
 from pyalluxio.wire.gen.common_pb2 import NONE, READ_WRITE
 from pyalluxio.wire.gen.hold_pb2 import HoldFilesRequest
@@ -46,7 +44,7 @@ from tests.peer import official
 from tests.support.e2e import secure
 from tests.support.e2e.cluster import HOST, PROCESSES
 from tests.support.e2e.secure import SecureCluster
-from tests.support.e2e.worker_processes import FIRST_SERVING, MAIN, port_of, steer, until_serving
+from tests.support.e2e.worker_processes import FIRST_SERVING, MAIN, metric, port_of, steer, until_serving
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import until_answered, wait_until
 
@@ -172,7 +170,6 @@ async def test_no_call_reaches_another_users_file(either: SecureCluster) -> None
             (WORKER, "ReadBlock", reading(hers, isForServer=True, forUser="alice")),
             (SMALL_BLOCKS, "GetBlock", reading(hers)),
             (SMALL_BLOCKS, "FetchAhead", small.BlockRanges(blocks=[reading(hers)])),
-            (FIRST_READS, "GetLookedUp", first_read_pb2.GetLookedUpRequest(blockId=block)),
             (WORKER, "OpenLocalBlock", pb.OpenLocalBlockRequest(block_id=block, takesDescriptor=True)),
             (WORKER, "Cache", pb.CacheRequest(block_id=block, **own_worker)),
             (WORKER, "AsyncCache", pb.AsyncCacheRequest(block_id=block, **own_worker)),
@@ -564,16 +561,8 @@ async def test_a_deletion_does_not_bring_a_withdrawn_right_back(site: SecureClus
             await call(withdrawn, SMALL_BLOCKS, "GetBlock", request)
 
 
-def test_buckets_and_a_second_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_buckets_and_a_second_worker(tmp_path: Path) -> None:
     """First reads have no inode yet, hidden files are stored at another key, and workers copy blocks for users."""
-    early: list[bytes | None] = []
-    content_of = looked_up.content_of
-
-    async def recorded(*arguments: Any, **options: Any) -> bytes | None:
-        early.append(await content_of(*arguments, **options))
-        return early[-1]
-
-    monkeypatch.setattr(looked_up, "content_of", recorded)
     with s3_server() as service, secure.running(tmp_path, workers=2) as site:
         bucket = service.new_bucket()
         names = [f"f{number}" for number in range(20)]
@@ -584,7 +573,7 @@ def test_buckets_and_a_second_worker(tmp_path: Path, monkeypatch: pytest.MonkeyP
             fs.set_attribute("/bucket", mode=0o777)
         with site.file_system("alice") as fs:
             assert [fs.read_bytes(f"/bucket/{name}") for name in names[:10]] == [name.encode() for name in names[:10]]
-            assert sum(content is not None for content in early) >= 5, "they came before the commit"
+            wait_until(lambda: metric(site.cluster.master, "Master_AdoptedObjects") >= 5, what="files with tickets")
             paths = [f"/bucket/{name}" for name in names[10:]]
             fs.prefetch(paths)
             assert [fs.read_bytes(path) for path in paths] == [name.encode() for name in names[10:]]

@@ -1,9 +1,9 @@
-"""A run in which clients mostly read small files, so that workers answer under leases and in open trees.
+"""A run in which clients mostly read small files, so that workers answer under leases and with tickets.
 
     python -m tests.sim.cluster.leased SEED [EVENTS]       replays a run, and prints its last events
 
-In other runs files change so often that few of them stay leased, and no tree opens. Here the folder /a also has a data
-set, whose first reads open it again and again. Its few other files are changed now and then, under the usual checks.
+In other runs files change so often that few of them stay leased. Here the folder /a also has a data
+set, whose first reads take tickets. Its few other files are changed now and then, under the usual checks.
 """
 
 from __future__ import annotations
@@ -12,10 +12,9 @@ import asyncio
 import random
 
 from pyalluxio.errors import NotFound
-from pyalluxio.master.leases import surveys
 from tests.sim.checker import check
 from tests.sim.cluster import cluster as plain
-from tests.sim.cluster import faults, system
+from tests.sim.cluster import faults
 from tests.sim.cluster.workload import PATHS, Client, key_of
 
 CHANGING = ("/a/0", "/a/1", "/a/2", "/a/3")
@@ -69,11 +68,10 @@ class LeasedCluster(plain.Cluster):
         self.properties["alluxio.underfs.metadata.max.age"] = self.rng.choice(["immutable", "60s", "2s"])
         self.samples = {key_of(path): self.new_version(self.rng.randint(8, 3000)) for path in SAMPLES}
         self.sample_count = 0
-        self.write_options = {"mode": 0o777}  # as objects have; files with another one are exceptions of their tree
 
     @staticmethod
     def fault_kinds(rng: random.Random) -> list[str]:
-        """Have few, since each of them closes the trees for a while."""
+        """Have few, since each of them ends the leases for a while."""
         return [*rng.sample(faults.KINDS, 3), rng.choice(faults.OUTLASTING_LEASES)]
 
     def new_length(self, rng: random.Random) -> int:
@@ -81,12 +79,6 @@ class LeasedCluster(plain.Cluster):
 
     def is_file(self, key: str) -> bool:
         return key in self.samples or super().is_file(key)
-
-    def run(self) -> None:
-        # A tree opens after a few reads. In most runs all objects count as old enough to be sent before their adoption.
-        margin_s = self.rng.choice([surveys.CLOCK_SKEW_S, -200.0, -200.0, -200.0])
-        with system.changed((surveys, "VOTES_MIN", 1), (surveys, "PAUSE_S", 0.2), (surveys, "CLOCK_SKEW_S", margin_s)):
-            super().run()
 
     async def _start(self) -> None:
         for key, data in self.samples.items():

@@ -29,8 +29,10 @@ from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness import max_ages
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import complete_file, conflicts, delete, lost_files, older_version, rename
 from pyalluxio.master.persist.publications import Publications
+from pyalluxio.master.rpc.files import openings
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.tx import BLOCKS, INTENTS
 from pyalluxio.ufs import ABSENT, Condition
@@ -374,7 +376,7 @@ def unlisted_directory_counts_as_known() -> list[Change]:
     return [(KnownNames, "has_all", lambda self, found: True)]
 
 
-# --- leases and open trees -------------------------------------------------------------------------------------------
+# --- leases and tickets ----------------------------------------------------------------------------------------------
 
 
 @mutant(WRONG_READ, "cut_off_worker", calls=("change_and_read",), run=LeasedCluster)
@@ -394,9 +396,15 @@ def recall_not_awaited() -> list[Change]:
 
 
 @mutant(WRONG_READ, run=LeasedCluster)
-def tree_stays_open() -> list[Change]:
-    """A change does not close its tree, so workers fetch the older version of a file that is only cached."""
-    return [(Recalls, "_close", lambda self, touched: [])]
+def ticket_for_any_file() -> list[Change]:
+    """A ticket is issued whatever the inode says, so workers fetch the older version of a file that is only cached."""
+    real = openings.lookup
+
+    def without_file(tx: Any, path: str) -> Any:
+        found = real(tx, path)
+        return replace(found, inodes=found.inodes[: len(found.names)])
+
+    return [(openings, "lookup", without_file), (Metadata, "has_lacked", lambda *_: False)]
 
 
 # --- links -----------------------------------------------------------------------------------------------------------

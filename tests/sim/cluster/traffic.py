@@ -18,7 +18,7 @@ from tests.sim.cluster.process import Process
 
 GRPC, DIRECT_LINK, READ_LINK = "gRPC", "a direct link", "a read link"
 LEASED = "path: a worker answers for a path"
-FETCHED = "path: a worker fetches a file of an open tree"
+FETCHED = "path: a worker fetches a file that it was asked for"
 _METHOD = re.compile(rb"/[\w.]+/(\w+)")
 
 Parser = Generator[int, bytes, None]

@@ -69,7 +69,7 @@ def _of_files(it: Private) -> dict[str, dict[str, list[Case]]]:
             "CheckAccess": reads(path=FILE, options={"bits": "READ"}),
             "CheckConsistency": reads(path=FOLDER),
             "Exists": reads(path=FILE) + reads(path=f"{FOLDER}/missing") + reads(path=f"{FILE}/below"),
-            "GetStatus": reads(path=FILE) + reads(path=FILE, options={"accessMode": "READ", "takesContent": True}),
+            "GetStatus": reads(path=FILE) + reads(path=FILE, options={"accessMode": "READ"}),
             "GetFilePath": reads(fileId=it.file_id),
             "ListStatus": reads(path=FOLDER) + reads(OK, path="/", options=whole),
             "ListStatusPartial": reads(path=FOLDER)
@@ -130,7 +130,12 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
     return {
         "ServiceVersionClientService": {"getServiceVersion": [Case({}, OK, OK, is_open=True)]},
         "GrantService": {"Authorize": refused()},
-        "LeaseService": {"RenewLease": refused(), "ReportReads": refused(), "AdoptObjects": refused()},
+        "LeaseService": {
+            "RenewLease": refused(),
+            "ReportReads": refused(),
+            "OpenFiles": refused(),
+            "ReturnTickets": refused(),
+        },
         "HoldService": {
             "HoldFiles": reads(OK, fileIds=[it.file_id]),
             "GetDeletedFile": [Case({"fileId": it.file_id}, HIDDEN, HIDDEN)],
@@ -233,8 +238,6 @@ def _of_workers(it: Private) -> dict[str, dict[str, list[Case]]]:
             "PutFile": refused(command=store, data=b"forged"),
         },
         "FirstReadService": {
-            "LookUp": refused(blockId=own, mountId=1, ufsPath=it.ufs_path, lengthMax=99),
-            "GetLookedUp": reads(blockId=own),
             "AwaitCached": reads(OK),
         },
         "BlockLinkService": {

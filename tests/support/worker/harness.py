@@ -22,6 +22,7 @@ from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import ASYNCIO, Server
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.hits.misses import Misses
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.metrics import BYTES_WRITTEN_PER_UFS, WorkerMetrics
@@ -220,7 +221,7 @@ async def running_worker(
     handlers = [handler for name in (SERVICE, SMALL_BLOCKS, BLOCK_LINKS) for handler in handlers_of(name, service)]
     links, mistakes = [], []
     leases = leases or LeaseTable()
-    hits = SharedHits(blocks, reads, metrics, leases, guard, Renewals(leases, None))
+    hits = SharedHits(blocks, reads, metrics, leases, guard, Renewals(leases, None), mounts)
     replies, counting = hits.replies, asyncio.create_task(hits.counter.run())
     if is_lent:
         lender = Lender(handlers, reads, service.writes, mistakes.append, guard=guard, hits=hits, hosts=hosts)
@@ -232,7 +233,9 @@ async def running_worker(
         await transfers.begin()
         borrower = Borrower(links[1], reads.chunk_bytes_max, transfers)
         transferring = asyncio.create_task(transfers.run(borrower.open_lent))
-        replies = await BorrowedHits(links[1]).replies(leases, borrower, borrower.disks)
+        replies = await BorrowedHits(links[1]).replies(
+            leases, borrower, Misses(leases, None, mounts, borrower), borrower.disks
+        )
         handlers, borrower.replies = borrower.handlers(calls), replies
     server = Server("127.0.0.1", 0, handlers, engine=ASYNCIO, options=options, direct_port=0 if has_links else None)
     server.keep_silent = LinkedLogins(links[1]).keep_silent if is_lent else service.writes.paused.keep

@@ -11,9 +11,8 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.read.block_reader import ReadRange, UfsBlock, get_block
-from pyalluxio.errors import BlockDoesNotExist, OutOfRange, ResourceExhausted
+from pyalluxio.errors import OutOfRange
 from pyalluxio.ids import BlockId
-from pyalluxio.ufs.objects.objects import Fetched, Stored
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.disk import blocks as block_files
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -47,9 +46,12 @@ class Site:
         stored = UfsBlock(str(self.worker.ufs / "file"), 0, len(CONTENT), MOUNT_ID, no_cache)
         return await get_block(self.worker.channel, ReadRange(block_id, offset, length, stored), 30)
 
-    async def look_up(self, block_id: BlockId = A, length_max: int = 1000, content_hash: str | None = None) -> Any:
-        block = StoredBlock(block_id, MOUNT_ID, "file", 0, length_max)
-        return await self.fetches.look_up(block, with_attributes=False, content_hash=content_hash)
+    def hold(self, block_id: BlockId = A) -> bool:
+        """Do what follows the return of a ticket."""
+        fetch = self.fetches.hold(StoredBlock(block_id, MOUNT_ID, str(self.worker.ufs / "file"), 0, 1000), CONTENT)
+        if fetch is not None:
+            fetch.leave()
+        return fetch is not None
 
 
 @pytest.fixture
@@ -60,12 +62,7 @@ async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
         await made.request()
         return await opened(self, *where)
 
-    async def fetch(self: UfsBlocks, mount_id: int, path: str, length_max: int, **_: Any) -> tuple[Fetched, str]:
-        await made.request()
-        return Fetched(Stored(path, len(CONTENT), 0, "v1"), CONTENT if length_max >= len(CONTENT) else None), "s3://b/"
-
     monkeypatch.setattr(UfsBlocks, "open", open_range)
-    monkeypatch.setattr(UfsBlocks, "fetch", fetch)
     monkeypatch.setattr(UfsBlocks, "is_bucket", lambda *_: asyncio.sleep(0, True))
     async with running_worker(tmp_path) as made.worker:
         (made.worker.ufs / "file").write_bytes(CONTENT)
@@ -112,44 +109,27 @@ async def test_the_master_is_asked_only_for_another_version_than_the_client_s(si
 
 async def test_content_that_is_not_admitted_serves_one_read(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(type(site.worker.blocks.store), "admits", lambda *_: False)
-    await site.look_up()
-    assert (await site.read(), site.request_count, site.fetches.budget.used_bytes) == (CONTENT, 1, 0)
-    assert (await site.read(), site.request_count, site.worker.committed) == (CONTENT, 2, {})
+    assert site.hold()
+    assert (await site.read(), site.request_count, site.fetches.budget.used_bytes) == (CONTENT, 0, 0)
+    assert (await site.read(), site.request_count, site.worker.committed) == (CONTENT, 1, {})
 
 
 async def test_content_without_a_reader_expires_uncached(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(memory_fetch, "HELD_S", 0.01)
-    await site.look_up()
+    assert site.hold()
     await until(lambda: not site.fetches.budget.used_bytes)
     assert not site.worker.committed
 
 
-async def test_a_client_may_come_before_or_after_the_master(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fetches, "LOOK_UP_WAIT_S", 600)
-    early = asyncio.ensure_future(site.fetches.looked_up_bytes(A))
-    await asyncio.sleep(0)
-    await site.look_up()
-    assert await early == len(CONTENT)
-    assert (await site.look_up(B, length_max=10)).content is None
-    with pytest.raises(BlockDoesNotExist):
-        await site.fetches.looked_up_bytes(B)
-
-
-async def test_content_of_another_version_is_not_held(site: Site) -> None:
-    await site.look_up(content_hash="v0")
-    assert (await site.read(), site.request_count) == (CONTENT, 2)
-
-
 async def test_the_memory_is_bounded(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(budget, "BYTES_MAX", len(CONTENT) + OVERHEAD_BYTES)
-    await site.look_up(BlockId(7 << 24))
+    assert site.hold(BlockId(7 << 24))
     site.answers.clear()
     first = asyncio.ensure_future(site.read())  # it takes the room of the content that has no reader
-    await until(lambda: site.request_count == 2)
-    with pytest.raises(ResourceExhausted):
-        await site.look_up(BlockId(8 << 24))
+    await until(lambda: site.request_count == 1)
+    assert not site.hold(BlockId(8 << 24))
     second = asyncio.ensure_future(site.read(B))
-    await until(lambda: site.request_count == 3)
+    await until(lambda: site.request_count == 2)
     assert site.fetches.budget.used_bytes == budget.BYTES_MAX
     site.answers.set()
     assert await asyncio.gather(first, second) == [CONTENT] * 2
@@ -160,8 +140,8 @@ async def test_the_read_of_a_looked_up_object_is_its_first_use(site: Site) -> No
     store = site.worker.blocks.store
     store.limit_to_disk(store.locations[0], len(CONTENT))
     store.adopt(B, len(CONTENT), store.locations[0])
-    await site.look_up()
-    assert await site.worker.read_block(A, 0, len(CONTENT), block_size=len(CONTENT)) == CONTENT  # as GetLookedUp does
+    assert site.hold()
+    assert await site.worker.read_block(A, 0, len(CONTENT), block_size=len(CONTENT)) == CONTENT
     assert store.has_refused(A)
     assert await site.read() == CONTENT
     await until(lambda: A in site.worker.committed)
@@ -190,20 +170,11 @@ async def test_a_write_that_the_disk_refuses(
     assert (await site.read(), site.request_count) == (CONTENT, 1 if is_cached else 2)
 
 
-@pytest.mark.parametrize(("length_max", "request_count"), [(1000, 1), (10, 2)])
-async def test_a_load_joins_a_lookup_that_has_the_content(
-    site: Site, monkeypatch: pytest.MonkeyPatch, length_max: int, request_count: int
-) -> None:
+async def test_a_load_takes_the_content_of_a_ticket(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(type(site.worker.blocks.store), "admits", lambda *_: False)
-    await site.look_up(length_max=length_max)
+    assert site.hold()
     block = pb.Block(block_id=A, length=len(CONTENT), ufs_path=str(site.worker.ufs / "file"), mountId=MOUNT_ID)
     request = pb.LoadRequest(blocks=[block], options=pb.UfsReadOptions(tag="load", position_short=False))
     assert (await site.worker.unary("Load", request)).status == pb.SUCCESS
-    assert (site.request_count, site.worker.committed) == (request_count, {A: len(CONTENT)})
+    assert (site.request_count, site.worker.committed) == (0, {A: len(CONTENT)})
     assert not site.fetches.running
-
-
-async def test_the_lookup_of_a_large_file_does_not_keep_its_pages_from_the_cache(site: Site) -> None:
-    await site.look_up(length_max=10)
-    await site.fetches.cache(StoredBlock(A, MOUNT_ID, str(site.worker.ufs / "file"), 0, len(CONTENT)), 0, 10)
-    await until(lambda: A in site.worker.committed)

@@ -313,11 +313,6 @@ class MasterClient:
         reply = await self.call(method(FILES, "GetStatus"), pb.GetStatusPRequest(path=path, options=options))
         return info.file_info(reply.fileInfo)
 
-    async def status_or_worker(self, path: str, options: Any) -> Any:
-        """Return the status of a path, or with `takesContent` the reply that names the worker which looks it up."""
-        reply = await self.call(method(FILES, "GetStatus"), pb.GetStatusPRequest(path=path, options=options))
-        return reply if reply.HasField("lookedUpAt") else info.file_info(reply.fileInfo)
-
     async def exists(self, path: str, options: Any) -> bool:
         """Say whether a path exists."""
         reply = await self.call(method(FILES, "Exists"), pb.ExistsPRequest(path=path, options=options))

@@ -354,7 +354,7 @@ class Prefetcher:
         hit = await context.hits.look_up(file.path, flags | (WITH_ATTRIBUTES if self.wants_object_attributes else 0))
         if hit is not None and all(block.blockInfo.locations for block in hit.message.fileBlockInfos):
             return {}
-        status = hit.status if hit is not None and hit.is_fetched else await self._from_leader(file.path, has_room)
+        status = hit.status if hit is not None and hit.is_fetched else await self._from_leader(file.path)
         is_small = status.length <= min(AHEAD_BLOCK_BYTES_MAX, self._budget_bytes)
         if status.is_directory or not (status.is_completed and status.is_persisted and is_small):
             return {}
@@ -363,12 +363,12 @@ class Prefetcher:
     async def status_of(self, path: str) -> FileInfo:
         """Return the status of a file that will probably be opened, if this user may read it."""
         hit = await self._context.hits.look_up(path, WITH_STATUS | IS_AHEAD)
-        return await self._from_leader(path, False) if hit is None else hit.status
+        return await self._from_leader(path) if hit is None else hit.status
 
-    async def _from_leader(self, path: str, will_read: bool) -> FileInfo:
+    async def _from_leader(self, path: str) -> FileInfo:
         # As an open, so that the master checks the permission; but the file has not been accessed yet.
         wanted = options.get_status(self._context.defaults_at(path), for_reading=True, update_timestamps=False)
-        wanted.willRead, wanted.readsWhole = will_read and self._context.reads_at_owners(path), True
+        wanted.willRead = True
         if self.wants_object_attributes:
             wanted.withObjectAttributes = True
         return await self._context.master.get_status(path, wanted)

@@ -9,7 +9,7 @@
 | `demand` | which trees are worth a lease. Pure |
 | `statuses` | what a worker gets for a path, and who may read it |
 | `supply` | finds the statuses that each worker should get |
-| `surveys` | the trees in which workers may fetch files by themselves |
+| `tickets` | which files a worker may fetch before the leader knows their status |
 | `adoption` | gives inodes to those files |
 | `path_owners` | the worker of a path, and file ids whose first block it owns. Pure |
 

@@ -1,7 +1,7 @@
-"""Gives inodes to the objects that workers have fetched in open trees, many in one commit.
+"""Gives inodes to the objects that workers have fetched with tickets, many in one commit.
 
-A report is evidence from a moment ago, like a kept page of a listing. It is refused if the cluster has changed its path
-since, or has younger evidence for another version; the worker then drops the content.
+A report is evidence from a moment ago, like a kept page of a listing. It is refused if its ticket is void, or the
+leader has younger evidence for another version; the worker then drops the content.
 """
 
 from __future__ import annotations
@@ -14,11 +14,10 @@ from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError
+from pyalluxio.master.leases.ledger import Ticket
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.storage_findings import found_status
-from pyalluxio.master.namespace.sync.first_reads import looked_up_status
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import load_metadata, object_attributes, sync_metadata
 from pyalluxio.master.ops.context import Chunks, OpContext
@@ -27,9 +26,9 @@ from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
-from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs import UfsStatus
+from pyalluxio.wire.blocks.read_frames import KEEPS_ACCESS_TIME, OPENS
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import ADOPTED_WITHIN_S, may_be_fetched
 
 STEP_OBJECTS = 48
 
@@ -49,35 +48,38 @@ class Adoption:
 
     async def run(self, objects: Sequence[Any]) -> Any:
         """Return the AdoptResponse, without statuses. Raises NotLeader; Busy; DiskFull; StorageFailed."""
-        first_reads, buckets = self._metadata.first_reads, {}
-        for mount_id in {each.mountId for each in objects}:
-            if self._master.mount_by_id(mount_id) is not None and isinstance(
-                ufs := self._master.under_storages.of_mount(mount_id), ObjectUfs
-            ):
-                folder = await first_reads.any_folder(mount_id, ufs)
-                buckets[mount_id] = ufs, folder, found_status(ufs, folder, "")
+        ledger, reply = self._recalls.ledger, pb.AdoptResponse(adoptions=[{}] * len(objects))
+        tickets: dict[int, Ticket] = {}  # by their place in the request
+        for index, each in enumerate(objects):
+            ticket = ledger.tickets.get(each.question.path)
+            if ticket and (each.ticket.leadership, each.ticket.issuedS) == (ledger.leadership, ticket.issued_s):
+                tickets[index], ticket.is_leased = ticket, False
 
-        def adopt_all(context: OpContext) -> Chunks[Any]:
-            reply, budget = pb.AdoptResponse(), StepBudget(STEP_OBJECTS)
+        def adopt_all(context: OpContext) -> Chunks[None]:
+            budget = StepBudget(STEP_OBJECTS)
             self._confirmed, self._unlisted, self._differing = [], [], []
-            for each in objects:
-                adoption = reply.adoptions.add()
-                if each.mountId not in buckets or not may_be_fetched(each.path) or each.found.lengthBytes <= 0:
-                    continue
-                if budget.must_yield_before(each.path):
+            for index, ticket in tickets.items():
+                fetched, adoption = objects[index], reply.adoptions[index]
+                if budget.must_yield_before(fetched.question.path):
                     context = yield
-                ufs, folder, implied = buckets[each.mountId]
-                if status := looked_up_status(each.found, folder, paths.name(each.path)):
-                    age_s = min(ADOPTED_WITHIN_S, max(0.0, self._master.clock.monotonic_s() - each.askedS))
+                adoption.Clear()
+                is_valid = not ticket.is_void and ledger.tickets.get(fetched.question.path) is ticket
+                if is_valid and fetched.found.lengthBytes > 0:  # an empty object may be a folder
                     with suppress(AlluxioError):  # it leads through a file, for example
-                        self._adopt(context, each, first_reads.found(ufs, status, int(age_s * 1000)), implied, adoption)
-            return reply
+                        self._adopt(context, fetched, adoption)
 
         end_loading = self._metadata.begin_loading(self._loaded)
         try:
-            reply = await self._master.write_in_parts(adopt_all)
+            await self._master.write_in_parts(adopt_all)
         finally:
             end_loading()
+            for index, ticket in tickets.items():
+                if (
+                    ledger.tickets.get(path := objects[index].question.path) is ticket
+                    and not reply.adoptions[index].isBusy
+                ):
+                    del ledger.tickets[path]
+            self._recalls.has_returns.set()
         for first_new, top, asked_s in self._unlisted:
             self._metadata.times.changed(first_new, top, asked_s)
         for path, asked_s in self._confirmed:
@@ -86,15 +88,17 @@ class Adoption:
             self._metadata.revalidation.start(self._compare(), "compare-fetched")
         return reply
 
-    def _adopt(self, context: OpContext, fetched: Any, status: FoundStatus, implied: FoundStatus, reply: Any) -> None:
-        path, now_s = fetched.path, self._master.clock.monotonic_s()
-        mount, asked_s = context.mounts.mount_of(path), min(fetched.askedS, now_s)
-        is_current = fetched.leadership == self._recalls.ledger.leadership and asked_s > now_s - ADOPTED_WITHIN_S
-        if not is_current or mount.mount_id != fetched.mountId:
+    def _adopt(self, context: OpContext, fetched: Any, reply: Any) -> None:
+        path, asked_s, keys = fetched.question.path, fetched.ticket.issuedS, self._metadata.keys
+        mount, is_opened = context.mounts.mount_of(path), fetched.question.flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS
+        if mount.mount_id != fetched.ticket.mountId or (bucket := keys.known_bucket(mount.mount_id)) is None:
             return
         if self._master.locks.blocks(path):
             reply.isBusy = True
             return
+        age_ms = max(0, int((self._master.clock.monotonic_s() - asked_s) * 1000))
+        status = keys.found(bucket.ufs, _status_of(fetched.found, bucket.folder, paths.name(path)), age_ms)
+        bucket.lengths.append(status.length_bytes)
         found = lookup(context.tx, path)
         if (inode := found.inode) is None:
             times = self._metadata.times
@@ -103,8 +107,10 @@ class Adoption:
             if self._is_published(found) or (not is_listed and self._may_be_old(path, mount.path, asked_s)):
                 return
             new = [found.path_of(depth) for depth in range(len(found.inodes), len(found.names))]
-            options = replace(self._options, is_opened=fetched.isOpened)
-            inode = load_metadata.load_path(context, path, {**dict.fromkeys(new, implied), path: status}, options)
+            options = replace(self._options, is_opened=is_opened)
+            inode = load_metadata.load_path(
+                context, path, {**dict.fromkeys(new, bucket.implied), path: status}, options
+            )
             self._loaded[path] = status
             if not is_listed and self._metadata.revalidation.has_max_age(path):
                 first_new = next((folder for folder in new if not times.is_unloaded(folder, mount.path)), path)
@@ -113,7 +119,7 @@ class Adoption:
             context.settings.note_use(inode.id)
             if status.xattr and object_attributes.are_unknown(inode):
                 object_attributes.record(context, inode, status.xattr)
-            if fetched.isOpened:
+            if is_opened:
                 self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)
         else:
             return
@@ -126,8 +132,8 @@ class Adoption:
         return times.may_be_outdated(path, asked_s) or times.confirmed_s(path, top) > asked_s
 
     def _is_published(self, found: Lookup) -> bool:
-        published = self._master.published
-        return bool(published.open and published.below((found.path_of(len(found.inodes)),)))
+        published, first = self._master.published, found.path_of(len(found.inodes))
+        return bool(published.open and published.below((first,)))
 
     def _is_same(self, path: str, inode: Inode, status: FoundStatus) -> bool:
         if not object_attributes.is_stored(inode) or is_under_way(inode):
@@ -143,3 +149,17 @@ class Adoption:
         for path in self._differing:
             with suppress(AlluxioError):
                 await self._metadata.sync(path, Wanted(is_revalidation=True, keeps_permissions=True), Descendants.NONE)
+
+
+def _status_of(found: Any, folder: UfsStatus, name: str) -> UfsStatus:
+    """Return a FoundObject, which has the owner and mode of any `folder` in its bucket."""
+    return replace(
+        folder,
+        name=name,
+        is_directory=False,
+        length_bytes=found.lengthBytes,
+        last_modified_ms=found.lastModifiedMs if found.HasField("lastModifiedMs") else None,
+        content_hash=found.contentHash if found.HasField("contentHash") else None,
+        is_hash_opaque=found.isHashOpaque,
+        xattr=dict(found.xattr),
+    )

@@ -24,7 +24,7 @@ from pyalluxio.master.ops.intents import decode, unfinished
 from pyalluxio.master.state import intents, loaded
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
-from pyalluxio.master.state.tx import INODES, MOUNTS, PUBLICATIONS, ReadTx, WriteTx
+from pyalluxio.master.state.tx import INODES, MOUNTS, ReadTx, WriteTx
 from pyalluxio.path import ROOT
 from pyalluxio.ufs.attributes import AS_OF, OF_OBJECT
 
@@ -56,9 +56,9 @@ def changed_paths(
 def touched_paths(
     committed: ReadTx, batch: WriteTx, entries: Sequence[Entry], changed: Mapping[str, bool]
 ) -> dict[str, bool]:
-    """Return the paths that close open trees: all that a batch changes or creates, except by loading and forgetting.
+    """Return the paths whose tickets end: all that a batch changes or creates, except by loading and forgetting.
 
-    An intent and a publication are journaled before a storage is changed, so that happens only in closed trees.
+    An intent and a publication are journaled before a storage is changed, so that happens only where no ticket counts.
 
     changed  the result of `changed_paths`
     """
@@ -71,7 +71,7 @@ def touched_paths(
         if new is None or (old is None and loaded.repeats_storage(batch, inode_id)):
             continue
         if old is None or (old.parent_id, old.name) != (new.parent_id, new.name):
-            path = path_of(batch, new)  # a tree below a new folder is open if its inodes were forgotten
+            path = path_of(batch, new)
             touched[path] = new.is_directory or touched.get(path, False)
     for entry in entries:
         if isinstance(entry, _OF_TREES) and entry.path in changed:  # even if this batch forgets that path
@@ -85,9 +85,8 @@ def touched_paths(
 
 
 def unsettled_paths(tx: ReadTx) -> list[str]:
-    """Return the paths at which a storage may be changed without a further entry."""
-    begun = [path for *_, value in unfinished(tx) for path in _paths_of_intent(value)]
-    return begun + [entry.path for _, entry in tx.scan(PUBLICATIONS)]
+    """Return the paths at which unfinished intents may change a storage without a further entry."""
+    return [path for *_, value in unfinished(tx) for path in _paths_of_intent(value)]
 
 
 def _paths_of_intent(value: bytes) -> Sequence[str]:

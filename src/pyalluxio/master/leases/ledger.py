@@ -11,8 +11,8 @@ Rule 3: a holder that does not acknowledge a recall ends when its lease has run 
 Rule 4: every renewal carries all unacknowledged recalls, and ends at most LEASE_S after the oldest of them. So a worker
         whose replies get lost delays a change no longer than a dead one.
 Rule 5: a new leader assumes that each journaled holder has just renewed its lease, and has every status of its trees.
-Rule 6: a tree is opened only if nothing at, above or below it has changed since its survey began. Any such change
-        closes it, by a recall. A new leader assumes that all journaled trees are open.
+Rule 6: a change at or above the path of a ticket voids it. If its holder has a lease there, it may answer a reader
+        before it returns the ticket, so that is recalled first. A new leader assumes tickets in all journaled trees.
 
 Two shortcuts spare writers most recalls. A Bloom filter knows the paths that were never handed out, such as new files.
 And a recalled scope is *vacant* until a status in it is handed out again, which waits until changes have paused.
@@ -22,14 +22,14 @@ from __future__ import annotations
 
 import math
 from collections import OrderedDict, deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from zlib import crc32
 
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
 from pyalluxio.master.leases.parking import PARKED_S, RECORDS, Lease, Parking
-from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, Renewal, scopes_of, upwards
+from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, RETURNED_WITHIN_S, Renewal, scopes_of, upwards
 
 GRACE_S = 1.0  # for the acknowledgement of an idle holder, whose lease has run out already
 SILENT_S = 3 * IDLE_WAIT_S
@@ -38,6 +38,7 @@ QUIET_S = 0.25
 BUSY_COUNT = 8
 BUSY_S = 1.0
 SCOPES_MAX = 10_000
+TICKETS_MAX = 8192
 FILTER_BITS = 1 << 25  # 4 MB; with 3 million leased files, one other path in twelve is recalled in vain
 
 
@@ -59,6 +60,16 @@ class Holder(Struct):
     expires_s: float
     recalls: deque[Recall] = field(default_factory=deque)
     predecessor: int = 0  # the parked holder whose table it continues
+
+
+class Ticket(Struct):
+    """is_leased  its holder may still answer a reader by it, unless it has acknowledged the `recall`"""
+
+    holder: int
+    issued_s: float
+    is_leased: bool
+    is_void: bool = False
+    recall: Recall | None = None
 
 
 class PathFilter:
@@ -106,9 +117,11 @@ class Ledger:
         for tree in self._inherited:
             for above in upwards(tree):
                 self._handed_out.add(above)
-        self.surveyed: set[str] = set()
-        # The trees that holders may have open, each with its recall once it is being closed.
-        self._open: dict[str, Recall | None] = dict.fromkeys(self.holders_of)
+        self.tickets: OrderedDict[str, Ticket] = OrderedDict()  # by path
+        self.is_watching = bool(self.trees)  # if not, a batch may `touch` the root instead of its paths
+        self._touched: Container[str] = ()  # by the batch under way
+        # The trees in which an earlier leader may have issued tickets, each with its recall once that is sent.
+        self._unknown: dict[str, Recall | None] = dict.fromkeys(self.holders_of)
         self._changing: set[str] = set()
         self._vacant: OrderedDict[str, Recall] = OrderedDict()
         self._recall_counts: dict[str, int] = {}  # by folder
@@ -212,37 +225,56 @@ class Ledger:
         below = [tree for tree in self.holders_of if paths.is_below(tree, path)] if is_folder else []
         return {holder for tree in upwards(path) + below for holder in self.holders_of.get(tree, ())} - self.ended
 
-    # --- open trees ------------------------------------------------------------------------------------------------
+    # --- tickets ---------------------------------------------------------------------------------------------------
 
-    @property
-    def may_have_open(self) -> bool:
-        """Whether `close` has anything to do."""
-        return bool(self.surveyed or self._open)
+    def issue(self, holder: int, path: str, now_s: float) -> Ticket | None:
+        """Return the only ticket for a path; None if there is another one, or the path is being changed."""
+        self.is_watching = True
+        if path in self.tickets or len(self.tickets) >= TICKETS_MAX:
+            return None
+        if self._touched and any(above in self._touched for above in upwards(path)):
+            return None
+        ticket = self.tickets[path] = Ticket(holder, now_s, self.covers(holder, path))
+        return ticket
 
-    def begin_survey(self, top: str) -> None:
-        """Watch a tree for changes. No batch may be between `close` and its commit."""
-        self.surveyed.add(top)
-        self._open = {tree: recall for tree, recall in self._open.items() if recall is None or recall.waiting}
+    def expire_tickets(self, now_s: float) -> None:
+        while self.tickets and now_s >= next(iter(self.tickets.values())).issued_s + RETURNED_WITHIN_S:
+            self.tickets.popitem(last=False)
 
-    def open(self, holder: int, top: str) -> bool:
-        """Return whether a holder may get the result of a survey; if so, the tree counts as open from now on."""
-        if may_open := top in self.surveyed and self.covers(holder, top):
-            self._open[top] = None
-        return may_open
+    def tickets_at(self, path: str, *, is_folder: bool) -> list[str]:
+        """Return the paths of the tickets at or below a path."""
+        inside = path.rstrip("/") + "/"
+        below = [each for each in self.tickets if each.startswith(inside)] if is_folder else []
+        return [path, *below] if path in self.tickets else below
 
-    def close(self, path: str, now_s: float, *, is_folder: bool) -> list[Recall]:
-        """Close the trees around a path; return what a change or a creation of it has to wait for."""
-        tops, recalls = upwards(path), []
+    def recall_ticket(self, path: str, now_s: float) -> Recall | None:
+        """Have a ticket returned as soon as possible, and no reader answered before that."""
+        ticket = self.tickets[path]
+        if ticket.is_leased and ticket.recall is None and ticket.holder in self.holders:
+            ticket.recall = self._send([path + OPEN], {ticket.holder}, now_s)
+        return ticket.recall
+
+    def void(self, path: str, now_s: float, *, is_folder: bool) -> list[Recall | None]:
+        """Void the tickets at and below a path; return what a change or a creation of it has to wait for."""
+        recalls = []
+        for each in self.tickets_at(path, is_folder=is_folder):
+            self.tickets[each].is_void = True
+            recalls.append(self.recall_ticket(each, now_s))
+        tops = upwards(path) if self._unknown else []
         if is_folder:
-            tops += sorted(top for top in self._open.keys() | self.surveyed if paths.is_below(top, path))
-        self.surveyed.difference_update(tops)
+            tops += sorted(top for top in self._unknown if paths.is_below(top, path))
         for top in tops:
-            if top in self._open:
-                recall = self._open.pop(top) or self._send([top + OPEN], self.holders_at(top, is_folder=True), now_s)
+            if top in self._unknown:
+                recall = self._unknown.pop(top) or self._send([top + OPEN], self.holders_at(top, is_folder=True), now_s)
                 if recall.waiting:
-                    self._open[top] = recall
+                    self._unknown[top] = recall
                     recalls.append(recall)
         return recalls
+
+    def touch(self, touched: Mapping[str, bool], now_s: float) -> list[Recall | None]:
+        """Like `void` for the paths of a batch, which get no new tickets until its commit."""
+        self._touched = touched
+        return [recall for path, is_folder in touched.items() for recall in self.void(path, now_s, is_folder=is_folder)]
 
     # --- changes ---------------------------------------------------------------------------------------------------
 
@@ -292,7 +324,7 @@ class Ledger:
 
     def committed(self, leases: Iterable[tuple[int, str, bool]]) -> None:
         """Note the commit of a batch, with the fields of each `LeaseEntry` in it."""
-        self._changing = set()
+        self._changing, self._touched = set(), ()
         for holder, path, is_held in leases:
             if holder > RECORDS:
                 self.parked.unjournaled.pop((holder, path, is_held), None)

@@ -9,22 +9,27 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 
 from msgspec import Struct
 
 from pyalluxio.errors import NotLeader
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.commit.batch import Batch
+from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths, touched_paths
 from pyalluxio.master.leases.ledger import Ledger, Recall
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, LEASES, NEXT_SEQUENCE, Store
+from pyalluxio.path import ROOT
+from pyalluxio.wire.leases import FETCHED_WITHIN_S
 
 log = logging.getLogger(__name__)
 
 CHECK_INTERVAL_S = 0.02
+RETURN_WAIT_S = 1.0
 
 
 class LeaseCounts(Struct):
@@ -48,6 +53,7 @@ class Recalls:
         self.first_sequence = 0
         self.is_stopping = False
         self.has_waited = asyncio.Event()  # for a holder, in this leadership
+        self.has_returns = asyncio.Event()  # of tickets
         self._waits: dict[asyncio.Future[None], list[Recall]] = {}
         self._renewals: dict[int, asyncio.Future[None]] = {}  # that are held back, by holder
         self._sent_number = 0
@@ -100,22 +106,20 @@ class Recalls:
             if inode is not None and (inode.is_directory or inode.completed)
         )
 
-    def closing(self, named: Iterable[str]) -> asyncio.Future[None] | None:
-        """Close the open trees around the paths that a user is about to change."""
-        return self._wait_for(self._close(dict.fromkeys(named, False))) if self.ledger.may_have_open else None
-
-    def _close(self, touched: Mapping[str, bool]) -> list[Recall]:
-        close, now_s = self.ledger.close, self._now_s()
-        return [recall for path, is_folder in touched.items() for recall in close(path, now_s, is_folder=is_folder)]
+    def voiding(self, named: Iterable[str]) -> asyncio.Future[None] | None:
+        """Void the tickets for the paths that a user is about to change."""
+        if not self.ledger.is_watching:
+            return None
+        return self._wait_for(each for path in named for each in self.ledger.void(path, self._now_s(), is_folder=False))
 
     def before_proposal(self, batch: Batch) -> asyncio.Future[None] | None:
-        ledger = self.ledger
-        if not (ledger.trees or ledger.surveyed):
-            return None
-        with self._store.read() as tx:
-            changed = changed_paths(tx, batch.tx, batch.entries, ledger.holders)
-            closed = self._close(touched_paths(tx, batch.tx, batch.entries, changed)) if ledger.may_have_open else []
-        return self._wait_for([*closed, *ledger.begin_change(changed, self._now_s())])
+        ledger, now_s, changed, touched = self.ledger, self._now_s(), {}, {ROOT: True}
+        if ledger.trees or ledger.is_watching:
+            with self._store.read() as tx:
+                changed = changed_paths(tx, batch.tx, batch.entries, ledger.holders)
+                if ledger.is_watching:
+                    touched = touched_paths(tx, batch.tx, batch.entries, changed)
+        return self._wait_for([*ledger.touch(touched, now_s), *ledger.begin_change(changed, now_s)])
 
     def complete(self, batch: Batch) -> None:
         """Journal the ends of holders and what parked ones miss, so that no later leader trusts their tables."""
@@ -133,17 +137,34 @@ class Recalls:
 
     def send(self, path: str) -> None:
         """Recall a tree for a reason that is not journaled, without waiting."""
-        self._wake_holders([*self._close({path: True}), self.ledger.recall(path, self._now_s(), is_folder=True)])
+        self._wake_holders(self._withdraw(path))
 
-    def close(self, top: str) -> None:
-        """Close the open trees at and above a path, without waiting."""
-        self._wake_holders(self._close({top: False}))
+    def hurry(self, ticketed: Iterable[str]) -> None:
+        """Have the tickets for some paths returned now."""
+        self._wake_holders(self.ledger.recall_ticket(path, self._now_s()) for path in ticketed)
 
     async def withdraw(self, top: str) -> None:
-        """Like `recall`, but also close the open trees there."""
-        closed = self._close({top: True})
-        if (wait := self._wait_for([*closed, self.ledger.recall(top, self._now_s(), is_folder=True)])) is not None:
+        """Like `recall`, but also void the tickets there."""
+        if (wait := self._wait_for(self._withdraw(top))) is not None:
             await wait
+
+    def _withdraw(self, top: str) -> list[Recall | None]:
+        ledger, now_s = self.ledger, self._now_s()
+        return [*ledger.void(top, now_s, is_folder=True), ledger.recall(top, now_s, is_folder=True)]
+
+    async def until_returned(self, top: str, is_folder: bool) -> None:
+        """Wait a moment for the tickets at or below a path, so that a call finds the files that were just read."""
+        tickets = self.ledger.tickets
+        awaited = {path: tickets[path] for path in self.ledger.tickets_at(top, is_folder=is_folder)}
+        if not awaited:
+            return
+        self.hurry(awaited)
+        with suppress(TimeoutError), waiting_for(Wait.STORAGE):
+            async with asyncio.timeout(RETURN_WAIT_S):
+                for path, ticket in awaited.items():
+                    while tickets.get(path) is ticket and self._now_s() < ticket.issued_s + FETCHED_WITHIN_S:
+                        self.has_returns.clear()
+                        await self.has_returns.wait()
 
     async def recall(self, *tops: str) -> None:
         """Return when no worker has a status in some trees, after LEASE_S at the latest. Raises NotLeader."""
@@ -220,6 +241,7 @@ class Recalls:
         return holder in ledger.parked
 
     def end_overdue(self) -> None:
+        self.ledger.expire_tickets(self._now_s())
         for holder in self.ledger.overdue(self._now_s()):
             if self.ledger.holders[holder].recalls:
                 self.counts.expiries += 1

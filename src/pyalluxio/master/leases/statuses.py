@@ -27,7 +27,7 @@ BLOCKS_MAX = 4096
 _decode = msgspec.msgpack.Decoder(tuple[str, list[tuple[Acl, int]]]).decode
 
 
-def is_leasable(context: ReadContext, path: str, inode: Inode) -> bool:
+def is_leasable(context: ReadContext, path: str, inode: Inode, *, if_uncached: bool = False) -> bool:
     """Return whether a path is a folder, or a complete file of which something is cached and nothing is missing."""
     if not inode.is_directory:
         blocks = inode.block_ids
@@ -36,7 +36,11 @@ def is_leasable(context: ReadContext, path: str, inode: Inode) -> bool:
         if inode.persistence_state != PERSISTED:
             if not all(map(context.locations, blocks)):
                 return False
-        elif inode.length_bytes and not any(context.locations(one) or context.partly_cached(one)[0] for one in blocks):
+        elif (
+            inode.length_bytes
+            and not if_uncached
+            and not any(context.locations(one) or context.partly_cached(one)[0] for one in blocks)
+        ):
             return False
     if context.settings.is_secure and shown_uri(uri := context.mounts.mount_of(path).ufs_uri) != uri:
         return False  # a grant would show the password

@@ -28,18 +28,16 @@ from pyalluxio.master.leases.ledger import FILTER_BITS, PathFilter
 from pyalluxio.master.leases.path_owners import Member, PathOwners
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.statuses import is_leasable
-from pyalluxio.master.leases.surveys import PAUSE_S, Survey, Surveys
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.sync_times import Span
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state import features, inode_tree
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.wire import pace
-from pyalluxio.wire.leases import OPEN, PATH_BYTES_MAX, REPORTED_MAX, may_be_fetched, upwards
+from pyalluxio.wire.leases import PATH_BYTES_MAX, REPORTED_MAX, upwards
 
 log = logging.getLogger(__name__)
 
@@ -55,9 +53,6 @@ ROUND_PAUSE_S = 0.02  # each round looks at all outboxes, so those of a large cl
 JOINED_WITHIN_S = 1.0  # such pages of a listing travel as one, with the time of the oldest
 # A tree may be far larger than what is read of it, so misses pay for its walk.
 PATHS_PER_MISS = 1000
-PATHS_PER_COLD_READ = 25  # of a survey
-# A survey that has worked for so long is offered again as it is: workers were idle, or have closed after a mishap.
-PROVEN_S = 30.0
 WALKS_MAX = 256
 WOKEN_MAX = 16  # holders, for a listing
 # For a worker with a full outbox. It lacks what a walk passes meanwhile until the next walk, which may be in an hour.
@@ -103,7 +98,6 @@ class _Walk(Struct):
     credit: int
     offered_count: int = 0
     repeat_s: float = 0.0
-    survey: Survey | None = None
 
     @property
     def is_due(self) -> bool:
@@ -113,12 +107,9 @@ class _Walk(Struct):
 class Supply:
     """`reset` it at each change of leadership, and `run` it while this master serves."""
 
-    def __init__(
-        self, master: FileSystemMaster, metadata: Metadata, registry: WorkerRegistry, recalls: Recalls, is_enabled: bool
-    ) -> None:
+    def __init__(self, master: FileSystemMaster, registry: WorkerRegistry, recalls: Recalls, is_enabled: bool) -> None:
         self.is_enabled = is_enabled
         self._master = master
-        self._metadata = metadata
         self._registry = registry
         self._recalls = recalls
         self._now_s = master.clock.monotonic_s
@@ -128,9 +119,9 @@ class Supply:
 
     def reset(self) -> None:
         self.outboxes: dict[int, Outbox] = {}  # by the id of the worker
+        self.worker_ids: dict[int, int] = {}  # by holder
         self.owners = PathOwners()
         self.demand = Demand(self._recalls.ledger.holders_of if self.is_enabled else (), self._now_s())
-        self.surveys = Surveys(self._master, self._metadata, self._recalls)
         self._read_folders, self._offered = PathFilter(1 << 23), PathFilter(FILTER_BITS)
         self._inherited = set(self._recalls.ledger.holders_of)
         self._walks: OrderedDict[str, _Walk] = OrderedDict()
@@ -147,7 +138,7 @@ class Supply:
         if outbox is None or outbox.holder != holder:
             outbox = self.outboxes[worker_id] = Outbox(holder)
             self._walks.clear()
-            self._are_owners_old = True
+            self.worker_ids[holder], self._are_owners_old = worker_id, True
             self.resume()
         return outbox
 
@@ -169,16 +160,13 @@ class Supply:
         self._missed.append((worker_id, path))
         self.resume()
 
-    def read_cold(self, path: str) -> None:
-        """Note that the leader has answered for a small file that a worker could have fetched by itself."""
-        if self.is_enabled and self.outboxes and may_be_fetched(path):
-            under_way = [walk for top in upwards(path) if (walk := self._walks.get(top)) and walk.stack and walk.survey]
-            for walk in under_way:
-                walk.credit += PATHS_PER_COLD_READ
-            if not under_way:
-                self.surveys.count(path, self._now_s())
-            if under_way or self.surveys.due:
-                self.resume()
+    def read_cold(self, outbox: Outbox, path: str) -> None:
+        """Note that a worker fetches a file. Under a lease it can answer sooner, and gets the status afterwards."""
+        self._read_folders.add(paths.parent(path))
+        tree = self.demand.tree_of(path) or self.demand.missed(path, self._now_s())
+        if tree is not None:
+            self.demand.trees[tree] = self._now_s()
+            self._lease(outbox, tree)
 
     def inodes_changed(self, inode_ids: Collection[int]) -> None:
         if inode_ids and self.demand.trees and self._has_room():
@@ -246,6 +234,9 @@ class Supply:
             return
         outbox.paths[path] = None
         self._offered.add(path)
+        self._lease(outbox, tree)
+
+    def _lease(self, outbox: Outbox, tree: str) -> None:
         if tree not in self._recalls.ledger.trees.get(outbox.holder, ()):
             outbox.trees.add(tree)
             self.resume()
@@ -265,7 +256,6 @@ class Supply:
                     self._are_changes_due = False
                     await self._follow_changes()
                 await self._count_misses()
-                await self._begin_surveys()
                 await self._walk()
                 await self._journal_leases()
             except AlluxioError as error:
@@ -291,6 +281,7 @@ class Supply:
         self._recalls.end_overdue()
         calling = ledger.holders.keys() - ledger.parked.holders
         self.outboxes = {key: outbox for key, outbox in self.outboxes.items() if outbox.holder in calling}
+        self.worker_ids = {outbox.holder: key for key, outbox in self.outboxes.items()}
         if ledger.parked.unjournaled:  # recalls that no commit has followed, as those of `free`
             await self._master.pipeline.submit(self._recalls.complete)
         for top in self._loading:
@@ -317,20 +308,18 @@ class Supply:
                     budget.charge(path)
                     chain = upwards(path)
                     is_loaded = not loads.isdisjoint(chain)
-                    is_read = (
-                        is_loaded or not ledger.surveyed.isdisjoint(chain) or paths.parent(path) in self._read_folders
-                    )
+                    is_read = is_loaded or paths.parent(path) in self._read_folders
                     is_held = (path in self._offered or not self._inherited.isdisjoint(chain)) and ledger.may_be_held(
                         path
                     )
                     # The blocks of a first read may be reported before its file is committed.
                     is_fetched = is_read and inode.persistence_state == PERSISTED and not inode.is_directory
                     if is_held or (is_fetched and (have_blocks_moved or is_leasable(context, path, inode))):
-                        self._offer_to_owner(path, with_folders=is_loaded or ledger.surveyed.isdisjoint(chain))
+                        self._offer_to_owner(path)
             # When a worker stops, all its blocks move at once.
             await asyncio.sleep(min(COLLECT_S, self._master.spare_time.spend(began_s)) if changed else 0)
 
-    def _offer_to_owner(self, path: str, *, with_folders: bool = True) -> None:
+    def _offer_to_owner(self, path: str) -> None:
         is_wanted = len(path) <= PATH_BYTES_MAX and self.demand.tree_of(path) is not None
         if not is_wanted or not self._recalls.ledger.is_quiet(path, self._now_s()):
             return
@@ -341,7 +330,7 @@ class Supply:
             self._offered_s.popitem(last=False)
         if (folder := paths.parent(path)) in self._offered_s:
             self._offered_s.move_to_end(folder)
-        elif with_folders:  # a mounted folder looks it up first
+        else:  # a mounted folder looks it up first
             self._offer_to_owner(folder)
 
     async def _count_misses(self) -> None:
@@ -383,30 +372,6 @@ class Supply:
         if len(self._walks) > WALKS_MAX:
             self._walks.popitem(last=False)
 
-    async def _begin_surveys(self) -> None:
-        """A survey is a walk, so each worker has the statuses of its cached files before it fetches any other."""
-        while self.surveys.due:
-            top, _ = self.surveys.due.popitem()
-            last, survey = self._walks.get(top), self.surveys.valid(top)
-            # A skipped survey is due again only after PAUSE_S, so a shorter pause between walks must not skip it.
-            may_walk = last is None or last.repeat_s <= self._now_s() + PAUSE_S
-            if last is not None and survey is not None and self._now_s() >= survey.offered_s + PROVEN_S:
-                self._offer_tree(survey)
-            elif may_walk and (survey := await self.surveys.begin(top)):
-                self.demand.want(top, self._now_s())
-                self._add_walk(top, _Walk([(top, "")], MISSES_MIN * PATHS_PER_MISS, survey=survey))
-
-    def _follow_survey(self, walk: _Walk, survey: Survey) -> None:
-        if survey.has_failed or self.surveys.valid(survey.status.path.removesuffix(OPEN)) is not survey:
-            walk.stack.clear()
-        elif not walk.stack:
-            self._offer_tree(survey)
-
-    def _offer_tree(self, survey: Survey) -> None:
-        survey.offered_s = self._now_s()
-        for worker_id in self.outboxes:
-            self.offer(worker_id, survey.status.path)
-
     async def _walk(self) -> None:
         """Continue each walk for some steps, unless a worker that is taking its statuses has enough of them."""
         holders, heard_s = self._recalls.ledger.holders, self._now_s() - WALK_PATIENCE_S
@@ -427,8 +392,6 @@ class Supply:
                 self.resume()
                 await asyncio.sleep(0)
             walk.repeat_s = self._now_s() + walk.offered_count * PAUSE_PER_PATH_S
-            if walk.survey is not None:
-                self._follow_survey(walk, walk.survey)
             if pause_s:  # only the walks: misses and changes go on
                 self._are_walks_paused = True
                 asyncio.get_running_loop().call_later(pause_s, self._end_pause)
@@ -450,10 +413,9 @@ class Supply:
             if not inode.is_directory and is_leasable(context, path, inode):
                 walk.offered_count += 1
                 self._offer_to_owner(path)
-            is_entered = (walk.survey is None or walk.survey.visit(path, inode)) and inode.is_directory
-            if is_entered or number == count:
+            if inode.is_directory or number == count:
                 walk.stack.append((folder, name + "\0"))
-                if is_entered:
+                if inode.is_directory:
                     walk.stack.append((path, ""))
                 return
 

@@ -145,8 +145,7 @@ class FileSystemMaster:
         self.reserved = ReservedFiles(clock)
         self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
         self.recall: Callable[[str], Awaitable[None]] = _no_recall  # returns when no worker answers for a tree
-        self.closing: Callable[[Sequence[str]], asyncio.Future[None] | None] = lambda paths: None  # see `Recalls`
-        self.note_cold_read: Callable[[str], None] = lambda path: None  # a Python client opens an uncached file
+        self.voiding: Callable[[Sequence[str]], asyncio.Future[None] | None] = lambda paths: None  # see `Recalls`
         self.choose_container: ChooseContainer | None = None
         self.bring_back: Callable[..., Awaitable[None]]  # `Metadata.bring_back`, which sets it
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
@@ -327,8 +326,8 @@ class FileSystemMaster:
     ) -> T:
         """Run an operation and return its result once it is committed; `paths` are those that it changes."""
         self.check_serving()
-        if user is not None and (closing := self.closing(paths)) is not None:
-            await closing
+        if user is not None and (voiding := self.voiding(paths)) is not None:
+            await voiding
         return await self.pipeline.submit(lambda batch: operation(self.context_of(batch, user)), paths, own_lock)
 
     async def write_planned(self, planned: Planned, begun: Begun | None = None) -> Any:
@@ -541,8 +540,8 @@ class FileSystemMaster:
             return grant(self.context_of(batch))
 
         try:
-            if (closing := self.closing(lock.paths)) is not None:
-                await closing
+            if (voiding := self.voiding(lock.paths)) is not None:
+                await voiding
             return await self.pipeline.submit(run, lock.paths, lock)
         finally:
             # It has an inode now, or will never get one. And a block that is also in the storage needs no protection.
@@ -700,8 +699,8 @@ class FileSystemMaster:
             yield begun[1]
             return
         async with self.locks.hold(paths, LOCK_TIMEOUT_S) as lock:
-            if (closing := self.closing(paths)) is not None:
-                await closing
+            if (voiding := self.voiding(paths)) is not None:
+                await voiding
             await self.pipeline.submit(lambda batch: None)
             yield lock
 

@@ -74,15 +74,13 @@ class LoadOptions(Struct, frozen=True):
     """Attributes that the storage does not have: the block size, and the TTL from the request.
 
     keeps_permissions  a comparison does not change the owner, group and mode of existing paths
-    file_id            for the only file that is loaded, if its id was reserved
-    is_opened          that file's access time is now
+    is_opened          the file's access time is now
     """
 
     block_size_bytes: int
     ttl_ms: int = NO_TTL
     ttl_action: TtlAction = TtlAction.FREE
     keeps_permissions: bool = False
-    file_id: int | None = None
     is_opened: bool = False
 
 
@@ -366,7 +364,7 @@ def _add_file(
 ) -> int:
     acl, _ = _acl_of(context, parent, status, mount, is_directory=False)
     modified = context.now_ms if status.last_modified_ms is None else status.last_modified_ms
-    inode_id = context.ids.file(context.tx, context.emit, path) if options.file_id is None else options.file_id
+    inode_id = context.ids.file(context.tx, context.emit, path)
     lengths = block_lengths(status.length_bytes, options.block_size_bytes)
     blocks = tuple(block_id(container_id(inode_id), number) for number in range(len(lengths)))
     for block, length in zip(blocks, lengths, strict=True):

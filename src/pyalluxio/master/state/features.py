@@ -51,7 +51,7 @@ class Feature(Enum):
     # An older leader would not tell them when a path is declared stale.
     INHERITED_AGES = (5, "standbys know when the storage has confirmed a path")
     # An older leader would create files in such a tree without closing it.
-    OPEN_TREES = (5, "workers fetch the small files of a tree without asking the leader")
+    TICKETS = (5, "workers fetch small files before the leader knows their status")
     SESSIONS = (5, "sessions of clients, with their locks and incomplete files")
     APPENDS = (5, "an append makes a version that shares the blocks of the old one")
     # An older leader would drop the records of what such a worker has missed.

@@ -271,7 +271,7 @@ async def _serve(conf: Configuration) -> None:
         block_handlers = [
             *handlers_of(SERVICE, service),
             *handlers_of(SMALL_BLOCKS, service),
-            *handlers_of(FIRST_READS, FirstReadService(service.reads, report_settings.run, reporting.report_changes)),
+            *handlers_of(FIRST_READS, FirstReadService(service.reads.fetches, reporting.report_changes)),
             *handlers_of(BLOCK_LINKS, service),
         ]
         access = BlockAccess(link, peers, service.short_circuit) if conf.boolean(SECURE) else None
@@ -288,7 +288,7 @@ async def _serve(conf: Configuration) -> None:
         versions = ServiceVersionService({"BLOCK_WORKER_CLIENT_SERVICE"})
         handlers = [*own_handlers, *handlers_of(VERSION_SERVICE, versions, authenticated=False)]
         port = Port(conf.integer("alluxio.worker.rpc.port"), process_count > 1, tls)
-        hits = SharedHits(blocks, service.reads, metrics, leases, access.guard if access else None, renewals)
+        hits = SharedHits(blocks, service.reads, metrics, leases, access.guard if access else None, renewals, mounts)
         on_exit.callback(hits.close)
         server = await _listen(conf, port, handlers, groups, verifier, times)
         hits.serve_links(server)
@@ -335,7 +335,7 @@ async def _serve(conf: Configuration) -> None:
         await _all_of(
             pool.watch(),
             hits.counter.run(),
-            hits.open_trees.run(),
+            hits.arrivals.run(),
             reporting.run(),
             pins.run(),
             renewals.run(lambda: reporting.worker_id),

@@ -1,6 +1,6 @@
 """GetObject and HeadObject.
 
-A worker is asked first, and brings the status of a cached object together with up to a megabyte of it. It answers only
+A worker is asked first, and brings the status of an object together with up to a megabyte of it. It answers only
 if the user may read the object, which also proves that its bucket exists. The leader decides all other cases.
 """
 
@@ -24,6 +24,7 @@ from pyalluxio.wire.blocks.read_frames import (
     DATA_BYTES_MAX,
     FETCHES,
     KEEPS_ACCESS_TIME,
+    ONLY_HEADERS,
     ONLY_WHOLE,
     OPENS,
     WITH_ATTRIBUTES,
@@ -69,7 +70,7 @@ async def get(request: Request) -> None:
 
 def _question(headers: Mapping[str, str], asked: AskedRange | None) -> tuple[int, int, int]:
     """Return the flags, offset and length that bring either all bytes of a GET's response or none."""
-    flags, (offset, length) = OPENS | KEEPS_ACCESS_TIME, asked or (0, conditions.TO_THE_END)
+    flags, (offset, length) = OPENS | KEEPS_ACCESS_TIME | ONLY_HEADERS, asked or (0, conditions.TO_THE_END)
     if not _REVALIDATIONS.isdisjoint(headers):
         return flags, 0, 0
     if length <= DATA_BYTES_MAX:

@@ -109,12 +109,10 @@ class Request(Struct):
         if path is not None:
             with suppress(NotFound, NotDirectory):
                 if described and self.settings.reads_attributes:
-                    is_whole = "range" not in self.exchange.headers
                     found = await self.fs.get_object_status(
                         path,
                         with_tags=with_tags,
                         will_read=will_read,
-                        is_read_whole=is_whole,
                     )
                 else:
                     found = await self.fs.get_status(path, confirm_absence=True, will_read=will_read)

@@ -62,8 +62,9 @@ NO_CACHE: Final = 16  # the read type
 KEEPS_ACCESS_TIME: Final = 32
 FOLDERS: Final = 64  # answer for a folder, too; its times and its number of children may be a moment old
 CHECKS: Final = 128  # have the bucket confirm a status that has reached its maximum age
-FETCHES: Final = 256  # fetch a small file in an open tree; ONLY_WHOLE then sends it whatever the length says
+FETCHES: Final = 256  # answer also without a lease; ONLY_WHOLE then sends a fetched file whatever the length says
 IS_AHEAD: Final = 512  # no reader waits for the answer
+ONLY_HEADERS: Final = 1024  # if the range is sent, the status needs only the length, the time and the attributes
 
 DATA_BYTES_MAX: Final = 1 << 20
 TEXT_BYTES_MAX: Final = 16 << 20
@@ -81,7 +82,7 @@ MISS: Final = 0xFF  # to a PATH also for every doubt and refusal: the leader dec
 LAST: Final = 1
 HAS_RANGE: Final = 2  # of the first frame for a PATH: the range follows, even if it is empty
 HAS_REPLICAS: Final = 4  # of the same: other workers have that block, too, and the status is sent as for WITH_STATUS
-ASKS_STORAGE: Final = 8  # of an empty frame before that: the reply waits for a bucket, at most STORAGE_WAIT_S
+ASKS_STORAGE: Final = 8  # of an empty frame before that: the reply waits for others, at most STORAGE_WAIT_S
 IS_FETCHED: Final = 16  # of the frame after it: the file was not cached
 
 STORAGE_WAIT_S: Final = 3.0

@@ -492,19 +492,13 @@ class GetNewBlockIdForFilePRequest(_message.Message):
     def __init__(self, path: _Optional[str] = ..., options: _Optional[_Union[GetNewBlockIdForFilePOptions, _Mapping]] = ...) -> None: ...
 
 class GetStatusPResponse(_message.Message):
-    __slots__ = ("fileInfo", "lookedUpBlockId", "lookedUpAt", "lookedUpGrant")
+    __slots__ = ("fileInfo",)
     FILEINFO_FIELD_NUMBER: _ClassVar[int]
-    LOOKEDUPBLOCKID_FIELD_NUMBER: _ClassVar[int]
-    LOOKEDUPAT_FIELD_NUMBER: _ClassVar[int]
-    LOOKEDUPGRANT_FIELD_NUMBER: _ClassVar[int]
     fileInfo: FileInfo
-    lookedUpBlockId: int
-    lookedUpAt: _common_pb2.WorkerNetAddress
-    lookedUpGrant: bytes
-    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., lookedUpBlockId: _Optional[int] = ..., lookedUpAt: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., lookedUpGrant: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ...) -> None: ...
 
 class GetStatusPOptions(_message.Message):
-    __slots__ = ("loadMetadataType", "commonOptions", "accessMode", "updateTimestamps", "includeRealContentHash", "withObjectAttributes", "withObjectTags", "needsObjectAttributes", "confirmsAbsence", "willRead", "readsWhole", "takesContent")
+    __slots__ = ("loadMetadataType", "commonOptions", "accessMode", "updateTimestamps", "includeRealContentHash", "withObjectAttributes", "withObjectTags", "needsObjectAttributes", "confirmsAbsence", "willRead")
     LOADMETADATATYPE_FIELD_NUMBER: _ClassVar[int]
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
     ACCESSMODE_FIELD_NUMBER: _ClassVar[int]
@@ -515,8 +509,6 @@ class GetStatusPOptions(_message.Message):
     NEEDSOBJECTATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     CONFIRMSABSENCE_FIELD_NUMBER: _ClassVar[int]
     WILLREAD_FIELD_NUMBER: _ClassVar[int]
-    READSWHOLE_FIELD_NUMBER: _ClassVar[int]
-    TAKESCONTENT_FIELD_NUMBER: _ClassVar[int]
     loadMetadataType: LoadMetadataPType
     commonOptions: FileSystemMasterCommonPOptions
     accessMode: _common_pb2.Bits
@@ -527,9 +519,7 @@ class GetStatusPOptions(_message.Message):
     needsObjectAttributes: bool
     confirmsAbsence: bool
     willRead: bool
-    readsWhole: bool
-    takesContent: bool
-    def __init__(self, loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., accessMode: _Optional[_Union[_common_pb2.Bits, str]] = ..., updateTimestamps: _Optional[bool] = ..., includeRealContentHash: _Optional[bool] = ..., withObjectAttributes: _Optional[bool] = ..., withObjectTags: _Optional[bool] = ..., needsObjectAttributes: _Optional[bool] = ..., confirmsAbsence: _Optional[bool] = ..., willRead: _Optional[bool] = ..., readsWhole: _Optional[bool] = ..., takesContent: _Optional[bool] = ...) -> None: ...
+    def __init__(self, loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., accessMode: _Optional[_Union[_common_pb2.Bits, str]] = ..., updateTimestamps: _Optional[bool] = ..., includeRealContentHash: _Optional[bool] = ..., withObjectAttributes: _Optional[bool] = ..., withObjectTags: _Optional[bool] = ..., needsObjectAttributes: _Optional[bool] = ..., confirmsAbsence: _Optional[bool] = ..., willRead: _Optional[bool] = ...) -> None: ...
 
 class GetStatusPRequest(_message.Message):
     __slots__ = ("path", "options")

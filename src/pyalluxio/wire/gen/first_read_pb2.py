@@ -13,32 +13,19 @@ from google.protobuf.internal import builder as _builder
 _sym_db = _symbol_database.Default()
 
 
-from pyalluxio.wire.gen import block_worker_pb2 as pyalluxio_dot_wire_dot_gen_dot_block__worker__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#pyalluxio/wire/gen/first_read.proto\x12\x0fpyalluxio.block\x1a%pyalluxio/wire/gen/block_worker.proto\"\x8f\x01\n\rLookUpRequest\x12\x0b\n\x03run\x18\x01 \x01(\x03\x12\x0f\n\x07\x62lockId\x18\x02 \x01(\x03\x12\x0f\n\x07mountId\x18\x03 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x04 \x01(\t\x12\x11\n\tlengthMax\x18\x05 \x01(\x03\x12\x16\n\x0ewithAttributes\x18\x06 \x01(\x08\x12\x13\n\x0b\x63ontentHash\x18\x07 \x01(\t\"\xb9\x02\n\x0eLookUpResponse\x12\x36\n\x06result\x18\x01 \x01(\x0e\x32&.pyalluxio.block.LookUpResponse.Result\x12\x13\n\x0blengthBytes\x18\x02 \x01(\x03\x12\x16\n\x0elastModifiedMs\x18\x03 \x01(\x03\x12\x13\n\x0b\x63ontentHash\x18\x04 \x01(\t\x12\x14\n\x0cisHashOpaque\x18\x05 \x01(\x08\x12\x39\n\x05xattr\x18\x06 \x03(\x0b\x32*.pyalluxio.block.LookUpResponse.XattrEntry\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\".\n\x06Result\x12\n\n\x06\x46\x41ILED\x10\x01\x12\r\n\tNO_OBJECT\x10\x02\x12\t\n\x05\x46OUND\x10\x03\"E\n\x12GetLookedUpRequest\x12\x0f\n\x07\x62lockId\x18\x01 \x01(\x03\x12\x0f\n\x07noCache\x18\x02 \x01(\x08\x12\r\n\x05grant\x18\x03 \x01(\x0c\"\x14\n\x12\x41waitCachedRequest\"\x15\n\x13\x41waitCachedResponse2\x8d\x02\n\x10\x46irstReadService\x12I\n\x06LookUp\x12\x1e.pyalluxio.block.LookUpRequest\x1a\x1f.pyalluxio.block.LookUpResponse\x12T\n\x0bGetLookedUp\x12#.pyalluxio.block.GetLookedUpRequest\x1a .alluxio.grpc.block.ReadResponse\x12X\n\x0b\x41waitCached\x12#.pyalluxio.block.AwaitCachedRequest\x1a$.pyalluxio.block.AwaitCachedResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#pyalluxio/wire/gen/first_read.proto\x12\x0fpyalluxio.block\"\x14\n\x12\x41waitCachedRequest\"\x15\n\x13\x41waitCachedResponse2l\n\x10\x46irstReadService\x12X\n\x0b\x41waitCached\x12#.pyalluxio.block.AwaitCachedRequest\x1a$.pyalluxio.block.AwaitCachedResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.first_read_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_LOOKUPRESPONSE_XATTRENTRY']._loaded_options = None
-  _globals['_LOOKUPRESPONSE_XATTRENTRY']._serialized_options = b'8\001'
-  _globals['_LOOKUPREQUEST']._serialized_start=96
-  _globals['_LOOKUPREQUEST']._serialized_end=239
-  _globals['_LOOKUPRESPONSE']._serialized_start=242
-  _globals['_LOOKUPRESPONSE']._serialized_end=555
-  _globals['_LOOKUPRESPONSE_XATTRENTRY']._serialized_start=463
-  _globals['_LOOKUPRESPONSE_XATTRENTRY']._serialized_end=507
-  _globals['_LOOKUPRESPONSE_RESULT']._serialized_start=509
-  _globals['_LOOKUPRESPONSE_RESULT']._serialized_end=555
-  _globals['_GETLOOKEDUPREQUEST']._serialized_start=557
-  _globals['_GETLOOKEDUPREQUEST']._serialized_end=626
-  _globals['_AWAITCACHEDREQUEST']._serialized_start=628
-  _globals['_AWAITCACHEDREQUEST']._serialized_end=648
-  _globals['_AWAITCACHEDRESPONSE']._serialized_start=650
-  _globals['_AWAITCACHEDRESPONSE']._serialized_end=671
-  _globals['_FIRSTREADSERVICE']._serialized_start=674
-  _globals['_FIRSTREADSERVICE']._serialized_end=943
+  _globals['_AWAITCACHEDREQUEST']._serialized_start=56
+  _globals['_AWAITCACHEDREQUEST']._serialized_end=76
+  _globals['_AWAITCACHEDRESPONSE']._serialized_start=78
+  _globals['_AWAITCACHEDRESPONSE']._serialized_end=99
+  _globals['_FIRSTREADSERVICE']._serialized_start=101
+  _globals['_FIRSTREADSERVICE']._serialized_end=209
 # @@protoc_insertion_point(module_scope)

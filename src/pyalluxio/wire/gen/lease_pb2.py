@@ -13,44 +13,57 @@ from google.protobuf.internal import builder as _builder
 _sym_db = _symbol_database.Default()
 
 
-from pyalluxio.wire.gen import first_read_pb2 as pyalluxio_dot_wire_dot_gen_dot_first__read__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1epyalluxio/wire/gen/lease.proto\x12\x0fpyalluxio.lease\x1a#pyalluxio/wire/gen/first_read.proto\"\xb7\x01\n\x0cRenewRequest\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12\x12\n\nleadership\x18\x02 \x01(\x03\x12\x0e\n\x06number\x18\x03 \x01(\x03\x12\r\n\x05waitS\x18\x04 \x01(\x01\x12\x11\n\tisLeaving\x18\x05 \x01(\x08\x12%\n\x05reads\x18\x06 \x01(\x0b\x32\x16.pyalluxio.lease.Reads\x12\x13\n\x0bsavedHolder\x18\x14 \x01(\x03\x12\x15\n\rsavedSequence\x18\x15 \x01(\x03\"\xea\x01\n\x05Reads\x12\x10\n\x08workerId\x18\x01 \x01(\x03\x12\x0e\n\x06missed\x18\x02 \x03(\t\x12\x0f\n\x07\x65xpired\x18\x03 \x03(\t\x12\x0c\n\x04used\x18\x04 \x03(\t\x12\x0e\n\x06opened\x18\x05 \x03(\t\x12*\n\tquestions\x18\x06 \x03(\x0b\x32\x17.pyalluxio.lease.Permit\x12\x13\n\x0bisLeaseOver\x18\x07 \x01(\x08\x12\'\n\x07\x63hecked\x18\x08 \x03(\x0b\x32\x16.pyalluxio.lease.Check\x12\x12\n\nleadership\x18\t \x01(\x03\x12\x12\n\ncheckCount\x18\n \x01(\x03\"8\n\x05\x43heck\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0e\n\x06\x61skedS\x18\x02 \x01(\x01\x12\x11\n\thasWaited\x18\x03 \x01(\x08\"\x10\n\x0eReportResponse\"Q\n\x0c\x41\x64optRequest\x12\x10\n\x08workerId\x18\x01 \x01(\x03\x12/\n\x07objects\x18\x02 \x03(\x0b\x32\x1e.pyalluxio.lease.FetchedObject\"\xa9\x01\n\rFetchedObject\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0f\n\x07mountId\x18\x02 \x01(\x03\x12\x12\n\nleadership\x18\x03 \x01(\x03\x12\x0e\n\x06\x61skedS\x18\x04 \x01(\x01\x12.\n\x05\x66ound\x18\x05 \x01(\x0b\x32\x1f.pyalluxio.block.LookUpResponse\x12\x10\n\x08isOpened\x18\x06 \x01(\x08\x12\x13\n\x0bwantsStatus\x18\x07 \x01(\x08\"=\n\rAdoptResponse\x12,\n\tadoptions\x18\x01 \x03(\x0b\x32\x19.pyalluxio.lease.Adoption\"}\n\x08\x41\x64option\x12\x0f\n\x07\x62lockId\x18\x01 \x01(\x03\x12\x10\n\x08isWanted\x18\x02 \x01(\x08\x12\x0e\n\x06isBusy\x18\x03 \x01(\x08\x12\'\n\x06status\x18\x04 \x01(\x0b\x32\x17.pyalluxio.lease.Status\x12\x15\n\rhasOtherOwner\x18\x05 \x01(\x08\"\xab\x02\n\rRenewResponse\x12)\n\x07renewal\x18\x01 \x01(\x0b\x32\x18.pyalluxio.lease.Renewal\x12)\n\x08statuses\x18\x02 \x03(\x0b\x32\x17.pyalluxio.lease.Status\x12*\n\x08listings\x18\x03 \x03(\x0b\x32\x18.pyalluxio.lease.Listing\x12(\n\x07permits\x18\x04 \x03(\x0b\x32\x17.pyalluxio.lease.Permit\x12\x10\n\x08grantKey\x18\x05 \x01(\x0c\x12\x16\n\x0egrantExpiresMs\x18\x06 \x01(\x03\x12\x0e\n\x06serial\x18\x07 \x01(\x03\x12\x11\n\tclusterId\x18\x08 \x01(\t\x12\x0c\n\x04nowS\x18\t \x01(\x01\x12\x13\n\x0bholderCount\x18\x14 \x01(\x05\"\xb1\x01\n\x07Renewal\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12\x12\n\nleadership\x18\x02 \x01(\x03\x12\x0e\n\x06number\x18\x03 \x01(\x03\x12\x10\n\x08recalled\x18\x04 \x03(\t\x12\x0f\n\x07lease_s\x18\x05 \x01(\x01\x12\x10\n\x08settings\x18\x06 \x01(\x03\x12\x16\n\x0e\x66irst_sequence\x18\x07 \x01(\x03\x12\x10\n\x08sequence\x18\x08 \x01(\x03\x12\x13\n\x0bpredecessor\x18\x14 \x01(\x03\"\xc9\x01\n\x06Status\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0c\n\x04info\x18\x02 \x01(\x0c\x12\x0e\n\x06\x66reshS\x18\x03 \x01(\x01\x12\x0c\n\x04\x61geS\x18\x04 \x01(\x01\x12\x12\n\naccessDueS\x18\x05 \x01(\x01\x12\x0c\n\x04\x61\x63ls\x18\x06 \x01(\x0c\x12\r\n\x05grant\x18\x07 \x01(\x0c\x12\x17\n\x0flacksAttributes\x18\x08 \x01(\x08\x12\x12\n\nsameUptoMs\x18\t \x01(\x03\x12\'\n\x04tree\x18\n \x01(\x0b\x32\x19.pyalluxio.lease.OpenTree\"e\n\x08OpenTree\x12\x0f\n\x07mountId\x18\x01 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x02 \x01(\t\x12\x12\n\nexceptions\x18\x03 \x03(\t\x12\x11\n\tlengthMax\x18\x04 \x01(\x03\x12\x10\n\x08settledS\x18\x05 \x01(\x01\"l\n\x07Listing\x12\x0e\n\x06\x66older\x18\x01 \x01(\t\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\x12\x0c\n\x04upto\x18\x03 \x01(\t\x12\x13\n\x0bisRecursive\x18\x04 \x01(\x08\x12\x0f\n\x07mountId\x18\x05 \x01(\x03\x12\x0e\n\x06\x61skedS\x18\x06 \x01(\x01\"4\n\x06Permit\x12\x0c\n\x04user\x18\x01 \x01(\t\x12\x0c\n\x04\x61\x63ls\x18\x02 \x01(\x0c\x12\x0e\n\x06untilS\x18\x03 \x01(\x01\x32\xf2\x01\n\x0cLeaseService\x12K\n\nRenewLease\x12\x1d.pyalluxio.lease.RenewRequest\x1a\x1e.pyalluxio.lease.RenewResponse\x12\x46\n\x0bReportReads\x12\x16.pyalluxio.lease.Reads\x1a\x1f.pyalluxio.lease.ReportResponse\x12M\n\x0c\x41\x64optObjects\x12\x1d.pyalluxio.lease.AdoptRequest\x1a\x1e.pyalluxio.lease.AdoptResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1epyalluxio/wire/gen/lease.proto\x12\x0fpyalluxio.lease\"\xb7\x01\n\x0cRenewRequest\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12\x12\n\nleadership\x18\x02 \x01(\x03\x12\x0e\n\x06number\x18\x03 \x01(\x03\x12\r\n\x05waitS\x18\x04 \x01(\x01\x12\x11\n\tisLeaving\x18\x05 \x01(\x08\x12%\n\x05reads\x18\x06 \x01(\x0b\x32\x16.pyalluxio.lease.Reads\x12\x13\n\x0bsavedHolder\x18\x14 \x01(\x03\x12\x15\n\rsavedSequence\x18\x15 \x01(\x03\"\xea\x01\n\x05Reads\x12\x10\n\x08workerId\x18\x01 \x01(\x03\x12\x0e\n\x06missed\x18\x02 \x03(\t\x12\x0f\n\x07\x65xpired\x18\x03 \x03(\t\x12\x0c\n\x04used\x18\x04 \x03(\t\x12\x0e\n\x06opened\x18\x05 \x03(\t\x12*\n\tquestions\x18\x06 \x03(\x0b\x32\x17.pyalluxio.lease.Permit\x12\x13\n\x0bisLeaseOver\x18\x07 \x01(\x08\x12\'\n\x07\x63hecked\x18\x08 \x03(\x0b\x32\x16.pyalluxio.lease.Check\x12\x12\n\nleadership\x18\t \x01(\x03\x12\x12\n\ncheckCount\x18\n \x01(\x03\"8\n\x05\x43heck\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0e\n\x06\x61skedS\x18\x02 \x01(\x01\x12\x11\n\thasWaited\x18\x03 \x01(\x08\"\x10\n\x0eReportResponse\"K\n\x0bOpenRequest\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12,\n\tquestions\x18\x02 \x03(\x0b\x32\x19.pyalluxio.lease.Question\"J\n\x08Question\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0c\n\x04user\x18\x02 \x01(\t\x12\r\n\x05\x66lags\x18\x03 \x01(\x05\x12\x13\n\x0bisReadWhole\x18\x04 \x01(\x08\":\n\x0cOpenResponse\x12*\n\x08openings\x18\x01 \x03(\x0b\x32\x18.pyalluxio.lease.Opening\"|\n\x07Opening\x12\'\n\x06status\x18\x01 \x01(\x0b\x32\x17.pyalluxio.lease.Status\x12\x0f\n\x07isOwner\x18\x02 \x01(\x08\x12\'\n\x06ticket\x18\x03 \x01(\x0b\x32\x17.pyalluxio.lease.Ticket\x12\x0e\n\x06isBusy\x18\x04 \x01(\x08\"\x87\x01\n\x06Ticket\x12\x0f\n\x07mountId\x18\x01 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x02 \x01(\t\x12\x11\n\tlengthMax\x18\x03 \x01(\x03\x12\x0f\n\x07issuedS\x18\x04 \x01(\x01\x12\x12\n\nleadership\x18\x05 \x01(\x03\x12\x0e\n\x06number\x18\x06 \x01(\x03\x12\x13\n\x0b\x63ontentHash\x18\x07 \x01(\t\"Q\n\x0c\x41\x64optRequest\x12\x10\n\x08workerId\x18\x01 \x01(\x03\x12/\n\x07objects\x18\x02 \x03(\x0b\x32\x1e.pyalluxio.lease.FetchedObject\"\xa7\x01\n\rFetchedObject\x12+\n\x08question\x18\x01 \x01(\x0b\x32\x19.pyalluxio.lease.Question\x12\'\n\x06ticket\x18\x02 \x01(\x0b\x32\x17.pyalluxio.lease.Ticket\x12+\n\x05\x66ound\x18\x03 \x01(\x0b\x32\x1c.pyalluxio.lease.FoundObject\x12\x13\n\x0bwantsStatus\x18\x04 \x01(\x08\"\xcb\x01\n\x0b\x46oundObject\x12\x13\n\x0blengthBytes\x18\x01 \x01(\x03\x12\x16\n\x0elastModifiedMs\x18\x02 \x01(\x03\x12\x13\n\x0b\x63ontentHash\x18\x03 \x01(\t\x12\x14\n\x0cisHashOpaque\x18\x04 \x01(\x08\x12\x36\n\x05xattr\x18\x05 \x03(\x0b\x32\'.pyalluxio.lease.FoundObject.XattrEntry\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"=\n\rAdoptResponse\x12,\n\tadoptions\x18\x01 \x03(\x0b\x32\x19.pyalluxio.lease.Adoption\"f\n\x08\x41\x64option\x12\x0f\n\x07\x62lockId\x18\x01 \x01(\x03\x12\x10\n\x08isWanted\x18\x02 \x01(\x08\x12\x0e\n\x06isBusy\x18\x03 \x01(\x08\x12\'\n\x06status\x18\x04 \x01(\x0b\x32\x17.pyalluxio.lease.Status\"\xab\x02\n\rRenewResponse\x12)\n\x07renewal\x18\x01 \x01(\x0b\x32\x18.pyalluxio.lease.Renewal\x12)\n\x08statuses\x18\x02 \x03(\x0b\x32\x17.pyalluxio.lease.Status\x12*\n\x08listings\x18\x03 \x03(\x0b\x32\x18.pyalluxio.lease.Listing\x12(\n\x07permits\x18\x04 \x03(\x0b\x32\x17.pyalluxio.lease.Permit\x12\x10\n\x08grantKey\x18\x05 \x01(\x0c\x12\x16\n\x0egrantExpiresMs\x18\x06 \x01(\x03\x12\x0e\n\x06serial\x18\x07 \x01(\x03\x12\x11\n\tclusterId\x18\x08 \x01(\t\x12\x0c\n\x04nowS\x18\t \x01(\x01\x12\x13\n\x0bholderCount\x18\x14 \x01(\x05\"\xb1\x01\n\x07Renewal\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12\x12\n\nleadership\x18\x02 \x01(\x03\x12\x0e\n\x06number\x18\x03 \x01(\x03\x12\x10\n\x08recalled\x18\x04 \x03(\t\x12\x0f\n\x07lease_s\x18\x05 \x01(\x01\x12\x10\n\x08settings\x18\x06 \x01(\x03\x12\x16\n\x0e\x66irst_sequence\x18\x07 \x01(\x03\x12\x10\n\x08sequence\x18\x08 \x01(\x03\x12\x13\n\x0bpredecessor\x18\x14 \x01(\x03\"\xa6\x01\n\x06Status\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0c\n\x04info\x18\x02 \x01(\x0c\x12\x0e\n\x06\x66reshS\x18\x03 \x01(\x01\x12\x0c\n\x04\x61geS\x18\x04 \x01(\x01\x12\x12\n\naccessDueS\x18\x05 \x01(\x01\x12\x0c\n\x04\x61\x63ls\x18\x06 \x01(\x0c\x12\r\n\x05grant\x18\x07 \x01(\x0c\x12\x17\n\x0flacksAttributes\x18\x08 \x01(\x08\x12\x12\n\nsameUptoMs\x18\t \x01(\x03J\x04\x08\n\x10\x0b\"l\n\x07Listing\x12\x0e\n\x06\x66older\x18\x01 \x01(\t\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\x12\x0c\n\x04upto\x18\x03 \x01(\t\x12\x13\n\x0bisRecursive\x18\x04 \x01(\x08\x12\x0f\n\x07mountId\x18\x05 \x01(\x03\x12\x0e\n\x06\x61skedS\x18\x06 \x01(\x01\"4\n\x06Permit\x12\x0c\n\x04user\x18\x01 \x01(\t\x12\x0c\n\x04\x61\x63ls\x18\x02 \x01(\x0c\x12\x0e\n\x06untilS\x18\x03 \x01(\x01\x32\xbd\x02\n\x0cLeaseService\x12K\n\nRenewLease\x12\x1d.pyalluxio.lease.RenewRequest\x1a\x1e.pyalluxio.lease.RenewResponse\x12\x46\n\x0bReportReads\x12\x16.pyalluxio.lease.Reads\x1a\x1f.pyalluxio.lease.ReportResponse\x12H\n\tOpenFiles\x12\x1c.pyalluxio.lease.OpenRequest\x1a\x1d.pyalluxio.lease.OpenResponse\x12N\n\rReturnTickets\x12\x1d.pyalluxio.lease.AdoptRequest\x1a\x1e.pyalluxio.lease.AdoptResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.lease_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_RENEWREQUEST']._serialized_start=89
-  _globals['_RENEWREQUEST']._serialized_end=272
-  _globals['_READS']._serialized_start=275
-  _globals['_READS']._serialized_end=509
-  _globals['_CHECK']._serialized_start=511
-  _globals['_CHECK']._serialized_end=567
-  _globals['_REPORTRESPONSE']._serialized_start=569
-  _globals['_REPORTRESPONSE']._serialized_end=585
-  _globals['_ADOPTREQUEST']._serialized_start=587
-  _globals['_ADOPTREQUEST']._serialized_end=668
-  _globals['_FETCHEDOBJECT']._serialized_start=671
-  _globals['_FETCHEDOBJECT']._serialized_end=840
-  _globals['_ADOPTRESPONSE']._serialized_start=842
-  _globals['_ADOPTRESPONSE']._serialized_end=903
-  _globals['_ADOPTION']._serialized_start=905
-  _globals['_ADOPTION']._serialized_end=1030
-  _globals['_RENEWRESPONSE']._serialized_start=1033
-  _globals['_RENEWRESPONSE']._serialized_end=1332
-  _globals['_RENEWAL']._serialized_start=1335
-  _globals['_RENEWAL']._serialized_end=1512
-  _globals['_STATUS']._serialized_start=1515
-  _globals['_STATUS']._serialized_end=1716
-  _globals['_OPENTREE']._serialized_start=1718
-  _globals['_OPENTREE']._serialized_end=1819
-  _globals['_LISTING']._serialized_start=1821
-  _globals['_LISTING']._serialized_end=1929
-  _globals['_PERMIT']._serialized_start=1931
-  _globals['_PERMIT']._serialized_end=1983
-  _globals['_LEASESERVICE']._serialized_start=1986
-  _globals['_LEASESERVICE']._serialized_end=2228
+  _globals['_FOUNDOBJECT_XATTRENTRY']._loaded_options = None
+  _globals['_FOUNDOBJECT_XATTRENTRY']._serialized_options = b'8\001'
+  _globals['_RENEWREQUEST']._serialized_start=52
+  _globals['_RENEWREQUEST']._serialized_end=235
+  _globals['_READS']._serialized_start=238
+  _globals['_READS']._serialized_end=472
+  _globals['_CHECK']._serialized_start=474
+  _globals['_CHECK']._serialized_end=530
+  _globals['_REPORTRESPONSE']._serialized_start=532
+  _globals['_REPORTRESPONSE']._serialized_end=548
+  _globals['_OPENREQUEST']._serialized_start=550
+  _globals['_OPENREQUEST']._serialized_end=625
+  _globals['_QUESTION']._serialized_start=627
+  _globals['_QUESTION']._serialized_end=701
+  _globals['_OPENRESPONSE']._serialized_start=703
+  _globals['_OPENRESPONSE']._serialized_end=761
+  _globals['_OPENING']._serialized_start=763
+  _globals['_OPENING']._serialized_end=887
+  _globals['_TICKET']._serialized_start=890
+  _globals['_TICKET']._serialized_end=1025
+  _globals['_ADOPTREQUEST']._serialized_start=1027
+  _globals['_ADOPTREQUEST']._serialized_end=1108
+  _globals['_FETCHEDOBJECT']._serialized_start=1111
+  _globals['_FETCHEDOBJECT']._serialized_end=1278
+  _globals['_FOUNDOBJECT']._serialized_start=1281
+  _globals['_FOUNDOBJECT']._serialized_end=1484
+  _globals['_FOUNDOBJECT_XATTRENTRY']._serialized_start=1440
+  _globals['_FOUNDOBJECT_XATTRENTRY']._serialized_end=1484
+  _globals['_ADOPTRESPONSE']._serialized_start=1486
+  _globals['_ADOPTRESPONSE']._serialized_end=1547
+  _globals['_ADOPTION']._serialized_start=1549
+  _globals['_ADOPTION']._serialized_end=1651
+  _globals['_RENEWRESPONSE']._serialized_start=1654
+  _globals['_RENEWRESPONSE']._serialized_end=1953
+  _globals['_RENEWAL']._serialized_start=1956
+  _globals['_RENEWAL']._serialized_end=2133
+  _globals['_STATUS']._serialized_start=2136
+  _globals['_STATUS']._serialized_end=2302
+  _globals['_LISTING']._serialized_start=2304
+  _globals['_LISTING']._serialized_end=2412
+  _globals['_PERMIT']._serialized_start=2414
+  _globals['_PERMIT']._serialized_end=2466
+  _globals['_LEASESERVICE']._serialized_start=2469
+  _globals['_LEASESERVICE']._serialized_end=2786
 # @@protoc_insertion_point(module_scope)

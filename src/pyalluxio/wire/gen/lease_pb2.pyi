@@ -1,4 +1,3 @@
-from pyalluxio.wire.gen import first_read_pb2 as _first_read_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -65,6 +64,62 @@ class ReportResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class OpenRequest(_message.Message):
+    __slots__ = ("holder", "questions")
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    QUESTIONS_FIELD_NUMBER: _ClassVar[int]
+    holder: int
+    questions: _containers.RepeatedCompositeFieldContainer[Question]
+    def __init__(self, holder: _Optional[int] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ...) -> None: ...
+
+class Question(_message.Message):
+    __slots__ = ("path", "user", "flags", "isReadWhole")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    FLAGS_FIELD_NUMBER: _ClassVar[int]
+    ISREADWHOLE_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    user: str
+    flags: int
+    isReadWhole: bool
+    def __init__(self, path: _Optional[str] = ..., user: _Optional[str] = ..., flags: _Optional[int] = ..., isReadWhole: _Optional[bool] = ...) -> None: ...
+
+class OpenResponse(_message.Message):
+    __slots__ = ("openings",)
+    OPENINGS_FIELD_NUMBER: _ClassVar[int]
+    openings: _containers.RepeatedCompositeFieldContainer[Opening]
+    def __init__(self, openings: _Optional[_Iterable[_Union[Opening, _Mapping]]] = ...) -> None: ...
+
+class Opening(_message.Message):
+    __slots__ = ("status", "isOwner", "ticket", "isBusy")
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    ISOWNER_FIELD_NUMBER: _ClassVar[int]
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    ISBUSY_FIELD_NUMBER: _ClassVar[int]
+    status: Status
+    isOwner: bool
+    ticket: Ticket
+    isBusy: bool
+    def __init__(self, status: _Optional[_Union[Status, _Mapping]] = ..., isOwner: _Optional[bool] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., isBusy: _Optional[bool] = ...) -> None: ...
+
+class Ticket(_message.Message):
+    __slots__ = ("mountId", "ufsPath", "lengthMax", "issuedS", "leadership", "number", "contentHash")
+    MOUNTID_FIELD_NUMBER: _ClassVar[int]
+    UFSPATH_FIELD_NUMBER: _ClassVar[int]
+    LENGTHMAX_FIELD_NUMBER: _ClassVar[int]
+    ISSUEDS_FIELD_NUMBER: _ClassVar[int]
+    LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
+    mountId: int
+    ufsPath: str
+    lengthMax: int
+    issuedS: float
+    leadership: int
+    number: int
+    contentHash: str
+    def __init__(self, mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., lengthMax: _Optional[int] = ..., issuedS: _Optional[float] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., contentHash: _Optional[str] = ...) -> None: ...
+
 class AdoptRequest(_message.Message):
     __slots__ = ("workerId", "objects")
     WORKERID_FIELD_NUMBER: _ClassVar[int]
@@ -74,22 +129,37 @@ class AdoptRequest(_message.Message):
     def __init__(self, workerId: _Optional[int] = ..., objects: _Optional[_Iterable[_Union[FetchedObject, _Mapping]]] = ...) -> None: ...
 
 class FetchedObject(_message.Message):
-    __slots__ = ("path", "mountId", "leadership", "askedS", "found", "isOpened", "wantsStatus")
-    PATH_FIELD_NUMBER: _ClassVar[int]
-    MOUNTID_FIELD_NUMBER: _ClassVar[int]
-    LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
-    ASKEDS_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("question", "ticket", "found", "wantsStatus")
+    QUESTION_FIELD_NUMBER: _ClassVar[int]
+    TICKET_FIELD_NUMBER: _ClassVar[int]
     FOUND_FIELD_NUMBER: _ClassVar[int]
-    ISOPENED_FIELD_NUMBER: _ClassVar[int]
     WANTSSTATUS_FIELD_NUMBER: _ClassVar[int]
-    path: str
-    mountId: int
-    leadership: int
-    askedS: float
-    found: _first_read_pb2.LookUpResponse
-    isOpened: bool
+    question: Question
+    ticket: Ticket
+    found: FoundObject
     wantsStatus: bool
-    def __init__(self, path: _Optional[str] = ..., mountId: _Optional[int] = ..., leadership: _Optional[int] = ..., askedS: _Optional[float] = ..., found: _Optional[_Union[_first_read_pb2.LookUpResponse, _Mapping]] = ..., isOpened: _Optional[bool] = ..., wantsStatus: _Optional[bool] = ...) -> None: ...
+    def __init__(self, question: _Optional[_Union[Question, _Mapping]] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., found: _Optional[_Union[FoundObject, _Mapping]] = ..., wantsStatus: _Optional[bool] = ...) -> None: ...
+
+class FoundObject(_message.Message):
+    __slots__ = ("lengthBytes", "lastModifiedMs", "contentHash", "isHashOpaque", "xattr")
+    class XattrEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: bytes
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
+    LENGTHBYTES_FIELD_NUMBER: _ClassVar[int]
+    LASTMODIFIEDMS_FIELD_NUMBER: _ClassVar[int]
+    CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
+    ISHASHOPAQUE_FIELD_NUMBER: _ClassVar[int]
+    XATTR_FIELD_NUMBER: _ClassVar[int]
+    lengthBytes: int
+    lastModifiedMs: int
+    contentHash: str
+    isHashOpaque: bool
+    xattr: _containers.ScalarMap[str, bytes]
+    def __init__(self, lengthBytes: _Optional[int] = ..., lastModifiedMs: _Optional[int] = ..., contentHash: _Optional[str] = ..., isHashOpaque: _Optional[bool] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
 
 class AdoptResponse(_message.Message):
     __slots__ = ("adoptions",)
@@ -98,18 +168,16 @@ class AdoptResponse(_message.Message):
     def __init__(self, adoptions: _Optional[_Iterable[_Union[Adoption, _Mapping]]] = ...) -> None: ...
 
 class Adoption(_message.Message):
-    __slots__ = ("blockId", "isWanted", "isBusy", "status", "hasOtherOwner")
+    __slots__ = ("blockId", "isWanted", "isBusy", "status")
     BLOCKID_FIELD_NUMBER: _ClassVar[int]
     ISWANTED_FIELD_NUMBER: _ClassVar[int]
     ISBUSY_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
-    HASOTHEROWNER_FIELD_NUMBER: _ClassVar[int]
     blockId: int
     isWanted: bool
     isBusy: bool
     status: Status
-    hasOtherOwner: bool
-    def __init__(self, blockId: _Optional[int] = ..., isWanted: _Optional[bool] = ..., isBusy: _Optional[bool] = ..., status: _Optional[_Union[Status, _Mapping]] = ..., hasOtherOwner: _Optional[bool] = ...) -> None: ...
+    def __init__(self, blockId: _Optional[int] = ..., isWanted: _Optional[bool] = ..., isBusy: _Optional[bool] = ..., status: _Optional[_Union[Status, _Mapping]] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
     __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS", "holderCount")
@@ -158,7 +226,7 @@ class Renewal(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., recalled: _Optional[_Iterable[str]] = ..., lease_s: _Optional[float] = ..., settings: _Optional[int] = ..., first_sequence: _Optional[int] = ..., sequence: _Optional[int] = ..., predecessor: _Optional[int] = ...) -> None: ...
 
 class Status(_message.Message):
-    __slots__ = ("path", "info", "freshS", "ageS", "accessDueS", "acls", "grant", "lacksAttributes", "sameUptoMs", "tree")
+    __slots__ = ("path", "info", "freshS", "ageS", "accessDueS", "acls", "grant", "lacksAttributes", "sameUptoMs")
     PATH_FIELD_NUMBER: _ClassVar[int]
     INFO_FIELD_NUMBER: _ClassVar[int]
     FRESHS_FIELD_NUMBER: _ClassVar[int]
@@ -168,7 +236,6 @@ class Status(_message.Message):
     GRANT_FIELD_NUMBER: _ClassVar[int]
     LACKSATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     SAMEUPTOMS_FIELD_NUMBER: _ClassVar[int]
-    TREE_FIELD_NUMBER: _ClassVar[int]
     path: str
     info: bytes
     freshS: float
@@ -178,22 +245,7 @@ class Status(_message.Message):
     grant: bytes
     lacksAttributes: bool
     sameUptoMs: int
-    tree: OpenTree
-    def __init__(self, path: _Optional[str] = ..., info: _Optional[bytes] = ..., freshS: _Optional[float] = ..., ageS: _Optional[float] = ..., accessDueS: _Optional[float] = ..., acls: _Optional[bytes] = ..., grant: _Optional[bytes] = ..., lacksAttributes: _Optional[bool] = ..., sameUptoMs: _Optional[int] = ..., tree: _Optional[_Union[OpenTree, _Mapping]] = ...) -> None: ...
-
-class OpenTree(_message.Message):
-    __slots__ = ("mountId", "ufsPath", "exceptions", "lengthMax", "settledS")
-    MOUNTID_FIELD_NUMBER: _ClassVar[int]
-    UFSPATH_FIELD_NUMBER: _ClassVar[int]
-    EXCEPTIONS_FIELD_NUMBER: _ClassVar[int]
-    LENGTHMAX_FIELD_NUMBER: _ClassVar[int]
-    SETTLEDS_FIELD_NUMBER: _ClassVar[int]
-    mountId: int
-    ufsPath: str
-    exceptions: _containers.RepeatedScalarFieldContainer[str]
-    lengthMax: int
-    settledS: float
-    def __init__(self, mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., exceptions: _Optional[_Iterable[str]] = ..., lengthMax: _Optional[int] = ..., settledS: _Optional[float] = ...) -> None: ...
+    def __init__(self, path: _Optional[str] = ..., info: _Optional[bytes] = ..., freshS: _Optional[float] = ..., ageS: _Optional[float] = ..., accessDueS: _Optional[float] = ..., acls: _Optional[bytes] = ..., grant: _Optional[bytes] = ..., lacksAttributes: _Optional[bool] = ..., sameUptoMs: _Optional[int] = ...) -> None: ...
 
 class Listing(_message.Message):
     __slots__ = ("folder", "after", "upto", "isRecursive", "mountId", "askedS")

@@ -27,7 +27,6 @@ from pyalluxio.wire.links.socket_waits import SocketWaits
 
 # Well below the time after which anything is hedged.
 LATE_S = 0.01
-_LATE_MS = int(LATE_S * 1000)
 # A frame that takes so long is late as a whole, even if no single wait for its pieces is.
 TRICKLES_AFTER_S = 0.1
 _NOT_READY = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
@@ -49,12 +48,12 @@ class Damaged(LinkFailed):
 class ReadLink:
     """One connection. Its owner calls `ask`, then `fill` until that returns 0, and `release` in any case.
 
-    when_late  returns what watches a wait beyond `LATE_S`, and may end it with an error
+    when_late  returns what watches a wait beyond `late_s`, and may end it with an error
     timeout_s  of each wait
     """
 
     when_late: WhenLate | None = None
-    timeout_s = 0.0
+    timeout_s, late_s = 0.0, LATE_S
     has_call = False  # its owner is a `LinkStream`
     was_used = True  # since its pool last looked
     # Of the latest frame.
@@ -89,7 +88,7 @@ class ReadLink:
 
     async def ask(self, request: bytes) -> None:
         """Send a request. Raises LinkFailed."""
-        self._is_between_replies, self.marks, self._rest = False, 0, _NOTHING
+        self._is_between_replies, self.marks, self._rest, self.late_s = False, 0, _NOTHING, LATE_S
         await self.send(request)
 
     async def next_frame(self) -> bool:
@@ -271,10 +270,10 @@ class ReadLink:
         if asyncio._get_running_loop() is not self._loop:
             if self._on_loop.is_watching:
                 self._on_loop.leave_to_thread()
-            if self._poll.poll(_LATE_MS):
+            if self._poll.poll(self.late_s * 1000):
                 return
             await asyncio.sleep(0)  # a bare yield, at which the caller hands this coroutine to the loop
-        elif self.when_late is not None and await self._on_loop.readable(LATE_S):
+        elif self.when_late is not None and await self._on_loop.readable(self.late_s):
             return
         if self.when_late is None:
             await self._wait_on_loop()

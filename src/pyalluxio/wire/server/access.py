@@ -97,7 +97,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.storage.FetchedObjectService": {NODE: "ReportAttributes"},
     "pyalluxio.storage.StorageLimitService": {NODE: "TakeAllowance"},
     "pyalluxio.block.GrantService": {NODE: "Authorize"},
-    "pyalluxio.lease.LeaseService": {NODE: "AdoptObjects RenewLease ReportReads"},
+    "pyalluxio.lease.LeaseService": {NODE: "OpenFiles ReturnTickets RenewLease ReportReads"},
     "pyalluxio.block.HoldService": {READER: "HoldFiles GetDeletedFile"},
     "pyalluxio.session.SessionService": {READER: "RenewSession OpenSession SetLock", SUPERUSER: "EndSessions"},
     "pyalluxio.quota.QuotaService": {SUPERUSER: "SetQuota RemoveQuota ListQuotas"},
@@ -110,7 +110,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
         NODE: "RemoveBlock MoveBlock",
     },
     "pyalluxio.block.BlockLinkService": {WRITER: "LinkBlock ExtendBlocks StoreBlocks StoreAhead DropHeadStart"},
-    "pyalluxio.block.FirstReadService": {READER: "GetLookedUp AwaitCached", NODE: "LookUp"},
+    "pyalluxio.block.FirstReadService": {READER: "AwaitCached"},
     "pyalluxio.block.SmallBlockService": {READER: "GetBlock GetBlocks FetchAhead", WRITER: "PutBlock PutFile"},
     "pyalluxio.copy.CopyService": {NODE: "Copy"},
 }

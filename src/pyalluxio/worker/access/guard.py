@@ -48,7 +48,7 @@ Check = Callable[[Any, Identity], Awaitable[None]]
 OfferDescriptors = Callable[[Any, Call], None]
 
 # These name no file, or `wire/server/access.py` admits only nodes or superusers to them.
-_WITHOUT_FILE = ("AwaitCached", "ClearMetrics", "FreeWorker", "RemoveBlock", "MoveBlock", "LookUp")
+_WITHOUT_FILE = ("AwaitCached", "ClearMetrics", "FreeWorker", "RemoveBlock", "MoveBlock")
 
 
 class Guard:
@@ -70,7 +70,6 @@ class Guard:
             "DropHeadStart": self._drop_head_start,
             "ExtendBlocks": self._extend_blocks,
             "FetchAhead": self._fetch_ahead,
-            "GetLookedUp": self._looked_up,
             "LinkBlock": self._link_block,
             "Load": _load,
             "PutBlock": self._put_block,
@@ -173,9 +172,6 @@ class Guard:
         for index in reversed(range(len(request.blocks))):
             if not request.blocks[index].open_ufs_block_options.ufs_path:
                 del request.blocks[index]
-
-    async def _looked_up(self, request: Any, identity: Identity) -> None:
-        await self.check_reader(request.blockId, identity, request.grant)
 
     async def _cache(self, request: Any, identity: Identity) -> None:
         block_id, options = request.block_id, request.open_ufs_block_options

@@ -6,7 +6,7 @@ Rule 2: everything else comes from the main process (`rpc/read_stream.py`), whic
 Rule 3: a reply that has to wait locks its block, so it is finished even if the file is deleted. Pages cannot be locked:
         a reader that rests on evicted ones is disconnected, since it holds their space.
 Rule 4: in secure mode the main process says until when a user may read a file. A long reply asks again after that.
-Rule 5: for a path whose status is too old, or that is not cached in an open tree, the main process asks the bucket.
+Rule 5: for a status that is too old, the main process asks the bucket. For a path without one, see `misses.py`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import os
 import time
 from collections import OrderedDict
 from collections.abc import AsyncIterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import asynccontextmanager, suppress
 from functools import lru_cache, partial
 from typing import Any, Final, Literal, NamedTuple, Protocol
 
@@ -37,8 +37,8 @@ from pyalluxio.wire.server.read_port import ReadLink, Rest
 from pyalluxio.worker.disk.block_io import ReadFile, response_with
 from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks, NeedsDisk
 from pyalluxio.worker.hits.hit_log import HIT, SENT, HitLog
-from pyalluxio.worker.leases.table import LeaseTable
-from pyalluxio.worker.rpc.open_trees import Answer
+from pyalluxio.worker.hits.misses import Answer, Keeper, Misses, Wish
+from pyalluxio.worker.leases.table import Leased, LeaseTable
 from pyalluxio.worker.rpc.read_stream import is_copy
 from pyalluxio.worker.rpc.sending import FileRange, Source, check_request
 
@@ -56,14 +56,11 @@ About = tuple[int, bytes, int, int]
 _OF_BLOCK: Final[About] = (0, b"", 0, 0)
 
 
-class MainProcess(Protocol):
+class MainProcess(Keeper, Protocol):
     """What only the main process can do."""
 
-    def opened(self, call: Call, request: Any, *, finishes: bool = True) -> AbstractAsyncContextManager[Source]:
-        """Check a ReadRequest, and give its source. finishes  the caller is going to call its `finish`"""
-
-    async def ask_storage(self, call: Call, subject: bytes, flags: int, begin: int, length: int) -> Answer | None:
-        """Return the answer to a PATH for a file that it has fetched; None: the table has any other result."""
+    async def check(self, call: Call, subject: bytes, flags: int) -> None:
+        """Have the bucket confirm the status of a PATH; the table has the result."""
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         """Return until when, by `time.monotonic`, a caller may read a block. Raises PermissionDenied, NotFound."""
@@ -105,12 +102,20 @@ class Replies:
     """`answer` serves the read links of one process, and `at_once` and `source` its ReadBlock."""
 
     def __init__(
-        self, cached: CachedBlocks, log: HitLog, leases: LeaseTable, main: MainProcess, *, is_secure: bool
+        self,
+        cached: CachedBlocks,
+        log: HitLog,
+        leases: LeaseTable,
+        main: MainProcess,
+        misses: Misses,
+        *,
+        is_secure: bool,
     ) -> None:
         self._cached = cached
         self._log = log
         self._leases = leases
         self._main = main
+        self._misses = misses
         self._is_secure = is_secure
         self._rights: OrderedDict[tuple[Identity, int], float] = OrderedDict()  # until when, by reader and file
 
@@ -138,11 +143,17 @@ class Replies:
     def _answer_path(self, link: ReadLink, flags: int, stamp: int, begin: int, length: int, path: bytes) -> Rest | None:
         if length < 0:
             raise InvalidArgument(f"The request asks for {length} bytes of a file; a length is not negative.")
-        if (file := self._leases.find(path, link.identity, flags)) is None:
-            link.send(_MISS)
-            return None
-        if isinstance(file, tuple):
-            return self._answer_from_storage(link, flags, stamp, begin, length, path)
+        if type(file := self._leases.find(path, link.identity, flags)) is Leased:
+            return self._send_file(link, file, flags, stamp, begin, length)
+        if file is not None:
+            return self._answer_expired(link, flags, stamp, begin, length, path)
+        if flags & frames.FETCHES:
+            return self._answer_miss(link, stamp, path, Wish(flags, begin, length))
+        link.send(_MISS)
+        return None
+
+    def _send_file(self, link: ReadLink, file: Leased, flags: int, stamp: int, begin: int, length: int) -> Rest | None:
+        """Send a status, or a range of its file if that is cached here."""
         file_bytes, block_size = file.length, file.block_size
         status = b"" if stamp == file.stamp else file.status
         if begin < 0:
@@ -283,16 +294,25 @@ class Replies:
 
     # --- other bytes ------------------------------------------------------------------------------------------------
 
-    async def _answer_from_storage(
+    async def _answer_expired(
         self, link: ReadLink, flags: int, stamp: int, begin: int, length: int, path: bytes
     ) -> None:
         link.send(_ASKS_STORAGE)
-        if (answer := await self._main.ask_storage(link.call, path, flags, begin, length)) is None:
-            if rest := self._answer_path(link, flags & ~(frames.CHECKS | frames.FETCHES), stamp, begin, length, path):
-                await rest
-            return
-        marks, data = LAST | frames.IS_FETCHED | (0 if answer.data is None else HAS_RANGE), answer.data or b""
-        link.send(frames.head_for(data, marks, answer.status, answer.length, answer.stamp), data)
+        await self._main.check(link.call, path, flags)
+        if rest := self._answer_path(link, flags & ~(frames.CHECKS | frames.FETCHES), stamp, begin, length, path):
+            await rest
+
+    async def _answer_miss(self, link: ReadLink, stamp: int, path: bytes, wish: Wish) -> None:
+        if (finding := self._misses.begin(link.call, path, wish)) is not None:
+            link.send(_ASKS_STORAGE)
+            await asyncio.wait((finding,), timeout=frames.STORAGE_WAIT_S)
+        if finding is None or not finding.done() or (file := finding.result()) is None:
+            link.send(_MISS)
+        elif isinstance(file, Answer):
+            marks = LAST | frames.IS_FETCHED | (HAS_RANGE if file.data else 0)
+            link.send(frames.head_for(file.data, marks, file.status, file.length, file.stamp), file.data)
+        elif rest := self._send_file(link, file, wish.flags, stamp, wish.begin, wish.length):
+            await rest
 
     async def _send_from_main(self, link: ReadLink, request: Any) -> None:
         """Send what ReadBlock would. The last frame waits until the read is counted, and its block committed."""

@@ -3,6 +3,7 @@
 | module | runs in | contains |
 | --- | --- | --- |
 | `table` | every process | the lookup of a hit, and the format of the shared table |
+| `questions` | every process | asks the leader for the paths that the table lacks |
 | `templates` | every process | keeps statuses small. Pure |
 | `table_writer` | main process | applies the leader's replies to that table |
 | `tenure` | main process | the rules: until when the table is valid. Pure |

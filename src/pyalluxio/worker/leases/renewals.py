@@ -22,12 +22,12 @@ from pyalluxio.errors import AlluxioError, DataLoss, Status
 from pyalluxio.system_calls import memfd_create
 from pyalluxio.wire import pace
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, REPORTED_MAX, SERVICE, Renewal
+from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, REPORTED_MAX, SERVICE, Renewal
 from pyalluxio.wire.methods import Method, method
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.disk.saved_folder import SavedFolder
 from pyalluxio.worker.leases import saved_table
-from pyalluxio.worker.leases.table import Expired, LeaseTable, OpenTree, Shared, boot_time_s, open_environment
+from pyalluxio.worker.leases.table import Expired, LeaseTable, Shared, boot_time_s, open_environment
 from pyalluxio.worker.leases.table_writer import Suspended, TableWriter
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN, Tenure
 
@@ -66,8 +66,9 @@ class Renewals:
 
     def __init__(self, table: LeaseTable, call: Callable[[Method, Any, float], Awaitable[Any]]) -> None:
         self.shared: Shared | None = None
+        self.are_tickets_due = asyncio.Event()  # set by a recall of them
         self._table = table
-        self._call = call
+        self.call = call
         self._tenure = Tenure()
         self._files = ExitStack()
         self._environment: Any = None
@@ -137,7 +138,7 @@ class Renewals:
             request.MergeFrom(pb.RenewRequest(holder=last.holder, isLeaving=True, reads=self._take_reads()))
             with suppress(AlluxioError, TimeoutError):
                 async with asyncio.timeout(LEAVE_TIMEOUT_S):
-                    await self._call(method(SERVICE, "RenewLease"), request, LEAVE_TIMEOUT_S)
+                    await self.call(method(SERVICE, "RenewLease"), request, LEAVE_TIMEOUT_S)
             if folder is not None and self._environment.stat()["entries"] > 1:
                 await self._save(folder, last, suspended, timeout_s)
 
@@ -184,16 +185,6 @@ class Renewals:
         now_s, (arrived_s, leaders_s) = boot_time_s(), self._replied_s
         return Moment(now_s, leaders_s + (now_s - arrived_s) * CLOCK_RATE_MIN, self._tenure.last.leadership)
 
-    def is_open(self, tree: OpenTree) -> bool:
-        """Return whether nothing has changed in a tree since it was found."""
-        current = self._writer.open_trees.get(tree.prefix)
-        return current is not None and current.number == tree.number and boot_time_s() < self._tenure.until_s
-
-    def give_up(self, tree: OpenTree) -> None:
-        """Leave a tree to the leader, until that opens it again."""
-        if self.is_open(tree):
-            self._write(self._writer.close, tree.prefix)
-
     def confirmed(self, file: Expired, asked: Moment, *, has_waited: bool) -> None:
         """Extend the age of a status. The leader learns of it, so that a listing can take over where that pays."""
         self._write(self._writer.confirm, file.path, file.leased.file_id, asked.own_s)
@@ -217,7 +208,7 @@ class Renewals:
         """Return the leader's AdoptResponse, or raise the error of one attempt."""
         request.workerId = self._worker_id()
         self._count(0)
-        return await self._call(method(SERVICE, "AdoptObjects"), request, ADOPT_TIMEOUT_S)
+        return await self.call(method(SERVICE, "ReturnTickets"), request, ADOPT_TIMEOUT_S)
 
     # --- the lease -------------------------------------------------------------------------------------------------
 
@@ -251,7 +242,7 @@ class Renewals:
         if is_saved := self._tenure.is_saved:
             request, self._read_s, self._is_idle = _naming_saved(last), asked_s, False  # its readers will return
             wait_s = 0
-        reply = await self._call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
+        reply = await self.call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
         self._replied_s = boot_time_s(), reply.nowS
         self._holder_count = reply.holderCount
         for kind in ("used", "opened", "checked"):
@@ -267,6 +258,8 @@ class Renewals:
             log.info("Keeping the saved table of leases; %d paths have changed", len(reply.renewal.recalled))
         self._writer.apply(reply, asked_s, tenure.until_s)
         self._tenure = tenure
+        if any(scope.endswith(OPEN) for scope in reply.renewal.recalled):
+            self.are_tickets_due.set()
         if reply.statuses:
             self._read_s = boot_time_s()  # readers follow a load
         if self._writer.has_work:
@@ -333,7 +326,7 @@ class Renewals:
             reads = self._take_reads()
             reads.isLeaseOver = self._is_idle
             try:
-                await self._call(method(SERVICE, "ReportReads"), reads, REPLY_TIMEOUT_S)
+                await self.call(method(SERVICE, "ReportReads"), reads, REPLY_TIMEOUT_S)
             except AlluxioError as error:
                 log.debug("Reads were not reported: %s", error)
                 await asyncio.sleep(RETRY_S)

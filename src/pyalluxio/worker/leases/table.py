@@ -5,7 +5,6 @@ and asks no other process. So a recall is complete with its commit, even while a
 
     HEAD              the lease
     a path            its `Leased`
-    TREE + a path     its `OpenTree`
     `permit_key(…)`   until when a user may read the files with certain ACLs
     `template_key(…)` what several statuses have in common
 
@@ -27,7 +26,6 @@ from typing import Any, Final, NamedTuple
 
 import lmdb
 from msgspec import Struct, msgpack
-from msgspec.structs import replace
 
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import GrantKey
@@ -43,11 +41,12 @@ from pyalluxio.wire.blocks.read_frames import (
 )
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.gen.grant_pb2 import Grant
-from pyalluxio.wire.leases import PATH_BYTES_MAX, may_be_fetched
+from pyalluxio.wire.leases import PATH_BYTES_MAX, Standing
 from pyalluxio.worker.leases.templates import Template
+from pyalluxio.worker.leases.tenure import is_honoured
 
 HEAD: Final = b"#"
-TREE: Final = b"&"
+_NO_TICKETS: Final = Standing()
 NOTES_MAX: Final = 100  # in one datagram
 USES_MAX: Final = 64
 NOTE_MISSES_S: Final = 0.002
@@ -75,6 +74,7 @@ class Head(Struct, array_like=True, gc=False):
 
     hidden      prefixes of recalled paths that are not all deleted yet
     loss_count  how often changes that need no recall, such as the time of a folder, may have been missed
+    tickets     see `tenure.standing_after`
     """
 
     until_s: float = -math.inf
@@ -83,7 +83,7 @@ class Head(Struct, array_like=True, gc=False):
     grant_expires_ms: int = 0
     loss_count: int = 0
     cluster_id: bytes = b""
-    has_open_trees: bool = False
+    tickets: Standing = _NO_TICKETS
 
 
 class Leased(Struct, array_like=True, gc=False):
@@ -124,30 +124,7 @@ class Expired(NamedTuple):
     leased: Leased
 
 
-class OpenTree(Struct, frozen=True, array_like=True, gc=False):
-    """See lease.proto. `number` is another one each time that the tree is opened; `prefix` ends with a slash."""
-
-    number: int
-    leadership: int
-    prefix: str
-    acls: bytes
-    age_s: float
-    mount_id: int
-    ufs_path: str
-    exceptions: tuple[str, ...]
-    length_max: int
-    settled_s: float
-
-
-class Uncached(NamedTuple):
-    """A path that the caller may read if the bucket has its object."""
-
-    path: str
-    tree: OpenTree
-
-
 decode_leased = msgpack.Decoder(Leased).decode
-_decode_tree = lru_cache(maxsize=64)(msgpack.Decoder(OpenTree).decode)
 _decode_head = msgpack.Decoder(Head).decode
 _grant_key = lru_cache(maxsize=2)(GrantKey)
 _templates: dict[bytes, Template] = {}  # a key is a hash of its content, so none gets stale
@@ -199,10 +176,10 @@ class LeaseTable:
         self._send_notes()
         self._environment, self._socket = None, -1
 
-    def find(self, subject: bytes, identity: Identity, flags: int) -> Leased | Expired | Uncached | None:
+    def find(self, subject: bytes, identity: Identity, flags: int) -> Leased | Expired | None:
         """Return the file at a path; None if the leader has to answer. Call it on the event loop.
 
-        subject, flags  of a PATH in `read_frames`. Only CHECKS finds an `Expired`, and only FETCHES an `Uncached`
+        subject, flags  of a PATH in `read_frames`. Only CHECKS finds an `Expired`; after FETCHES, `note_miss` is due
         """
         if self._environment is None:
             return None
@@ -213,10 +190,8 @@ class LeaseTable:
                 return None
             record, now_s = tx.get(path), boot_time_s()
             if record is None or path.startswith(head.hidden):
-                if flags & FETCHES and head.has_open_trees and now_s < head.until_s and (new := _uncached(tx, path)):
-                    has_permit = not new.tree.acls or self._has_permit(tx, identity, new.tree.acls, now_s)
-                    return new if has_permit and _is_within_limits(identity, new.path) else None
-                self._note_miss("missed", path)
+                if not flags & FETCHES:
+                    self._note_miss("missed", path)
                 return None
             leased = decode_leased(record)
             is_doubtful = leased.loss_count != head.loss_count and (
@@ -243,14 +218,25 @@ class LeaseTable:
             _add_grant(leased, head, identity)
         return leased
 
-    def for_caller(self, path: str, leased: Leased, identity: Identity, flags: int) -> Leased:
-        """Return a status that is not in the table as `find` would."""
-        leased = replace(leased)
-        if boot_time_s() > leased.access_due_s and flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
-            self._note_miss("opened", path.encode())
-        if leased.grant and self._environment is not None:
-            with self._environment.begin() as tx:
-                _add_grant(leased, _decode_head(tx.get(HEAD)), identity)
+    def head(self) -> Head:
+        if self._environment is None:
+            return Head()
+        with self._environment.begin() as tx:
+            return _decode_head(tx.get(HEAD))
+
+    def honours(self, ticket: Standing) -> bool:
+        """Return whether nothing has changed at the path of a leased ticket."""
+        head = self.head()
+        return boot_time_s() < head.until_s and is_honoured(ticket, head.tickets)
+
+    def note_miss(self, path: bytes) -> None:
+        """Note that a path had no status, although its file may be cached."""
+        self._note_miss("missed", path)
+
+    def for_caller(self, leased: Leased, identity: Identity) -> Leased:
+        """Complete a status that is not in the table as `find` would."""
+        if leased.grant and (head := self.head()).grant_key:
+            _add_grant(leased, head, identity)
         return leased
 
     def _has_permit(self, tx: Any, identity: Identity, acls: bytes, now_s: float) -> bool:
@@ -308,15 +294,6 @@ def _is_within_limits(identity: Identity, path: str) -> bool:
 
 def _expires_soon(leased: Leased, now_s: float) -> bool:
     return bool(leased.same_upto_ms) and now_s >= leased.fresh_s - leased.age_s * AHEAD_SHARE
-
-
-def _uncached(tx: Any, key: bytes) -> Uncached | None:
-    path, end = key.decode(errors="surrogateescape"), len(key)
-    while (end := key.rfind(b"/", 0, end)) >= 0:
-        if (record := tx.get(TREE + key[: end + 1])) is not None:
-            tree = _decode_tree(record)
-            return Uncached(path, tree) if may_be_fetched(path) and not f"{path}/".startswith(tree.exceptions) else None
-    return None
 
 
 def _add_grant(leased: Leased, head: Head, identity: Identity) -> None:

@@ -5,7 +5,6 @@ A recall or a listing may concern millions of paths. Such work is done in steps,
 
 from __future__ import annotations
 
-import itertools
 import logging
 from collections import OrderedDict, deque
 from collections.abc import Iterable
@@ -18,7 +17,8 @@ from msgspec import Struct, msgpack
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.leases import OPEN, PATH_BYTES_MAX, folder_of
 from pyalluxio.worker.leases import templates
-from pyalluxio.worker.leases.table import HEAD, TREE, Head, Leased, OpenTree, decode_leased, permit_key, template_key
+from pyalluxio.worker.leases.table import HEAD, Head, Leased, decode_leased, permit_key, template_key
+from pyalluxio.worker.leases.tenure import standing_after
 
 log = logging.getLogger(__name__)
 
@@ -64,8 +64,6 @@ class TableWriter:
         self._listings: deque[_Sweep] = deque(maxlen=LISTINGS_MAX)
         self._transient: OrderedDict[bytes, None] = OrderedDict()
         self._seen_once: set[bytes] = set()  # the keys of templates that are not stored
-        self.open_trees: dict[str, OpenTree] = {}  # by prefix
-        self._tree_numbers = itertools.count(1)
         self._has_warned = False
         self._serial = self._template_count = 0
         if suspended is None:
@@ -105,7 +103,6 @@ class TableWriter:
         self._recalls.clear()
         self._listings.clear()
         self._transient.clear()
-        self.open_trees.clear()
         self._template_count = 0
         with self._environment.begin(write=True) as tx:
             tx.drop(self._environment.open_db(txn=tx), delete=False)
@@ -117,13 +114,8 @@ class TableWriter:
         has_room = not reply.statuses or self._has_room()
         loss_count, self._serial = self._head.loss_count + (reply.serial != self._serial + 1), reply.serial
         with self._environment.begin(write=True) as tx:
-            if any(tree.leadership != reply.renewal.leadership for tree in self.open_trees.values()):
-                self._close(tx, "/")  # this leader adopts nothing in them
             for status in sorted(reply.statuses, key=_scattered):
                 if len(key := status.path.encode()) > PATH_BYTES_MAX:
-                    continue
-                if status.HasField("tree"):
-                    self._open(tx, status, reply.renewal.leadership)
                     continue
                 old = tx.get(key)
                 if status.info and (has_room or old):
@@ -141,15 +133,15 @@ class TableWriter:
                 )
             for scope in reply.renewal.recalled:
                 self._recall(tx, scope)
-            if not has_room:
-                self._close(tx, "/")  # a file without a status may be cached, and would be fetched again
             for each in reply.listings:
                 prefix = _prefix(each.folder)
                 start, upto = prefix + each.after.encode() + b"\0", prefix + each.upto.encode()
                 self._listings.append(
                     _Sweep(prefix, start, each.isRecursive, upto, each.mountId, asked_s + each.askedS)
                 )
+            tickets = standing_after(reply.renewal, self._head.tickets)
             self._head = Head(until_s, (), reply.grantKey, reply.grantExpiresMs, loss_count, reply.clusterId.encode())
+            self._head.tickets = tickets
             self._step(tx)
 
     def step(self) -> None:
@@ -163,35 +155,6 @@ class TableWriter:
             if (record := tx.get(path)) and (leased := decode_leased(record)).file_id == file_id:
                 leased.fresh_s = max(leased.fresh_s, asked_s + leased.age_s)
                 tx.put(path, msgpack.encode(leased))
-
-    def close(self, prefix: str) -> None:
-        """Leave an open tree to the leader."""
-        with self._environment.begin(write=True) as tx:
-            self._close(tx, prefix)
-
-    def _open(self, tx: Any, status: Any, leadership: int) -> None:
-        prefix, given = _prefix(status.path.removesuffix(OPEN)).decode(), status.tree
-        if prefix in self.open_trees:  # nothing has changed there
-            return
-        exceptions = tuple(f"{path}/" for path in given.exceptions)
-        tree = self.open_trees[prefix] = OpenTree(
-            next(self._tree_numbers),
-            leadership,
-            prefix,
-            status.acls,
-            status.ageS,
-            given.mountId,
-            given.ufsPath,
-            exceptions,
-            given.lengthMax,
-            given.settledS,
-        )
-        tx.put(TREE + prefix.encode(), msgpack.encode(tree))
-
-    def _close(self, tx: Any, above: str) -> None:
-        for prefix in [prefix for prefix in self.open_trees if prefix.startswith(above)]:
-            del self.open_trees[prefix]
-            tx.delete(TREE + prefix.encode())
 
     def _has_room(self) -> bool:
         facts = self._environment.stat()
@@ -227,7 +190,6 @@ class TableWriter:
 
     def _recall(self, tx: Any, scope: str) -> None:
         if scope.endswith(OPEN):
-            self._close(tx, _prefix(scope.removesuffix(OPEN)).decode())
             return
         folder = folder_of(scope)
         if folder is None and len(key := scope.encode()) <= PATH_BYTES_MAX:
@@ -249,13 +211,12 @@ class TableWriter:
                 else:
                     _confirm(tx, key, sweep)
         self._head.hidden = tuple({sweep.prefix for sweep in self._recalls})
-        self._head.has_open_trees = bool(self.open_trees)
         tx.put(HEAD, msgpack.encode(self._head))
 
 
 def _scattered(status: Any) -> int:
-    """Order the files of a reply by chance: ascending keys would leave LMDB's pages half empty. Trees stay last."""
-    return 1 << 32 if status.HasField("tree") else crc32(status.path.encode())
+    """Order the files of a reply by chance: ascending keys would leave LMDB's pages half empty."""
+    return crc32(status.path.encode())
 
 
 def _prefix(folder: str) -> bytes:
@@ -286,6 +247,10 @@ def _confirm(tx: Any, key: bytes, listing: _Sweep) -> None:
         tx.put(key, msgpack.encode(leased))
 
 
+def stamp_of(status: bytes) -> int:
+    return int.from_bytes(blake2b(status, digest_size=8).digest()) >> 1 | 1
+
+
 def leased_of(status: Any, info: Any, asked_s: float, loss_count: int) -> Leased:
     data = status.info
     return Leased(
@@ -294,7 +259,7 @@ def leased_of(status: Any, info: Any, asked_s: float, loss_count: int) -> Leased
         block_size=info.blockSizeBytes,
         block_ids=tuple(info.blockIds),
         has_replicas=any(len(block.blockInfo.locations) > 1 for block in info.fileBlockInfos),
-        stamp=int.from_bytes(blake2b(data, digest_size=8).digest()) >> 1 | 1,
+        stamp=stamp_of(data),
         status=data,
         is_folder=info.folder,
         mount_id=info.mountId,

@@ -84,10 +84,7 @@ class FetchedAhead:
 
     @asynccontextmanager
     async def _reading(self, fetch: MemoryFetch, request: Any) -> AsyncIterator[Source]:
-        if (held := await fetch.read(request.offset, request.offset + request.length, may_cache=False)) is None:
-            async with self._opened(request) as source:
-                yield source
-            return
+        held = await fetch.read(request.offset, request.offset + request.length, may_cache=False)
         try:
             yield held
         finally:
@@ -134,7 +131,8 @@ class FetchedAhead:
         try:
             if in_memory is None:
                 await self._fetches.cache(block, begin, end)
-            elif held := await in_memory.read(begin, end, may_cache=may_cache):
+            else:
+                held = await in_memory.read(begin, end, may_cache=may_cache)
                 metrics.count_read(block_id, length, 0, 0, length)
                 await held.close()
         except AlluxioError as error:  # the read that follows reports it

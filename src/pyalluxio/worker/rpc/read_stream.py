@@ -154,8 +154,8 @@ class ReadStreams:
                 reader.file.checksums = None  # the other worker picks the good pieces by its own
             return LocalBlock(reader, request.offset, request.length, self._metrics)
         fetch = self.fetches.in_memory(stored := StoredBlock.of(request))
-        if fetch is not None and (held := await fetch.read(request.offset, end, may_cache=may_cache)):
-            return held
+        if fetch is not None:
+            return await fetch.read(request.offset, end, may_cache=may_cache)
         if not options.ufs_path and not options.block_in_ufs_tier:
             raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
         if may_cache and is_copy(request) and self._blocks.store.has_refused(block_id):

@@ -23,7 +23,7 @@ from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.hits.replies import Replies
-from pyalluxio.worker.rpc.open_trees import Answer
+from pyalluxio.worker.rpc.arrivals import Arrival
 from pyalluxio.worker.rpc.receiving import Target, first_command, receive_block
 from pyalluxio.worker.rpc.sending import FileRange, Source, send_block
 from pyalluxio.worker.rpc.stream_calls import SERVICE, for_stream
@@ -45,6 +45,7 @@ class Borrower:
         self._transfers = transfers
         self.disks: dict[str, Disk] = {}  # by directory
         self._link = link
+        self._arrivals: Exchange | None = None
         self._chunk_bytes_max = chunk_bytes_max
 
     def handlers(self, calls: Iterable[tuple[str, str, bool]]) -> list[Handler]:
@@ -89,9 +90,16 @@ class Borrower:
                 exchange.post(packed((source.sent_bytes,)))
                 exchange.close(cancels=False)
 
-    async def ask_storage(self, call: Call, subject: bytes, flags: int, begin: int, length: int) -> Answer | None:
-        fields = unpacked(await self._ask(messages.PATH, packed((subject, flags, begin, length)), call))
-        return Answer(*fields) if fields else None
+    async def check(self, call: Call, subject: bytes, flags: int) -> None:
+        await self._ask(messages.PATH, packed((subject, flags)), call)
+
+    def hand_over(self, arrival: Arrival) -> None:
+        self._arrivals = self._arrivals or self._link.begin(opening(messages.ARRIVALS, Call(ANONYMOUS)))
+        self._arrivals.post(packed(arrival if self._link.may_queue else arrival._replace(content=b"")))
+        self._link.flush()  # before the reader can come back for its block
+
+    async def adopt(self, call: Call, arrival: Arrival) -> bytes:
+        return await self._ask(messages.ADOPT, packed(arrival), call)
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         return float(unpacked(await self._ask(messages.RIGHT, packed((block_id, grant)), call))[0])

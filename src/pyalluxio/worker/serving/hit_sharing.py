@@ -15,7 +15,6 @@ processes in turn, and wait if none is ready. The main process serves them only 
 
 from __future__ import annotations
 
-import asyncio
 import os
 import socket
 from collections import deque
@@ -27,7 +26,7 @@ from typing import Any
 from pyalluxio.errors import Unavailable
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.auth.sasl import ANONYMOUS
-from pyalluxio.wire.blocks.read_frames import IS_AHEAD, STORAGE_WAIT_S
+from pyalluxio.wire.blocks.read_frames import IS_AHEAD
 from pyalluxio.wire.server import open_files
 from pyalluxio.wire.server.direct_port import DirectPort
 from pyalluxio.wire.server.handlers import Call
@@ -39,17 +38,19 @@ from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.hits.cached_blocks import CachedBlocks, Folder, folders_of
 from pyalluxio.worker.hits.hit_log import HitCounter, HitLog
+from pyalluxio.worker.hits.misses import Misses
 from pyalluxio.worker.hits.replies import MainProcess, Replies
 from pyalluxio.worker.leases.checks import Checks
 from pyalluxio.worker.leases.renewals import Renewals
-from pyalluxio.worker.leases.table import Expired, LeaseTable, Uncached
+from pyalluxio.worker.leases.table import Expired, LeaseTable
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.rpc.open_trees import Answer, OpenTrees
+from pyalluxio.worker.rpc.arrivals import Arrival, Arrivals
 from pyalluxio.worker.rpc.read_stream import ReadStreams
 from pyalluxio.worker.rpc.sending import Source
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.messages import opening, packed, unpacked
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 # So many links may be on their way to one process.
 LINKS_AHEAD = 16
@@ -68,6 +69,7 @@ class SharedHits:
         leases: LeaseTable,
         guard: Guard | None,
         renewals: Renewals,
+        mounts: UfsMounts,
     ) -> None:
         self.counter = HitCounter(blocks, reads, metrics)
         self._blocks = blocks
@@ -75,12 +77,13 @@ class SharedHits:
         self._guard = guard
         self._leases = leases
         self._checks = Checks(renewals, reads.fetches)
-        self.open_trees = OpenTrees(leases, renewals, reads)
+        self.arrivals = Arrivals(leases, renewals, reads.fetches)
         self._folders = folders_of(blocks)
         self._on_close = ExitStack()
         log = HitLog(self._on_close.enter_context(self.counter.new_log()))
         cached = CachedBlocks(blocks.index, self._folders)
-        self.replies = Replies(cached, log, leases, self, is_secure=guard is not None)
+        misses = Misses(leases, renewals.call, mounts, self)
+        self.replies = Replies(cached, log, leases, self, misses, is_secure=guard is not None)
         reads.at_once = partial(self.replies.at_once, is_checked=True)
         self._turns: deque[Exchange | None] = deque([None])  # None: this process
         self._wanted_links: dict[Exchange, int] = {}
@@ -167,15 +170,23 @@ class SharedHits:
         async with self._reads.opened(request) as source:
             yield source
 
-    async def ask_storage(self, call: Call, subject: bytes, flags: int, begin: int, length: int) -> Answer | None:
-        file = self._leases.find(subject, call.identity, flags)
-        if isinstance(file, Expired):
+    async def check(self, call: Call, subject: bytes, flags: int) -> None:
+        if isinstance(file := self._leases.find(subject, call.identity, flags), Expired):
             await self._checks.check(file, has_reader=not flags & IS_AHEAD)
-        elif isinstance(file, Uncached):
-            with suppress(TimeoutError):
-                async with asyncio.timeout(STORAGE_WAIT_S):
-                    return await self.open_trees.read(file, call.identity, flags, begin, length)
-        return None
+
+    def hand_over(self, arrival: Arrival) -> None:
+        self.arrivals.add(arrival)
+
+    async def adopt(self, call: Call, arrival: Arrival) -> bytes:
+        return await self.arrivals.adopt(arrival)
+
+    async def take_arrivals(self, exchange: Exchange, call: Call, *, is_awaited: bool) -> None:
+        """Answer ADOPT or ARRIVALS."""
+        while (message := await exchange.receive()) is not None:
+            if is_awaited:
+                exchange.post(await self.adopt(call, Arrival(*unpacked(message.payload))))
+                return
+            self.hand_over(Arrival(*unpacked(message.payload)))
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         assert self._guard is not None, "only secure mode has rights"
@@ -191,7 +202,7 @@ class BorrowedHits:
     def __init__(self, link: Link) -> None:
         self._exchange = link.begin(opening(messages.HITS, Call(ANONYMOUS)))
 
-    async def replies(self, leases: LeaseTable, main: MainProcess, disks: dict[str, Disk]) -> Replies:
+    async def replies(self, leases: LeaseTable, main: MainProcess, misses: Misses, disks: dict[str, Disk]) -> Replies:
         """Return the replies of this process, and add the worker's directories to `disks`. Raises Unavailable."""
         (payload, of_index), (_, of_log) = await self._next(), await self._next()
         if min(of_index, of_log) < 0:
@@ -204,7 +215,7 @@ class BorrowedHits:
             Folder(disks.setdefault(path, Disk(path, is_in_memory=is_in_memory)), *rest)
             for path, is_in_memory, *rest in described
         ]
-        return Replies(CachedBlocks(index, folders), log, leases, main, is_secure=is_secure)
+        return Replies(CachedBlocks(index, folders), log, leases, main, misses, is_secure=is_secure)
 
     def pass_link(self, connection: socket.socket) -> None:
         """Send a new link to the main process. If that is far behind, or descriptors run out, its client uses gRPC."""

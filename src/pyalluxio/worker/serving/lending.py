@@ -84,7 +84,10 @@ class Lender:
         elif subject == messages.RIGHT and self._hits is not None:
             exchange.post(packed((await self._hits.right_until_s(call, *unpacked(await _next(exchange))),)))
         elif subject == messages.PATH and self._hits is not None:
-            exchange.post(packed(await self._hits.ask_storage(call, *unpacked(await _next(exchange))) or ()))
+            await self._hits.check(call, *unpacked(await _next(exchange)))
+            exchange.post(b"")
+        elif subject in (messages.ADOPT, messages.ARRIVALS) and self._hits is not None:
+            await self._hits.take_arrivals(exchange, call, is_awaited=subject == messages.ADOPT)
         elif subject == messages.HITS and self._hits is not None:
             await self._hits.share(exchange)
         elif subject == messages.WRITE:

@@ -4,7 +4,9 @@
                                    or ReadResponse …           S may end early
     PART     a READ that does not wait for the commit of its block
     RIGHT    S: block id, grant    M: until when the caller may read it
-    PATH     S: its request        M: an Answer, or nothing
+    PATH     S: subject, flags     M: an empty message, when the bucket was asked for an expired status
+    ADOPT    S: an Arrival         M: the status of its file
+    ARRIVALS S: an Arrival …       for which no reader waits
     HITS     see `hit_sharing`
     WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
     STORE    S: its pid, command   M: the number of a transfer S: COUNT or COPY  M: nothing  …  S: COMMIT  M: a hash
@@ -32,6 +34,7 @@ from pyalluxio.wire.server.handlers import Call
 READ, PART, PATH, WRITE, UPKEEP = "read", "part", "path", "write", "upkeep"
 LOGIN, WHO, MEND, RIGHT, HITS, SILENT = "login", "who", "mend", "right", "hits", "silent"
 STORE, TRANSFERS, MOUNT, COUNT, COPY = "store", "transfers", "mount", "count", "copy"
+ADOPT, ARRIVALS = "adopt", "arrivals"
 RESERVE, CLEAR, CHUNK, COMMIT, DISCARD = "reserve", "clear", "chunk", "commit", "discard"
 
 

@@ -21,8 +21,6 @@ from pyalluxio.worker.ufs.whole_objects import WholeObjects
 LOAD_WAIT_S = 5.0
 NAME_WAIT_S = 2.0
 REPORT_LATER_S = 0.25
-LATEST_MAX, NOTED_PATH_MAX = 10_000, 1200
-UNNAMED = BlockId(-1)
 
 Commit = Callable[[CommittedBlock], Awaitable[None]]  # reports the block to the master
 
@@ -42,17 +40,14 @@ class FetchTable:
         self.commit, self.commit_small = commit, commit_small
         self.metrics = metrics
         self.running: dict[BlockId, object] = {}  # a MemoryFetch, PageFetch or Load
-        # By their paths in the storage: objects whose block has no id yet, each with what waits for that; and the
-        # blocks that were fetched last, whose statuses may still be on their way here.
+        # By their paths in the storage: objects whose block has no id yet, each with what waits for that.
         self.unnamed: dict[str, Callable[[], Awaitable[object]]] = {}
-        self._latest: OrderedDict[str, BlockId] = OrderedDict()
         self._report_s = 0.0
         self.budget = Budget()
         self.borrowed_count = 0  # connections; see rule 5 of `shared_fetch`
         self.refused: dict[BlockId, list[Any]] = {}  # the Followers of blocks that were not admitted
         self.remembered: OrderedDict[BlockId, tuple[PartialBlock, Pages]] = OrderedDict()
         self.whole_objects = WholeObjects(blocks, self.until_loaded)
-        self._look_ups_awaited: dict[BlockId, asyncio.Event] = {}
         self._tasks: set[asyncio.Task[Any]] = set()
 
     def unlist(self, block_id: BlockId, fetch: object) -> None:
@@ -60,22 +55,7 @@ class FetchTable:
             del self.running[block_id]
 
     def ranges_of(self, block: StoredBlock) -> StoredRanges:
-        self.note_path(block)
         return StoredRanges(self.ufs_blocks, self.metrics, block)
-
-    def note_path(self, block: StoredBlock) -> None:
-        if block.block_id != UNNAMED and len(block.ufs_path) <= NOTED_PATH_MAX:
-            self._latest.pop(block.ufs_path, None)
-            self._latest[block.ufs_path] = block.block_id
-            if len(self._latest) > LATEST_MAX:
-                self._latest.popitem(last=False)
-
-    def has_just_fetched(self, ufs_path: str) -> bool:
-        """Return whether a block of an object is here, or on its way."""
-        block_id, store = self._latest.get(ufs_path), self.blocks.store
-        return block_id is not None and bool(
-            block_id in self.running or store.committed(block_id) or store.partial(block_id)
-        )
 
     async def until_named(self, ufs_path: str) -> None:
         """Wait until the fetch of an object can be joined by the id of its block, if there is one."""

@@ -1,36 +1,32 @@
-"""A block is fetched once, whoever wants it: reads, lookups, hints and loads join its entry in one table.
+"""A block is fetched once, whoever wants it: reads, hints and loads join its entry in one table.
 
-    a master's LookUp, a hint, a read of a whole small object ─> MemoryFetch ─> cached afterwards, if it is admitted
+    a ticket, a hint, a read of a whole small object ──────────> MemoryFetch ─> cached afterwards, if it is admitted
     any other read ────────────────────────────────────────────> PageFetch: the file of its pages is the buffer
     a load, or a copy from another worker ─────────────────────> Load: readers wait for the whole block
 
 Rule 1: the first to want a block chooses the kind of its fetch. A block that has pages never gets a MemoryFetch.
-Rule 2: a block's id stands for one version of its file. A master makes the block from the reply to its LookUp, or
-        names the version that it knows, and all other fetches compare the version (`ufs_blocks.py`).
+Rule 2: a block's id stands for one version of its file. The leader makes the block from the report of a ticket, and
+        all other fetches compare the version (`ufs_blocks.py`).
 Rule 3: a reader that names another place in the storage than the running fetch, as after a rename, reads on its own.
-Rule 4: all memory comes from one `Budget`. Without any, readers use pages, and masters ask the bucket themselves.
+Rule 4: all memory comes from one `Budget`. Without any, readers use pages.
 """
 
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 
-from pyalluxio.errors import BlockAlreadyExists, BlockDoesNotExist, OutOfSpace, ResourceExhausted, Unavailable
+from pyalluxio.errors import BlockAlreadyExists, OutOfSpace, Unavailable
 from pyalluxio.ids import BlockId
-from pyalluxio.ufs.objects.objects import Fetched
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.disk.page_file import page_bytes, page_count
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.ufs.budget import Use
-from pyalluxio.worker.ufs.fetch_table import UNNAMED, FetchTable, Load
+from pyalluxio.worker.ufs.fetch_table import FetchTable, Load
 from pyalluxio.worker.ufs.memory_fetch import HELD_S, OVERHEAD_BYTES, HeldRange, MemoryFetch
 from pyalluxio.worker.ufs.shared_fetch import Caching, Follower, PageFetch
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 
 UNLOCK_WAIT_S = 1.0
-LOOK_UP_WAIT_S = 1.0  # a client may arrive before the master's call
-WAITING_MAX = 4096
 # The checksums of a longer block would take too much memory, and a client may claim any length.
 BLOCK_BYTES_MAX = 16 << 30
 
@@ -51,14 +47,21 @@ class Fetches(FetchTable):
     def in_memory(self, block: StoredBlock) -> MemoryFetch | None:
         """Return the fetch into memory that a reader may join. A reader without a path takes any."""
         fetch = self.running.get(block.block_id)
-        if isinstance(fetch, MemoryFetch) and (fetch.is_look_up or not block.ufs_path or fetch.block == block):
+        if isinstance(fetch, MemoryFetch) and (not block.ufs_path or fetch.block == block):
             return fetch
         return None
 
     def into_memory(self, block: StoredBlock, use: Use, content_hash: str) -> MemoryFetch | None:
         """Join or begin a fetch into memory; None if the block is fetched otherwise, or there is no room."""
         if (fetch := self.in_memory(block)) is None and (fetch := self._reserve(block, use)) is not None:
-            fetch.begin(fetch.download(content_hash))
+            fetch.begin(content_hash)
+        return fetch
+
+    def hold(self, block: StoredBlock, content: bytes) -> MemoryFetch | None:
+        """Let readers of a block find its content; `leave` the result. None: it is here already, or has no room."""
+        if self.blocks.store.committed(block.block_id) or (fetch := self._reserve(block, Use.SMALL_OBJECT)) is None:
+            return None
+        fetch.hold(content)
         return fetch
 
     def _reserve(self, block: StoredBlock, use: Use) -> MemoryFetch | None:
@@ -89,8 +92,8 @@ class Fetches(FetchTable):
         is_small = bool(block.ufs_path) and not begin and 0 < end == block.length_bytes <= SMALL_BLOCK_BYTES_MAX
         if is_small and await self.ufs_blocks.is_bucket(block.mount_id):
             fetch = self.into_memory(block, Use.SMALL_OBJECT, content_hash)
-            if fetch is not None and (held := await fetch.read(begin, end, may_cache=not no_cache)):
-                return held
+            if fetch is not None:
+                return await fetch.read(begin, end, may_cache=not no_cache)
         return self.follow(block, begin, end, no_cache=no_cache)
 
     def follow(self, block: StoredBlock, begin: int, end: int, *, no_cache: bool = False) -> Follower:
@@ -121,9 +124,6 @@ class Fetches(FetchTable):
     def _follower(self, block: StoredBlock, begin: int, end: int, caching: Caching) -> Follower:
         running, cached = self.running.get(block.block_id), self.blocks.store.partial(block.block_id)
         fetch = None
-        if isinstance(running, MemoryFetch) and running.request.done() and running.content is None:
-            running.drop()  # the LookUp of a large file
-            running = None
         if isinstance(running, PageFetch) and running.ranges.block == block:
             fetch = running
         elif isinstance(running, Load) and caching is not Caching.NO_CACHE:
@@ -134,62 +134,13 @@ class Fetches(FetchTable):
             fetch = self.running[block.block_id] = PageFetch(self, block)
         return Follower(self, fetch, fetch.ranges if fetch else self.ranges_of(block), range(begin, end), caching)
 
-    # --- lookups ----------------------------------------------------------------------------------------------------
-
-    async def look_up(
-        self, block: StoredBlock, *, with_attributes: bool, content_hash: str | None = None
-    ) -> Fetched | None:
-        """Return the object of a file, and hold its content if that has at most `block.length_bytes`.
-
-        content_hash  the version that the block belongs to, if the file has an inode
-
-        Raises:   ResourceExhausted.  The errors of the storage.
-        """
-        if block.ufs_path in self.unnamed or (fetch := self._reserve(block, Use.SMALL_OBJECT)) is None:
-            raise ResourceExhausted(f"Block {block.block_id} is being read, or the memory for fetches is used up.")
-        self.blocks.store.shares.expect(block.block_id, None, block.ufs_path)  # its reader names no path
-        fetch.is_look_up = True
-        fetch.begin(fetch.look_up(content_hash, with_attributes=with_attributes))
-        if (awaited := self._look_ups_awaited.get(block.block_id)) is not None:
-            awaited.set()
-        fetched: Fetched | None = await fetch.result()
-        return fetched
-
-    def begin_unnamed(
-        self, mount_id: int, ufs_path: str, length_max: int, *, with_attributes: bool
-    ) -> MemoryFetch | None:
-        """Begin the lookup of an object whose file is not known; `leave` it. None: there is no memory for it."""
-        if fetch := self._reserve(StoredBlock(UNNAMED, mount_id, ufs_path, 0, length_max), Use.SMALL_OBJECT):
-            fetch.is_look_up = True
-            fetch.begin(fetch.look_up(None, with_attributes=with_attributes))
-        return fetch
-
-    async def looked_up_bytes(self, block_id: BlockId) -> int:
-        """Wait for the LookUp of a block, and return its length. Raises BlockDoesNotExist: no content is held."""
-        store, awaited = self.blocks.store, self._look_ups_awaited
-        is_early = block_id not in self.running and not (store.committed(block_id) or store.partial(block_id))
-        if is_early and block_id not in awaited and len(awaited) < WAITING_MAX:
-            awaited[block_id] = asyncio.Event()
-            try:
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(awaited[block_id].wait(), LOOK_UP_WAIT_S)
-            finally:
-                del awaited[block_id]
-        if isinstance(fetch := self.running.get(block_id), MemoryFetch):
-            await asyncio.wait((fetch.request,))
-            if fetch.content is not None:
-                return len(fetch.content)
-        if (cached := store.committed(block_id)) is None:  # another reader was faster
-            raise BlockDoesNotExist(f"This worker holds no content for block {block_id}. Open its file.")
-        return cached.length_bytes
-
     # --- loads ------------------------------------------------------------------------------------------------------
 
     async def keep_from_memory(self, block: StoredBlock) -> CommittedBlock | None:
         """Cache a block that is in memory, admitted or not; None if the caller has to write it. Raises as `read`."""
-        self.note_path(block)
         await self.until_named(block.ufs_path)
-        if block.ufs_path and (fetch := self.in_memory(block)) and (held := await fetch.read(0, 0, may_cache=False)):
+        if block.ufs_path and (fetch := self.in_memory(block)):
+            held = await fetch.read(0, 0, may_cache=False)
             keeping = fetch.keep()
             await held.close()
             await asyncio.wait((keeping,))

@@ -1,6 +1,6 @@
 """Fetches a whole block into memory, so that its readers wait neither for the cache nor for a master.
 
-Rule 1: only a read, a hint or a load has the content cached; a master's LookUp does not.
+Rule 1: only a read, a hint or a load has the content cached; the GET for a ticket alone does not.
 Rule 2: this is not a second cache. The content leaves memory when it is cached, was read as a whole, or has expired.
 Rule 3: after a hint it stays until its reader has had all of it, so a block that was not admitted is fetched once.
 Rule 4: content that only waits gives way to new fetches, unless a reader was announced that would fetch it again.
@@ -10,43 +10,37 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Coroutine
-from typing import Any
 
 from pyalluxio.client.read.file_pattern import Ranges
 from pyalluxio.errors import AlluxioError, BlockAlreadyExists, Unavailable
-from pyalluxio.ids import BlockId
-from pyalluxio.ufs.fingerprint import written_hash
-from pyalluxio.ufs.objects.objects import Fetched
 from pyalluxio.wire.blocks.small_blocks import AHEAD_HELD_S
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.ufs.budget import Use
-from pyalluxio.worker.ufs.fetch_table import UNNAMED, FetchTable
+from pyalluxio.worker.ufs.fetch_table import FetchTable
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 
 log = logging.getLogger(__name__)
 
 OVERHEAD_BYTES = 4 << 10  # counted for each block, which also bounds their number
 HELD_S = 5.0
-LOOK_UP_S = 5.0  # by then the master has asked the bucket itself
 
 
 class MemoryFetch:
-    """One block, whose memory the caller has taken from the budget; `begin` it with `download` or `look_up`.
+    """One block, whose memory the caller has taken from the budget; call `begin` or `hold`.
 
-    content       None until the request has ended, and if a LookUp has found none that belongs to the block
+    content       None until the request has ended
     sent          what the reader of a hint has had; None if no such reader is expected
     is_announced  that reader will need all of it
     """
 
-    request: asyncio.Task[Any]
+    _request: asyncio.Task[None]
 
     def __init__(self, table: FetchTable, block: StoredBlock, use: Use) -> None:
         self.block = block
         self.content: bytes | None = None
         self.sent: Ranges | None = None
-        self.is_announced = self.is_look_up = False
+        self.is_announced = False
         self.keeping: asyncio.Task[None] | None = None
         self._table = table
         self._commit = table.commit_small
@@ -54,72 +48,41 @@ class MemoryFetch:
         self._use, self._counted_bytes = use, block.length_bytes + OVERHEAD_BYTES
         self._user_count = 1  # its request, its readers, and the write to the cache
         self._is_used_up = False  # rule 2
-        self._uncounted_at = ""  # the mount's URI until a LookUp is counted; only its reader names the user
         self._expiry: asyncio.TimerHandle | None = None
 
-    def begin(self, request: Coroutine[Any, Any, Any]) -> None:
-        if self.block.block_id == UNNAMED:
-            self._user_count += 1  # until its caller leaves
-        else:
-            self._table.running[self.block.block_id] = self
-        self.request = self._table.start(request, "fetch-into-memory")
-        self.request.add_done_callback(self._on_reply)
+    def begin(self, content_hash: str) -> None:
+        """Request the block."""
+        self._table.running[self.block.block_id] = self
+        self._request = self._table.start(self._download(content_hash), "fetch-into-memory")
+        self._request.add_done_callback(self._on_reply)
 
-    def name(self, block_id: BlockId, *, is_wanted: bool) -> bool:
-        """Give an UNNAMED block its id; return whether readers of that id find this content from now on."""
-        table, self.block = self._table, self.block._replace(block_id=block_id)
-        is_here = (
-            block_id in table.running or table.blocks.store.committed(block_id) or table.blocks.store.partial(block_id)
-        )
-        table.note_path(self.block)
-        if is_here or not is_wanted or self.content is None:
-            return False
-        table.running[block_id], self._commit = self, table.report_later
-        table.blocks.store.shares.expect(block_id, None, self.block.ufs_path)
-        return True
+    def hold(self, content: bytes) -> None:
+        """Take content that has come with a ticket; `leave` it."""
+        self._table.running[self.block.block_id], self.content, self._commit = self, content, self._table.report_later
 
-    async def download(self, content_hash: str) -> None:
+    async def _download(self, content_hash: str) -> None:
         self.content = await self._ranges.read_whole(content_hash)
 
-    async def look_up(self, content_hash: str | None, *, with_attributes: bool) -> Fetched | None:
-        block_id, mount_id, path, _, length_max = self.block
-        try:
-            async with asyncio.timeout(LOOK_UP_S):
-                fetched, uri = await self._table.ufs_blocks.fetch(
-                    mount_id, path, length_max, with_attributes=with_attributes
-                )
-        except TimeoutError:
-            raise Unavailable(f"The bucket has not returned {path} in {LOOK_UP_S:g} s.") from None
-        if fetched and fetched.content and content_hash in (None, written_hash(fetched.found.content_hash or "")):
-            self.content, self._uncounted_at = fetched.content, uri
-        elif fetched:
-            self._table.metrics.count_fetch(max(block_id, 0), min(fetched.found.length_bytes, length_max), uri)
-        return fetched
-
-    def _on_reply(self, request: asyncio.Task[Any]) -> None:
-        has_failed = request.cancelled() or request.exception() is not None
-        self._shrink_to(len(self.content or b"") + OVERHEAD_BYTES)
-        if has_failed and not self.is_look_up:  # a LookUp stays listed, or a late client would wait for it
+    def _on_reply(self, request: asyncio.Task[None]) -> None:
+        if request.cancelled() or request.exception() is not None:
             self.drop()
         self.leave()
 
-    async def result(self) -> Any:
-        """Return what the request returns, or raise its error, which has had all the retries of the storage."""
-        if not self.request.done():
-            await asyncio.wait((self.request,))
-        if self.request.cancelled():
+    async def _until_fetched(self) -> bytes:
+        """Return the content, or raise the error of its request, which has had all the retries of the storage."""
+        if self.content is None:
+            await asyncio.wait((self._request,))
+            if not self._request.cancelled():
+                self._request.result()
+        if self.content is None:
             raise Unavailable(f"Block {self.block.block_id} was not read: the worker is stopping.")
-        return self.request.result()
+        return self.content
 
-    async def read(self, begin: int, end: int, *, may_cache: bool) -> HeldRange | None:
-        """Wait for the content, and return a range of it, to be closed; None, and end, if a LookUp has found none."""
+    async def read(self, begin: int, end: int, *, may_cache: bool) -> HeldRange:
+        """Wait for the content, and return a range of it, to be closed."""
         self._user_count += 1
         try:
-            await (asyncio.wait((self.request,)) if self.is_look_up else self.result())
-            if (content := self.content) is None:
-                self.drop()
-                return None
-            self._count_look_up()
+            content = await self._until_fetched()
             if may_cache and not self.keeping and self._table.blocks.store.admits(self.block.block_id, len(content)):
                 self.keep()
             self._is_used_up |= not begin and end >= len(content)
@@ -186,20 +149,10 @@ class MemoryFetch:
         self._table.unlist(self.block.block_id, self)
         self._table.budget.reclaimable[self._use].pop(self._give_way, None)
         if not self._user_count:
-            self._count_look_up()
-            self._shrink_to(0)
+            self._table.budget.give_back(self._use, self._counted_bytes)
+            self._counted_bytes = 0
             if self._expiry is not None:
                 self._expiry.cancel()
-
-    def _shrink_to(self, length_bytes: int) -> None:
-        self._table.budget.give_back(self._use, self._counted_bytes - length_bytes)
-        self._counted_bytes = length_bytes
-
-    def _count_look_up(self) -> None:
-        if self._uncounted_at:
-            self._table.metrics.add(counters.BLOCKS_READ_UFS)
-            self._table.metrics.count_fetch(max(self.block.block_id, 0), len(self.content or b""), self._uncounted_at)
-            self._uncounted_at = ""
 
 
 class HeldRange:

@@ -11,12 +11,12 @@ from types import TracebackType
 from typing import TypeVar
 
 from pyalluxio.client.read.overflowed import open_verified
-from pyalluxio.errors import BlockDoesNotExist, InvalidArgument, UfsFileChanged, UfsFileDoesNotExist
+from pyalluxio.errors import BlockDoesNotExist, UfsFileChanged, UfsFileDoesNotExist
 from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
 from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.objects.objects import Fetched, Stored
+from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 from pyalluxio.worker.ufs.known_files import Checked, KnownFiles
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
@@ -40,16 +40,6 @@ class UfsBlocks:
         """Return the object at a path, by one HEAD."""
         mount = await self._mounts.get(mount_id)
         return await mount.ufs.object_at(mount.path_below(ufs_path)) if isinstance(mount.ufs, ObjectUfs) else None
-
-    async def fetch(
-        self, mount_id: int, ufs_path: str, length_max: int, *, with_attributes: bool
-    ) -> tuple[Fetched | None, str]:
-        """Return an object whatever its version is, see `ObjectUfs.fetch`, and the URI of its mount."""
-        mount = await self._mounts.get(mount_id)
-        if not isinstance(mount.ufs, ObjectUfs):
-            raise InvalidArgument(f"{mount.uri} is not a bucket, so {ufs_path} cannot be looked up by reading it.")
-        fetched = await mount.ufs.fetch(mount.path_below(ufs_path), length_max, with_attributes=with_attributes)
-        return fetched, mount.uri
 
     async def open(
         self,

@@ -72,7 +72,7 @@ async def test_lookups_do_not_wait_for_the_listing(monkeypatch: pytest.MonkeyPat
         assert not bucket.taken()
 
 
-def requests_for(asked: list[int], folder_size: int, *, was_free: bool) -> Counter[str]:
+def requests_for(asked: list[int], folder_size: int) -> Counter[str]:
     """Return the lookups and pages that the policy needs for some of the names of one folder."""
     folders, known, counts = BusyTrees(lambda directory: True), set[int](), Counter[str]()
     used = set[int]()
@@ -82,7 +82,7 @@ def requests_for(asked: list[int], folder_size: int, *, was_free: bool) -> Count
             continue
         known.add(number)
         counts["lookups"] += 1
-        account = folders.found(f"/d/{number:07}x", 0.0, is_directory=False, was_read=was_free)
+        account = folders.found(f"/d/{number:07}x", 0.0, is_directory=False)
         if (after := account.next_page()) is not None:
             counts["pages"] += 1
             first = int(after[:7] or 0)
@@ -97,18 +97,11 @@ def requests_for(asked: list[int], folder_size: int, *, was_free: bool) -> Count
 @pytest.mark.parametrize("is_sorted", [False, True])
 def test_a_few_names_out_of_a_million_cost_a_few_pages(is_sorted: bool) -> None:
     asked = random.Random(2).sample(range(1_000_000), 2_000)
-    assert requests_for(sorted(asked) if is_sorted else asked, 1_000_000, was_free=True)["pages"] <= 4
+    assert requests_for(sorted(asked) if is_sorted else asked, 1_000_000)["pages"] <= 4
 
 
 @pytest.mark.parametrize("is_sorted", [False, True])
 @pytest.mark.parametrize("folder_size", [100, 5_000, 100_000])
 def test_all_names_of_a_folder_cost_less_than_a_tenth_of_a_request_each(folder_size: int, is_sorted: bool) -> None:
     asked = list(range(folder_size)) if is_sorted else random.Random(3).sample(range(folder_size), folder_size)
-    assert requests_for(asked, folder_size, was_free=False).total() < folder_size / 10
-
-
-@pytest.mark.parametrize("count", [1, 11, 12, 13, 40, 300])
-def test_pages_add_less_than_a_tenth_to_the_requests_of_a_reader(count: int) -> None:
-    for folder_size in (count, 10 * count, 1000 * count):
-        asked = random.Random(count).sample(range(folder_size), count)
-        assert requests_for(asked, folder_size, was_free=True)["pages"] < count / 10
+    assert requests_for(asked, folder_size).total() < folder_size / 10

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import NamedTuple
 
@@ -20,7 +19,7 @@ from pyalluxio.master.ops.set_attribute import SetAttributeRequest
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
-from pyalluxio.ufs import Ufs, UfsStatus, attributes, fingerprint
+from pyalluxio.ufs import Ufs, attributes, fingerprint
 from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE, HEADERS, TAGS, WRITTEN
 
 log = logging.getLogger(__name__)
@@ -28,10 +27,6 @@ log = logging.getLogger(__name__)
 WATCHED_MAX = 10_000  # further files get their tags when the endpoint next reads them
 LOOK_EVERY_S = 1.0
 LOOKED_AT_ONCE = 200
-
-
-# Returns the object of an inode, a mount id and a path in the bucket, with its attributes; None if it cannot.
-ByReading = Callable[[Inode, int, str], Awaitable[UfsStatus | None]]
 
 
 class _Object(NamedTuple):
@@ -69,12 +64,8 @@ class ObjectAttributes:
         is_due = (again or state in (rules.OUTDATED, rules.TAGS_CHANGED)) if state else rules.are_unknown(inode)
         return is_due and self._object(context, path, inode) is not None
 
-    async def load(
-        self, path: str, *, with_tags: bool, by_reading: ByReading | None = None, are_needed: bool = False
-    ) -> None:
+    async def load(self, path: str, *, with_tags: bool, are_needed: bool = False) -> None:
         """Give a file the attributes of its object. If the bucket does not answer, it keeps those that it has.
-
-        by_reading  is tried first, for a file that is about to be read
 
         Raises:   StorageFailed: the tags are asked for, and were never seen; or the current ones `are_needed`.
         """
@@ -87,7 +78,7 @@ class ObjectAttributes:
                 await self._send_changed(found)
             else:
                 needs_tags = with_tags or bool((found.inode.xattr or {}).get(TAGS))
-                await self._load(found, None if needs_tags else by_reading, with_tags=needs_tags)
+                await self._load(found, with_tags=needs_tags)
         except NotLeader:
             raise
         except AlluxioError as error:
@@ -95,11 +86,10 @@ class ObjectAttributes:
                 raise
             log.info("%s keeps the attributes that are known: %s", path, error)
 
-    async def _load(self, found: _Object, by_reading: ByReading | None, *, with_tags: bool) -> None:
+    async def _load(self, found: _Object, *, with_tags: bool) -> None:
         describe = partial(found.ufs.describe, found.ufs_path, with_tags=with_tags)
         health = self._master.under_storages.health(found.mount_id)
-        status = None if by_reading is None else await by_reading(found.inode, found.mount_id, found.ufs_path)
-        status = status or await health.ask(describe, f"The attributes of {found.ufs_path} cannot be read")
+        status = await health.ask(describe, f"The attributes of {found.ufs_path} cannot be read")
         text = "" if status is None else fingerprint.text_of(found.ufs.type_name, status)
         if status is None or not fingerprint.is_same_content(found.inode.ufs_fingerprint, text):
             return  # they belong to another version, which the next comparison loads

@@ -36,8 +36,6 @@ from pyalluxio.ufs.key_order import END, just_before
 
 DENSE_SHARE = 1 / 30
 LOOKUPS_PER_PAGE = 4
-# Of a lookup that also read the content. So listings add less than a tenth to the requests of a job that only reads.
-READ_CREDIT = 0.334
 FILES_MIN = 16
 FIRST_CREDIT = 4.0
 # What the start of a tree counts for the directories above it: a job that reads folder after folder moves up.
@@ -153,7 +151,7 @@ class BusyTrees:
         self._demands: OrderedDict[str, _Demand] = OrderedDict()
         self._bars: OrderedDict[str, _Demand] = OrderedDict()  # the counts that directories need instead of FILES_MIN
 
-    def found(self, path: str, now_s: float, *, is_directory: bool, was_read: bool) -> Account:
+    def found(self, path: str, now_s: float, *, is_directory: bool) -> Account:
         """Count a path that a lookup has loaded, and return the account of its folder."""
         folder = self._folders.pop(directory := paths.parent(path), None)
         if folder is None or now_s > folder.began_s + MEMORY_S:
@@ -161,7 +159,7 @@ class BusyTrees:
         self._folders[directory], folder.began_s = folder, now_s
         if len(self._folders) > PATHS_MAX:
             self._folders.popitem(last=False)
-        folder.credit += READ_CREDIT if was_read else 1
+        folder.credit += 1
         folder.balance += 1 if is_directory else -1
         folder.needs(path)
         return folder

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum
-from typing import Any
 
 from msgspec import Struct, field
 
@@ -28,22 +27,18 @@ class Loading(Enum):
 
 
 class Reader(Struct):
-    """A caller that is about to read the file whose status it asks for; see `first_reads`.
+    """A caller that is about to read the file whose status it asks for; see `key_lookups`.
 
-    is_whole          it reads all of the file
     needs_attributes  its status has the attributes of the object
-    on_request        gets the id of the file's block and the WorkerNetAddress of its owner, once that is being asked
-    has_content       set when the request that found the file has also fetched its content
     is_looking        it expects a file, but may only want the status
+    has_asked_worker  in vain, so it does not wait for the return of a ticket
     """
 
     path: str
     user: str
-    is_whole: bool = False
     needs_attributes: bool = False
-    on_request: Callable[[int, Any], None] | None = None
-    has_content: bool = False
     is_looking: bool = False
+    has_asked_worker: bool = False
 
 
 class Wanted(Struct, frozen=True):

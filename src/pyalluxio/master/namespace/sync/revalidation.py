@@ -336,7 +336,7 @@ class Revalidation:
             ages, top = self.ages_at(context, path, wanted, descendants)
         if not descendants:
             if await self._ensure_status(path, top, wanted, ages, now_s):
-                self._found_by_name(path, top, ages, was_read=wanted.reader is not None and wanted.reader.has_content)
+                self._found_by_name(path, top, ages)
             return
         directory = await self.directory(path, top, wanted, ages, now_s)
         if directory is None:
@@ -612,13 +612,13 @@ class Revalidation:
 
     # --- listings in the background --------------------------------------------------------------------------------
 
-    def _found_by_name(self, path: str, top: str, ages: Ages, *, was_read: bool) -> None:
+    def _found_by_name(self, path: str, top: str, ages: Ages) -> None:
         """Count a lookup if it has loaded its path, unless a page is under way, which probably has it."""
         # Under a short age, most statuses of a page would expire before they are used.
         if not ages.may_reuse or ages.is_interval or paths.parent(path) in self._sweeps:
             return
         if (inode := self._inode(path)) is not None and self.lists_pages(path):
-            self._spend(self.busy.found(path, self.now_s(), is_directory=inode.is_directory, was_read=was_read), top)
+            self._spend(self.busy.found(path, self.now_s(), is_directory=inode.is_directory), top)
 
     def busy_tree_count(self) -> int:
         """Return how many trees are listed ahead of time."""

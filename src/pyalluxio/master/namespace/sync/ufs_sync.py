@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from enum import Enum
 from functools import partial
@@ -33,7 +33,7 @@ from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span, 
 from pyalluxio.master.namespace.operations import PLANS_MAX, FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader, StorageFailed, Wanted, found_status
 from pyalluxio.master.namespace.storage.storage_health import StorageHealth
-from pyalluxio.master.namespace.sync.first_reads import Fetcher, FirstReads
+from pyalluxio.master.namespace.sync.key_lookups import KeyLookups
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of
 from pyalluxio.master.namespace.sync.tree_sync import FULL_PAGE, PathResult, TreeSync
@@ -47,6 +47,7 @@ from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.master.state.inode_tree import Lookup, inode_at, lookup
 from pyalluxio.master.state.loaded import has_forgotten
+from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.retry import now_s
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 
@@ -99,13 +100,10 @@ class SyncCounts(Struct):
 
 
 class Metadata:
-    """Loads and compares metadata while this master leads; `owner_of` is for `FirstReads`."""
+    """Loads and compares metadata while this master leads; `until_returned` is that of `Recalls`."""
 
     def __init__(
-        self,
-        master: FileSystemMaster,
-        conf: Configuration,
-        owner_of: Callable[[int], Fetcher | None] = lambda block_id: None,
+        self, master: FileSystemMaster, conf: Configuration, until_returned: Callable[[str, bool], Awaitable[None]]
     ) -> None:
         capacity = conf.integer("alluxio.master.ufs.path.cache.capacity")
         self._master = master
@@ -122,7 +120,7 @@ class Metadata:
         self._trees, self.begin_loading = trees, trees.begin_loading
         self.in_use = trees.in_use
         self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path, self.in_background)
-        self.first_reads = FirstReads(master, trees, owner_of)
+        self.keys, self.until_returned = KeyLookups(master, trees), until_returned
         master.dropped = self.forget
         master.bring_back = self.bring_back
         master.pipeline.on_own_entries = self._committed
@@ -279,18 +277,16 @@ class Metadata:
         if reader is None or reader.path != path:
             return await self._load_by_status(path, wanted, even_if_absent=even_if_absent, is_sync=is_sync)
         if even_if_absent or not self.is_known_absent(path):
-            is_there = await self._load_by_reading(reader, wanted, is_sync=is_sync)
+            is_there = await self._load_by_key(reader, wanted, is_sync=is_sync)
         if is_there is None:
             is_there = await self._load_by_status(path, wanted, even_if_absent=even_if_absent, is_sync=is_sync)
         if is_there and not reader.is_looking:
-            self.first_reads.note_loaded(path)
+            self.keys.note_loaded(path)
         return is_there
 
-    async def _load_by_reading(self, reader: Reader, wanted: Wanted, *, is_sync: bool) -> bool | None:
-        """Load a path by the request of a worker, and return whether it exists; None if that way is closed."""
-        if reader.on_request is not None and self._was_absent(reader.path):
-            reader.on_request = None  # until the commit, a status or listing would deny the file that it has read
-        looked_up = await self.first_reads.load(reader, self._options(wanted), self.revalidation.now_s)
+    async def _load_by_key(self, reader: Reader, wanted: Wanted, *, is_sync: bool) -> bool | None:
+        """Load a path by its key alone, and return whether it exists; None if that way is closed."""
+        looked_up = await self.keys.load(reader, self._options(wanted), self.revalidation.now_s)
         if looked_up is None:
             return None
         path, below, asked_s = reader.path, looked_up.missing, looked_up.asked_s
@@ -308,12 +304,14 @@ class Metadata:
             self.times.whole(path, asked_s)
         return False
 
-    def _was_absent(self, path: str) -> bool:
+    def has_lacked(self, found: Lookup, mount: MountInfo) -> bool:
         """Return whether an earlier answer of the storage, however old, has lacked a path that is missing here."""
-        with self._master.view() as context:
-            found, top = lookup(context.tx, path), context.mounts.mount_of(path).path
-        first_missing = found.path_of(len(found.inodes))
-        return found.deepest.direct_children_loaded or self.times.confirmed_s(first_missing, top) != NEVER_S
+        times, first = self.times, found.path_of(len(found.inodes))
+        was_asked = times.confirmed_s(first, mount.path) > times.since_s(
+            first, Descendants.NONE, NEVER_S, is_missing=True
+        )
+        is_lacking = was_asked and not times.is_unloaded(first, mount.path)
+        return is_lacking or found.deepest.direct_children_loaded or times.is_absent(first, mount.mount_id)
 
     async def _load_by_status(self, path: str, wanted: Wanted, *, even_if_absent: bool, is_sync: bool) -> bool:
         locked = path
@@ -496,7 +494,7 @@ class Metadata:
         lists  False: descendants come only from kept pages, see `Needs.SHOWN`
         Raises:   StorageFailed, after a wait.
         """
-        await self.first_reads.until_committed(path)
+        await self.until_returned(path, True)
         await self.revalidation.load_listed(path, Wanted(), descendants)
         if self.may_be_forgotten(path) or self.may_be_object(path):
             with suppress(FileDoesNotExist, InvalidPath):  # the call reports these in its own words
@@ -751,9 +749,9 @@ class Metadata:
 
     async def _access(self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool) -> bool | None:
         """Return whether the storage has answered; None if a sync interval has not passed."""
-        if wanted.loading is Loading.NEVER:
-            await self.first_reads.until_committed(path)
         needed = descendants if lists else Descendants.NONE
+        if not (wanted.reader and wanted.reader.has_asked_worker):
+            await self.until_returned(path, bool(needed) or wanted.loading is Loading.NEVER)
         await self.revalidation.load_listed(path, wanted, needed)
         with self._master.view() as context:
             ages, _ = self.revalidation.ages_at(context, path, wanted, needed)

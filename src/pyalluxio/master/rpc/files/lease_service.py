@@ -12,32 +12,27 @@ from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidPath, NotLeader, ResourceExhausted, SafeMode
+from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidPath, NotLeader, ResourceExhausted
 from pyalluxio.fairness.token_bucket import TokenBucket
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.leases import statuses
-from pyalluxio.master.leases.adoption import Adoption
 from pyalluxio.master.leases.ledger import Holder
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.supply import Outbox, Supply
 from pyalluxio.master.loop_budget import LoopBudget
-from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import object_attributes
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.ops.file_info import file_info
-from pyalluxio.master.ops.forget_vanished import is_under_way
 from pyalluxio.master.ops.persist_done import cluster_id
-from pyalluxio.master.rpc.files.file_messages import file_info_message
+from pyalluxio.master.rpc.files.openings import Openings
 from pyalluxio.master.rpc.security.grant_service import GrantService
-from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import Lookup, inode_at, lookup
+from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.object_times import known_upto_ms
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import ADOPTED_MAX, IDLE_WAIT_S, OPEN, PATH_BYTES_MAX, REPORTED_MAX, STATUS_FORMAT
+from pyalluxio.wire.leases import IDLE_WAIT_S, PATH_BYTES_MAX, REPORTED_MAX, STATUS_FORMAT
 from pyalluxio.wire.server.handlers import Call
 
 HOLDERS_MAX = 20_000
@@ -70,12 +65,12 @@ class LeaseService:
         self._metadata = metadata
         self._recalls = recalls
         self._supply = supply
-        self._objects = ObjectAttributes(master)
         self._grants = grants
         self._is_filling = False
         self._in_line: dict[int, None] = {}  # holders
         self._now_s = master.clock.monotonic_s
-        self._block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
+        block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
+        self._openings = Openings(master, metadata, recalls, supply, grants, block_size_bytes)
         self._opens = TokenBucket(
             ACCESS_TIMES_PER_S, master.clock.now_ms() - ACCESS_TIMES_SAVED_MS, ACCESS_TIMES_SAVED_MS
         )
@@ -147,26 +142,13 @@ class LeaseService:
             self._recalls.wake(outbox.holder)
         return pb.ReportResponse()
 
-    async def adopt_objects(self, request: Any, call: Call) -> Any:
+    async def open_files(self, request: Any, call: Call) -> Any:
         self._check_serving()
-        if len(request.objects) > ADOPTED_MAX:
-            raise InvalidArgument(f"The call names {len(request.objects)} objects; send at most {ADOPTED_MAX} at once.")
-        arrived_s, supply, budget = self._now_s(), self._supply, LoopBudget()
-        reply = await Adoption(self._master, self._metadata, self._recalls, self._block_size_bytes).run(request.objects)
-        for fetched, adoption in zip(request.objects, reply.adoptions, strict=True):
-            self._recalls.counts.adoptions += bool(adoption.blockId)
-            if adoption.blockId and not adoption.isWanted:  # the worker lacks the status of a cached file
-                supply.missed(request.workerId, fetched.path)
-            if adoption.blockId and fetched.wantsStatus:
-                await budget.spend(fetched.path)
-                adoption.hasOtherOwner = supply.owners.of_block(adoption.blockId) != request.workerId
-                with self._master.view() as context, suppress(InvalidPath, SafeMode):
-                    found = lookup(context.tx, fetched.path)
-                    if found.inode is not None and found.inode.block_ids[:1] == (adoption.blockId,):
-                        self._describe(adoption.status, context, found, arrived_s, is_volatile=False)
-        if request.objects and reply.adoptions[0].blockId:
-            supply.demand.used(request.objects[0].path, arrived_s)
-        return reply
+        return await self._openings.open(request)
+
+    async def return_tickets(self, request: Any, call: Call) -> Any:
+        self._check_serving()
+        return await self._openings.adopt(request)
 
     async def _take(self, reads: Any) -> None:
         """Do for the reads at a worker what GetStatus does for those at the leader."""
@@ -260,11 +242,6 @@ class LeaseService:
     def _fill(self, status: Any, context: ReadContext, worker_id: int, holder: int, arrived_s: float) -> None:
         """Complete the message of a path, if the holder may answer for it."""
         path, now_s = status.path, self._now_s()
-        if path.endswith(OPEN):
-            survey = self._supply.surveys.valid(top := path.removesuffix(OPEN))
-            if survey is not None and survey.is_complete and self._recalls.ledger.open(holder, top):
-                status.CopyFrom(survey.status)
-            return
         found = lookup(context.tx, path)
         inode = found.inode
         if inode is None or not statuses.is_leasable(context, path, inode):
@@ -274,34 +251,17 @@ class LeaseService:
             return
         if self._supply.owners.of(path) == worker_id:
             status.freshS, status.ageS = fresh_s - arrived_s, ages.known_s
-            if not ages.is_interval and ages.known_s >= CHECKED_FROM_S and self._is_object(context, path, inode):
+            if (
+                not ages.is_interval
+                and ages.known_s >= CHECKED_FROM_S
+                and self._openings.is_object(context, path, inode)
+            ):
                 known_ms = known_upto_ms(inode.last_modified_ms, inode.xattr)
                 status.sameUptoMs = min(known_ms, object_attributes.current_upto_ms(inode))
         else:
             status.freshS = min(fresh_s, now_s + GUEST_S) - arrived_s
-        self._describe(status, context, found, arrived_s, is_volatile=not ages.may_reuse)
+        self._openings.describe(status, context, found, arrived_s, is_volatile=not ages.may_reuse)
         self._recalls.counts.statuses += 1
-
-    def _is_object(self, context: ReadContext, path: str, inode: Inode) -> bool:
-        """Return whether one HEAD can confirm a file. An empty object may have become a folder."""
-        if not object_attributes.is_stored(inode) or is_under_way(inode) or inode.length_bytes <= 0:
-            return False
-        return self._master.under_storages.of_mount(context.mounts.mount_of(path).mount_id).is_object_store
-
-    def _describe(
-        self, status: Any, context: ReadContext, found: Lookup, arrived_s: float, *, is_volatile: bool
-    ) -> None:
-        path, inode, now_s = found.path, found.deepest, self._now_s()
-        due_ms = self._master.access_times.due_ms(inode.last_accessed_ms)
-        status.accessDueS = now_s - arrived_s + (due_ms - context.now_ms) / 1000
-        status.acls = statuses.acls_of(context, found.inodes)
-        status.lacksAttributes = self._objects.are_due_for(context, path, inode, again=False)
-        if self._grants is not None and inode.block_ids:
-            status.grant = self._grants.unsigned(context, inode, path)
-        info = file_info_message(file_info(context, inode, path))
-        if is_volatile:
-            info.isVolatile = True
-        status.info = info.SerializeToString(deterministic=True)
 
 
 def _paths(reads: Any, kind: str) -> Iterator[str]:

@@ -40,9 +40,7 @@ from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.loaded import repeats_storage
 from pyalluxio.passwords import shown_uri
-from pyalluxio.wire.blocks.small_blocks import LOOKED_UP_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 
@@ -53,7 +51,6 @@ MESSAGE_BYTES_MAX = 3 << 20
 LOCKS_REPORTED_MAX = 1000
 # Statuses that a listing reads in one step while other users have calls.
 SHARED_PAGE_INFOS = 25
-JUST_LOADED_MS = 1000
 REASON_MAX = 1000  # characters
 
 
@@ -94,11 +91,7 @@ class ReadCalls:
             reply = await reply
         if not self._lacks_attributes(path, options):
             return reply
-        reader = _reader(path, options, call)
-        by_reading = None if reader is None else partial(self._metadata.first_reads.describe, reader=reader)
-        await self._objects.load(
-            path, with_tags=options.withObjectTags, by_reading=by_reading, are_needed=options.needsObjectAttributes
-        )
+        await self._objects.load(path, with_tags=options.withObjectTags, are_needed=options.needsObjectAttributes)
         data = self._status(path, options, call)
         return messages.GetStatusPResponse.FromString(data) if isinstance(data, bytes) else data  # not for reuse
 
@@ -114,34 +107,10 @@ class ReadCalls:
             return data
         self._master.check_reach(call.user, path)
         reader = _reader(path, options, call)
-        if reader is not None and options.takesContent and not options.withObjectAttributes:
-            return self._status_or_worker(reader, replace(wanted, reader=reader), options, call)
         if reader is None and (options.confirmsAbsence or options.withObjectAttributes):
             needs_attributes = options.withObjectAttributes and not options.withObjectTags
             reader = Reader(path, call.user, needs_attributes=needs_attributes, is_looking=True)
         return self._synced_status(path, replace(wanted, reader=reader), options, call)
-
-    async def _status_or_worker(self, reader: Reader, wanted: Wanted, options: Any, call: Call) -> Any:
-        """Return a status, or the worker that looks up the file as soon as it is asked; the load then continues."""
-        early: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-
-        def reply_early(block_id: int, address: Any) -> None:
-            if not early.done():
-                self._metadata.first_reads.note_early_reply(reader.path, status)
-                grant = None if self.grants is None else self.grants.for_first_read(block_id, call.user)
-                early.set_result(
-                    messages.GetStatusPResponse(lookedUpBlockId=block_id, lookedUpAt=address, lookedUpGrant=grant)
-                )
-
-        reader.on_request = reply_early
-        status = self._metadata.revalidation.start(
-            self._synced_status(reader.path, wanted, options, call), "first-read"
-        )
-        status.add_done_callback(lambda _: status.cancelled() or status.exception())  # the caller may be gone
-        await asyncio.wait((early, status), return_when=asyncio.FIRST_COMPLETED)
-        if status.cancelled():
-            raise self._master.not_serving()
-        return early.result() if early.done() else status.result()
 
     def _status(self, path: str, options: Any, call: Call, if_young: Wanted | None = None) -> Any:
         """Return the status of a path; with `if_young`, None if it is too old for that access."""
@@ -150,8 +119,6 @@ class ReadCalls:
         make: MakeInfo = self._opened_info if has_mode and options.updateTimestamps else self._infos.make
         if self._metadata.times.page_bytes:
             make = partial(self._counted_info, make)
-        if options.willRead:
-            make = partial(self._info_to_read, make)
         if self.grants is not None and (opens or options.HasField("willRead")):
             make = partial(self.grants.granted_info, make, call.user)
         with self._master.view(call.user, self._shown(make, call)) as context:
@@ -171,15 +138,6 @@ class ReadCalls:
     def _counted_info(self, make: MakeInfo, context: ReadContext, inode: Inode, path: str, **options: bool) -> bytes:
         if inode.is_directory:
             inode = listings.counted(self._metadata.times, context, Folder.at(context, inode, path), StepBudget(1))
-        return make(context, inode, path, **options)
-
-    def _info_to_read(self, make: MakeInfo, context: ReadContext, inode: Inode, path: str, **options: bool) -> bytes:
-        # A first read may have cached its file by now.
-        is_new = inode.creation_time_ms > context.now_ms - JUST_LOADED_MS and repeats_storage(context.tx, inode.id)
-        if 0 < inode.length_bytes <= LOOKED_UP_BYTES_MAX and (
-            is_new or not any(map(context.locations, inode.block_ids))
-        ):
-            self._master.note_cold_read(path)
         return make(context, inode, path, **options)
 
     def _opened_info(self, context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
@@ -243,7 +201,7 @@ class ReadCalls:
     def check_access(self, request: Any, call: Call) -> Any:
         path, bits = paths.parse(request.path), bits_of(request.options.bits)
         metadata = self._metadata
-        if metadata.first_reads.uncommitted(path) or metadata.may_be_forgotten(path) or metadata.may_be_object(path):
+        if metadata.may_be_forgotten(path) or metadata.may_be_object(path):
             return self._access_once_committed(path, bits, call)
         return self._checked_access(path, bits, call)
 
@@ -436,7 +394,7 @@ def _reader(path: str, options: Any, call: Call) -> Reader | None:
     opens = options.HasField("accessMode") and bool(bits_of(options.accessMode) & READ)
     if not (options.willRead if options.HasField("willRead") else opens):
         return None
-    return Reader(path, call.user, options.readsWhole, options.withObjectAttributes)
+    return Reader(path, call.user, options.withObjectAttributes, has_asked_worker=options.willRead)
 
 
 class ListingMessage:

@@ -145,9 +145,6 @@ class Audited:
                 request.options.mayBeDeferred = request.options.mayAwaitPublication = False
             if handler.method.name == "CompleteFile" and not request.options.HasField("ufsLength"):
                 request.options.ClearField("nextRename")  # the writer then sends Rename, which gets its record
-            if handler.method.name == "GetStatus" and message.options.takesContent:
-                message.options.takesContent = False  # likewise
-                request = message.SerializeToString() if type(request) is bytes else message
             began_s, error = time.perf_counter(), None
             try:
                 response = function(request, call)

@@ -66,11 +66,6 @@ class GrantService:
         data: bytes = FileInfo(grant=signed).SerializeToString()
         return info + b"\n" + varint(len(data)) + data  # a second `fileInfo` is merged into the first
 
-    def for_first_read(self, block_id: int, user: str) -> bytes:
-        """Return the grant for a file that has no inode yet, and that the user will be able to read."""
-        grant = Grant(fileId=file_id_of_block(block_id), expiresMs=self._now_ms() + VALID_MS)
-        return self._key.signed(grant, users.text_of(user))
-
     def for_new_block(self, block_id: int, user: str) -> bytes:
         """Return the grant for the block of a file that the user has reserved in this very call."""
         grant = Grant(newBlockId=block_id, expiresMs=self._now_ms() + NEW_BLOCK_VALID_MS)

@@ -1,14 +1,12 @@
-"""Workers fetch and revalidate small files by themselves: real processes in secure mode, in front of a bucket."""
+"""Workers answer misses, and revalidate by themselves: real processes in secure mode, in front of a bucket."""
 
 from __future__ import annotations
 
 import itertools
-import re
 import threading
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 
 import pytest
 
@@ -31,29 +29,18 @@ REMOTE = {
 AGE = "alluxio.underfs.metadata.max.age"
 
 
-def backdated(request, answer):
-    """Objects are years old, unless their key says otherwise."""
-    if "young" in request.path:
-        return answer
-    old = {name: "Wed, 01 Jan 2020 00:00:00 GMT" for name in answer.headers if name.lower() == "last-modified"}
-    body = re.sub(rb"<LastModified>.{19}", b"<LastModified>2020-01-01T00:00:00", answer.body)
-    return replace(answer, headers={**answer.headers, **old}, body=body)
-
-
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("open-trees")
+    folder = tmp_path_factory.mktemp("tickets")
     with (
         s3_server() as service,
-        odd_service(service.endpoint) as aged,
+        odd_service(service.endpoint) as recorder,
         secure.running(folder, worker={"alluxio.worker.serving.processes": "2"}) as site,
         FileSystem(properties=site.certified("root") | REMOTE) as root,
         FileSystem(properties=site.certified("ann") | REMOTE) as ann,
     ):
-        aged.change(lambda request: request.method in ("GET", "HEAD"), backdated)
         until_serving(site.cluster.worker, 1)
-        with odd_service(aged.endpoint) as recorder:
-            yield site, service, recorder, root, ann
+        yield site, service, recorder, root, ann
 
 
 class Tree(Front):
@@ -79,10 +66,15 @@ class Tree(Front):
         hit = fs._run(fs._core.context.hits.look_up(path, FETCHES | ONLY_WHOLE, 0, 100))
         return hit and hit.data
 
+    def until_leased(self, paths):
+        look_up = self.ann._core.context.hits.look_up
+        wait_until(lambda: None not in [self.ann._run(look_up(path, 0)) for path in paths], what="leases")
+
     def open(self):
-        for _ in range(32):
-            self.ann.read_bytes(self.put())
-        wait_until(lambda: self.at_worker(path := self.put()) or not self.ann.read_bytes(path), what="an open tree")
+        """Read until the worker has a lease here, and so answers before it returns its tickets."""
+        paths = [self.put() for _ in range(8)]
+        assert set(map(self.ann.read_bytes, paths)) == {b"stored"}
+        self.until_leased(paths[-1:])
         self.requests()
 
     def until_cached(self, paths):
@@ -97,7 +89,7 @@ class Tree(Front):
 
 @pytest.fixture(scope="module")
 def tree(shared):
-    """It stays open, with some files in it that differ from their objects."""
+    """It has some files that differ from their objects."""
     tree = Tree(shared)
     tree.fs.set_attribute(tree.put("private"), mode=0o600)
     tree.put("closed/known")
@@ -114,8 +106,9 @@ def tree(shared):
 
 
 @pytest.mark.parametrize("way", ["read_bytes", "open", "announced"])
-def test_new_files_take_one_request_and_no_call_of_their_own(tree, way):
+def test_new_files_take_one_request_and_share_their_calls(shared, way):
     """The leader would limit the misses of the whole cluster, or the files would not be cached."""
+    (tree := Tree(shared)).open()
     paths, fs, master = [tree.put() for _ in range(40)], tree.ann, tree.servers.master
 
     def read(path):
@@ -137,13 +130,36 @@ def test_new_files_take_one_request_and_no_call_of_their_own(tree, way):
         assert set(threads.map(read, paths)) == {b"stored"}
     wait_until(lambda: metric(master, "Master_AdoptedObjects") >= adopted + len(paths))
     counted = calls(master) - before
-    if way != "announced":  # a file that is cached ahead has no lease for a moment
-        assert not counted.keys() & {"GetStatus", "Authorize", "CommitBlock"}, counted
-    assert counted["AdoptObjects"] <= len(paths) / (4 if way == "read_bytes" else 1)
+    assert not counted.keys() & {"GetStatus", "Authorize", "CommitBlock"}, counted
+    assert counted["OpenFiles"] <= len(paths) or way == "announced"  # which asks ahead, too
+    assert counted["ReturnTickets"] <= len(paths) / (2 if way == "read_bytes" else 1)  # each is one commit
     tree.until_cached(paths)
     assert set(map(read, paths)) == {b"stored"}
     assert tree.of_objects() == {"GET": len(paths)}
     assert tree.fs.get_status(paths[0]).last_access_time_ms > 1.7e12 or way == "announced"
+
+
+def test_the_first_file_of_a_bucket_takes_one_request_and_two_calls(shared, tree):
+    new, master = Tree(shared), tree.servers.master
+    path, before, _ = new.put(), calls(master), new.requests()
+    assert new.at_worker(path) == b"stored"
+    assert [each for each in new.requests() if "set" in each] == [f"GET {path.split('/', 2)[2]}"]
+    counted = calls(master) - before
+    assert (counted["OpenFiles"], counted["ReturnTickets"], counted["GetStatus"]) == (1, 1, 0)
+
+
+def test_a_crowd_shares_one_request_across_the_processes_of_a_worker(tree):
+    paths = [tree.put() for _ in range(5)]
+    tree.requests()
+    with ThreadPoolExecutor(8) as threads:
+        assert set(threads.map(tree.ann.read_bytes, sorted(paths * 8))) == {b"stored"}
+    assert tree.of_objects() == {"GET": len(paths)}
+
+
+def test_a_known_file_that_is_not_cached_comes_with_one_request(tree):
+    tree.fs.get_status(path := tree.put(), confirm_absence=True)
+    tree.requests()
+    assert (tree.at_worker(path), tree.of_objects()) == (b"stored", {"GET": 1})
 
 
 def test_the_namespace_wins_over_the_bucket(tree):
@@ -163,7 +179,7 @@ def test_the_namespace_wins_over_the_bucket(tree):
         assert tree.at_worker(tree.put(), limited) is None
 
 
-def test_a_listing_has_a_young_file_that_was_read(tree):
+def test_a_listing_has_a_new_file_that_was_read(tree):
     """A job would see `_SUCCESS`, and then a listing without it."""
     assert len(tree.fs.list_status(f"{tree.top}/output", with_ids=False)) == 1
     assert tree.at_worker(tree.put("output/young")) == b"stored"
@@ -204,7 +220,7 @@ def test_a_fetch_counts_for_the_user_who_has_caused_it(tree):
 
 
 @pytest.mark.parametrize("change", ["chmod", "chmod above", "create", "rename into", "delete"])
-def test_a_change_closes_the_tree_first(shared, change):
+def test_a_change_recalls_the_ticket_first(shared, change):
     """A request under way would deliver a private file, or bring a deleted one back."""
     tree, has_arrived, may_go_on = Tree(shared), threading.Event(), threading.Event()
     fs, path, source = tree.fs, f"{tree.top}/file", f"/{tree.name}/source"
@@ -252,18 +268,20 @@ def test_missing_and_large_files_go_back_to_the_leader(shared):
     tree.open()
     assert tree.ann.read_bytes(tree.put("large", bytes(2 << 20))) == bytes(2 << 20)
     tree.requests()
-    assert not any(tree.at_worker(f"{tree.top}/missing{number}") for number in range(20))
-    assert tree.of_objects() == {"GET": 3}
+    for number in range(20):
+        with pytest.raises(NotFound):
+            tree.ann.read_bytes(f"{tree.top}/missing{number}")
+    assert tree.of_objects()["GET"] <= 3
 
 
-def test_an_append_closes_the_tree(shared):
+def test_a_writer_in_the_folder_only_affects_its_own_file(shared):
     """Readers would get the object, which lacks the new bytes until they are persisted."""
     tree = Tree(shared)
     path = tree.put()
     tree.open()
     assert tree.at_worker(path) == b"stored"
     tree.fs.append(path, b" and more", write_type="ASYNC_THROUGH", persistence_wait_ms=3_600_000)
-    assert tree.at_worker(tree.put()) is None
+    assert tree.at_worker(tree.put()) == b"stored"
     assert tree.ann.read_bytes(path) == b"stored and more"
 
 
@@ -271,7 +289,8 @@ def test_workers_revalidate(shared):
     """Each file of an epoch would cost the leader a request; or an old version would stay, or an outage stop hits."""
     tree, master = Tree(shared, **{AGE: "2s"}), shared[0].cluster.master
     same, replaced, deleted, *_, announced = paths = [tree.put() for _ in range(7)]
-    wait_until(lambda: all(map(tree.ann.read_bytes, paths)) and all(map(tree.at_worker, paths)), what="leases")
+    assert all(map(tree.ann.read_bytes, paths))
+    tree.until_leased(paths)
     end_s = time.monotonic() + 2
     wait_until(lambda: time.monotonic() > end_s, what="the maximum age")
     tree.put(replaced.removeprefix(f"{tree.top}/"), b"STORED")
