@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import itertools
+import re
 import threading
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import pytest
 
@@ -29,18 +31,27 @@ REMOTE = {
 AGE = "alluxio.underfs.metadata.max.age"
 
 
+def backdated(request, answer):
+    """A change in the second of an upload would not show in its time, so only older objects can be confirmed."""
+    old = {name: "Wed, 01 Jan 2020 00:00:00 GMT" for name in answer.headers if name.lower() == "last-modified"}
+    body = re.sub(rb"<LastModified>.{19}", b"<LastModified>2020-01-01T00:00:00", answer.body)
+    return replace(answer, headers={**answer.headers, **old}, body=body)
+
+
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
     folder = tmp_path_factory.mktemp("tickets")
     with (
         s3_server() as service,
-        odd_service(service.endpoint) as recorder,
+        odd_service(service.endpoint) as aged,
         secure.running(folder, worker={"alluxio.worker.serving.processes": "2"}) as site,
         FileSystem(properties=site.certified("root") | REMOTE) as root,
         FileSystem(properties=site.certified("ann") | REMOTE) as ann,
     ):
         until_serving(site.cluster.worker, 1)
-        yield site, service, recorder, root, ann
+        aged.change(lambda request: request.method in ("GET", "HEAD"), backdated)
+        with odd_service(aged.endpoint) as recorder:
+            yield site, service, recorder, root, ann
 
 
 class Tree(Front):
@@ -130,8 +141,8 @@ def test_new_files_take_one_request_and_share_their_calls(shared, way):
         assert set(threads.map(read, paths)) == {b"stored"}
     wait_until(lambda: metric(master, "Master_AdoptedObjects") >= adopted + len(paths))
     counted = calls(master) - before
-    assert not counted.keys() & {"GetStatus", "Authorize", "CommitBlock"}, counted
-    assert counted["OpenFiles"] <= len(paths) or way == "announced"  # which asks ahead, too
+    assert not counted.keys() & {"GetStatus", "CommitBlock"} and counted["Authorize"] <= 1, counted  # for its key
+    assert counted["OpenFiles"] <= len(paths) * (4 if way == "announced" else 1)  # the hint and its reader may meet
     assert counted["ReturnTickets"] <= len(paths) / (2 if way == "read_bytes" else 1)  # each is one commit
     tree.until_cached(paths)
     assert set(map(read, paths)) == {b"stored"}

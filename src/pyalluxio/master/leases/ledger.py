@@ -12,7 +12,7 @@ Rule 4: every renewal carries all unacknowledged recalls, and ends at most LEASE
         whose replies get lost delays a change no longer than a dead one.
 Rule 5: a new leader assumes that each journaled holder has just renewed its lease, and has every status of its trees.
 Rule 6: a change at or above the path of a ticket voids it. If its holder has a lease there, it may answer a reader
-        before it returns the ticket, so that is recalled first. A new leader assumes tickets in all journaled trees.
+        before it returns the ticket, so that is recalled first. A new leader assumes that every holder has some.
 
 Two shortcuts spare writers most recalls. A Bloom filter knows the paths that were never handed out, such as new files.
 And a recalled scope is *vacant* until a status in it is handed out again, which waits until changes have paused.
@@ -120,8 +120,7 @@ class Ledger:
         self.tickets: OrderedDict[str, Ticket] = OrderedDict()  # by path
         self.is_watching = bool(self.trees)  # if not, a batch may `touch` the root instead of its paths
         self._touched: Container[str] = ()  # by the batch under way
-        # The trees in which an earlier leader may have issued tickets, each with its recall once that is sent.
-        self._unknown: dict[str, Recall | None] = dict.fromkeys(self.holders_of)
+        self._unheard = self.holders.keys() - self.parked.holders  # they may still have tickets of an earlier leader
         self._changing: set[str] = set()
         self._vacant: OrderedDict[str, Recall] = OrderedDict()
         self._recall_counts: dict[str, int] = {}  # by folder
@@ -153,6 +152,8 @@ class Ledger:
         """Note a request of a holder that has applied the recalls of a leadership up to `number`."""
         state = self.holders[holder]
         state.heard_s = now_s
+        if leadership == self.leadership:
+            self._unheard.discard(holder)
         if state.predecessor in self.parked:
             self.end(state.predecessor)
         while leadership == self.leadership and state.recalls and state.recalls[0].number <= number:
@@ -176,6 +177,7 @@ class Ledger:
         for recall in self.holders.pop(holder).recalls:
             recall.waiting.discard(holder)
         self.parked.end(holder)
+        self._unheard.discard(holder)
         if holder in self.trees:
             self.ended.add(holder)
 
@@ -260,15 +262,8 @@ class Ledger:
         for each in self.tickets_at(path, is_folder=is_folder):
             self.tickets[each].is_void = True
             recalls.append(self.recall_ticket(each, now_s))
-        tops = upwards(path) if self._unknown else []
-        if is_folder:
-            tops += sorted(top for top in self._unknown if paths.is_below(top, path))
-        for top in tops:
-            if top in self._unknown:
-                recall = self._unknown.pop(top) or self._send([top + OPEN], self.holders_at(top, is_folder=True), now_s)
-                if recall.waiting:
-                    self._unknown[top] = recall
-                    recalls.append(recall)
+        if self._unheard:  # any reply of this leader ends their tickets
+            recalls.append(self._send([], self._unheard & self.holders_at(path, is_folder=is_folder), now_s))
         return recalls
 
     def touch(self, touched: Mapping[str, bool], now_s: float) -> list[Recall | None]:

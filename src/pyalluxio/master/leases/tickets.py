@@ -30,6 +30,7 @@ from pyalluxio.master.state.inode_tree import Lookup
 from pyalluxio.passwords import shown_uri
 from pyalluxio.ufs.objects.object_store import key_of
 from pyalluxio.ufs.objects.unusual_keys import is_path
+from pyalluxio.wire.blocks.read_frames import ONLY_HEADERS, WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 # For a reader of the whole file. From here on, several connections are faster than one.
@@ -53,7 +54,7 @@ class Tickets:
         bucket = self._metadata.keys.known_bucket(context.mounts.mount_of(path).mount_id)
         return bucket is not None and load_metadata.will_be_readable(context, path, bucket.implied, self._options)
 
-    def issue(self, ticket: Any, context: ReadContext, found: Lookup, holder: int, *, is_whole: bool) -> None:
+    def issue(self, ticket: Any, context: ReadContext, found: Lookup, holder: int, question: Any) -> None:
         """Fill in a Ticket if the rules allow one. The caller has checked the permissions."""
         path, metadata, ledger = found.path, self._metadata, self._recalls.ledger
         ufs_path, mount = context.mounts.resolve(path)
@@ -61,7 +62,7 @@ class Tickets:
         bucket = metadata.keys.known_bucket(mount.mount_id)
         if bucket is None or not self._may_request(context, path, mount.mount_id, ufs_path):
             return
-        limit = min(WHOLE_BYTES_MAX if is_whole else SMALL_BLOCK_BYTES_MAX, self._options.block_size_bytes)
+        limit = min(WHOLE_BYTES_MAX if question.isReadWhole else SMALL_BLOCK_BYTES_MAX, self._options.block_size_bytes)
         inode, is_lacking = found.inode, False
         entry = metadata.times.entry(path, top) if inode is None and metadata.times.page_bytes else None
         if (listed := entry.status if entry else None) is not None:
@@ -76,7 +77,8 @@ class Tickets:
             return
         ticket.mountId, ticket.ufsPath, ticket.lengthMax = mount.mount_id, ufs_path, length
         ticket.issuedS, ticket.leadership = issued.issued_s, ledger.leadership
-        issued.is_leased &= inode is None and not is_lacking
+        needs_id = question.flags & (WITH_STATUS | ONLY_HEADERS) == WITH_STATUS
+        issued.is_leased &= inode is None and not is_lacking and not needs_id
         if issued.is_leased:
             ticket.number = ledger.number
         if listed is not None:

@@ -65,12 +65,14 @@ class ReportResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class OpenRequest(_message.Message):
-    __slots__ = ("holder", "questions")
+    __slots__ = ("holder", "questions", "waits")
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     QUESTIONS_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FIELD_NUMBER: _ClassVar[int]
     holder: int
     questions: _containers.RepeatedCompositeFieldContainer[Question]
-    def __init__(self, holder: _Optional[int] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ...) -> None: ...
+    waits: bool
+    def __init__(self, holder: _Optional[int] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ..., waits: _Optional[bool] = ...) -> None: ...
 
 class Question(_message.Message):
     __slots__ = ("path", "user", "flags", "isReadWhole")

@@ -43,7 +43,6 @@ from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 log = logging.getLogger(__name__)
 
-BUSY_PAUSE_S: Final = 0.01
 UNDER_WAY_MAX: Final = 1024
 # Of the requests under way. Most objects are far shorter than what is requested, and take no more than their length.
 REQUESTED_BYTES_MAX = 256 << 20
@@ -115,9 +114,8 @@ class Misses:
         user, began_s = users.holder_of(call.identity), boot_time_s()
         question = pb.Question(path=path, user=user, flags=wish.flags, isReadWhole=bool(is_whole and not wish.begin))
         opening, holder = await self._questions.ask(question)
-        while opening.isBusy and (waited_s := boot_time_s() - began_s) < frames.STORAGE_WAIT_S:
-            await asyncio.sleep(max(BUSY_PAUSE_S, waited_s / 4))
-            opening, holder = await self._questions.ask(question)
+        while opening.isBusy and boot_time_s() < began_s + frames.STORAGE_WAIT_S:
+            opening, holder = await self._questions.ask_again(question)
         try:
             if opening.HasField("ticket"):
                 report = pb.FetchedObject(question=question, ticket=opening.ticket)

@@ -19,6 +19,7 @@ log = logging.getLogger(__name__)
 
 TIMEOUT_S = 2.0
 PAUSE_S = 5.0
+_OPEN_FILES = method(SERVICE, "OpenFiles")
 
 CallLeader = Callable[[Method, Any, float], Awaitable[Any]]  # one attempt, with a timeout
 
@@ -47,23 +48,28 @@ class Questions:
             self._calling = loop.create_task(self._send(), name="open-files")
         return answer
 
+    async def ask_again(self, question: Any) -> tuple[Any, int]:
+        """Like `ask`, when another reader has the ticket. The leader waits for its return, so no others share this."""
+        return (await self._open([question], waits=True))[0]
+
     async def _send(self) -> None:
         while self._waiting:
             batch, self._waiting = self._waiting[:TICKETS_PER_CALL], self._waiting[TICKETS_PER_CALL:]
-            head = self._table.head()
-            request = pb.OpenRequest(holder=head.tickets.holder, questions=[question for question, _ in batch])
-            try:
+            for (_, future), answer in zip(batch, await self._open([question for question, _ in batch]), strict=True):
+                if not future.done():
+                    future.set_result(answer)
+
+    async def _open(self, questions: list[Any], *, waits: bool = False) -> list[tuple[Any, int]]:
+        holder = (head := self._table.head()).tickets.holder
+        try:
+            if self.are_answered(head):
+                request = pb.OpenRequest(holder=holder, questions=questions, waits=waits)
                 async with asyncio.timeout(TIMEOUT_S):  # also for the search for the leader
-                    openings = (await self._call(method(SERVICE, "OpenFiles"), request, TIMEOUT_S - 0.1)).openings
-            except (AlluxioError, TimeoutError) as error:
-                log.debug("Readers of uncached files have to ask the leader: %r", error)
-                is_refused = isinstance(error, AlluxioError) and error.status is Status.UNIMPLEMENTED
-                self._paused_until_s, self._lease_at_failure_s = (
-                    now_s() + PAUSE_S,
-                    math.inf if is_refused else head.until_s,
-                )
-                batch, self._waiting = batch + self._waiting, []
-                openings = [pb.Opening()] * len(batch)
-            for (_, answer), opening in zip(batch, openings, strict=True):
-                if not answer.done():
-                    answer.set_result((opening, head.tickets.holder))
+                    reply = await self._call(_OPEN_FILES, request, TIMEOUT_S - 0.1)
+                return [(opening, holder) for opening in reply.openings]
+        except (AlluxioError, TimeoutError) as error:
+            log.debug("Readers of uncached files have to ask the leader: %r", error)
+            is_refused = isinstance(error, AlluxioError) and error.status is Status.UNIMPLEMENTED
+            self._paused_until_s = now_s() + PAUSE_S
+            self._lease_at_failure_s = math.inf if is_refused else head.until_s
+        return [(pb.Opening(), holder)] * len(questions)

@@ -67,6 +67,8 @@ class Openings:
         """Return the OpenResponse. Raises NotLeader; Unimplemented: only GetStatus opens files in this cluster."""
         _check_count(request.questions)
         fence, reply, budget, size_bytes = self._master.pipeline.fence(), pb.OpenResponse(), LoopBudget(STEP_FILES), 0
+        if request.waits and request.questions:
+            await self._recalls.until_returned(request.questions[0].path, False)
         with self._master.view() as context:
             if not (self._supply.is_enabled and features.is_on(context.tx, features.Feature.TICKETS)):
                 raise Unimplemented("This cluster has no leases. Readers have to ask the leader.")
@@ -110,7 +112,7 @@ class Openings:
             if question.flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
                 self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)
         elif is_owner:
-            self._tickets.issue(opening.ticket, context, found, holder, is_whole=question.isReadWhole)
+            self._tickets.issue(opening.ticket, context, found, holder, question)
         if opening.isOwner or opening.HasField("ticket"):
             supply.read_cold(outbox, path)
 
