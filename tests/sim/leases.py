@@ -58,6 +58,7 @@ class World:
     def __init__(self, seed: int, rules: dict[str, Any] = RULES, *, is_calm: bool = False) -> None:
         self.seed, self.chance, self.is_calm = seed, random.Random(seed), is_calm
         self.rules, self.new_ledger, self.new_tenure = rules, rules["Ledger"], rules["Tenure"]
+        self.has_tickets = seed % 2 == 1  # their recalls would hide some missing recalls of statuses
         self.now_s = 0.0
         self.counts: Counter[str] = Counter()
         self.numbers = count(1)
@@ -198,7 +199,7 @@ class World:
             self.batch = self.successions.pop(0)
             self.batch.began_s = self.now_s
         ledger.expire_tickets(self.now_s)
-        if self.chance.random() < 0.5:
+        if self.has_tickets and self.chance.random() < 0.5:
             self.issue(self.chance.choice(self.workers), self.chance.choice(FILES[:4] + OBJECTS))
         if self.batch is None and self.chance.random() < 0.3:
             self.begin_batch()
@@ -240,7 +241,7 @@ class World:
         else:
             batch.changed = dict.fromkeys(chance.sample(FILES, chance.choice((1, 1, 1, 11))), False)
         batch.recalls = self.ledger.begin_change(batch.changed, self.now_s)
-        if chance.random() < 0.4:
+        if self.has_tickets and chance.random() < 0.4:
             batch.created = {(path := chance.choice(FOLDERS + OBJECTS)): path in FOLDERS}
         for path in batch.changed | batch.created:
             if chance.random() < 0.3:  # for another operation, which waits by itself
@@ -297,6 +298,8 @@ class World:
             self.restart_with_table(chance.choice(self.workers), self.now_s + chance.uniform(0, 3))
         if self.is_calm or kind < 0.3:
             self.lose_leader(chance.uniform(0, 1))
+            if self.has_tickets and kind < 0.15 and not self.is_calm:
+                worker.deaf_until_s = end_s
         elif kind < 0.45:
             worker.paused_until_s = end_s
         elif kind < 0.6:

@@ -126,7 +126,16 @@ class Replies:
     ) -> Rest | None:
         """See `read_port.Answer`."""
         if kind == frames.PATH:
-            return self._answer_path(link, flags, number, offset, length, subject)
+            if length < 0:
+                raise InvalidArgument(f"The request asks for {length} bytes of a file; a length is not negative.")
+            if type(file := self._leases.find(subject, link.identity, flags)) is Leased:
+                return self._send_file(link, file, flags, number, offset, length)
+            if file is not None:
+                return self._answer_expired(link, flags, number, offset, length, subject)
+            if flags & frames.FETCHES:
+                return self._answer_miss(link, number, subject, Wish(flags, offset, length))
+            link.send(_MISS)
+            return None
         block_bytes, may_cache, _, is_plain = _terms_in(subject)
         is_usual = is_plain and not flags & CHECKED and number >= 0 and offset >= 0 and 0 < length <= DATA_BYTES_MAX
         if is_usual and (not self._is_secure or self._has_right(link.identity, number)):
@@ -139,18 +148,6 @@ class Replies:
         request = pb.ReadRequest.FromString(subject)
         request.block_id, request.offset, request.length = number, offset, length
         return self._answer_block(link, flags, request)
-
-    def _answer_path(self, link: ReadLink, flags: int, stamp: int, begin: int, length: int, path: bytes) -> Rest | None:
-        if length < 0:
-            raise InvalidArgument(f"The request asks for {length} bytes of a file; a length is not negative.")
-        if type(file := self._leases.find(path, link.identity, flags)) is Leased:
-            return self._send_file(link, file, flags, stamp, begin, length)
-        if file is not None:
-            return self._answer_expired(link, flags, stamp, begin, length, path)
-        if flags & frames.FETCHES:
-            return self._answer_miss(link, stamp, path, Wish(flags, begin, length))
-        link.send(_MISS)
-        return None
 
     def _send_file(self, link: ReadLink, file: Leased, flags: int, stamp: int, begin: int, length: int) -> Rest | None:
         """Send a status, or a range of its file if that is cached here."""
@@ -299,7 +296,9 @@ class Replies:
     ) -> None:
         link.send(_ASKS_STORAGE)
         await self._main.check(link.call, path, flags)
-        if rest := self._answer_path(link, flags & ~(frames.CHECKS | frames.FETCHES), stamp, begin, length, path):
+        if rest := self.answer(
+            link, frames.PATH, flags & ~(frames.CHECKS | frames.FETCHES), stamp, begin, length, path
+        ):
             await rest
 
     async def _answer_miss(self, link: ReadLink, stamp: int, path: bytes, wish: Wish) -> None:
