@@ -236,13 +236,13 @@ class World:
         elif kind < 0.35 and (trees := sorted(row for row in self.leases if row[0] in self.ledger.trees)):
             holder, tree = chance.choice(trees)
             batch.leases, batch.changed = [(holder, tree, False)], {tree: True}
-        elif kind < 0.45:
+        elif self.has_tickets and chance.random() < 0.7:
+            batch.created = {(path := chance.choice(FOLDERS + OBJECTS)): path in FOLDERS}
+        elif kind < 0.55:
             batch.changed = {chance.choice(FOLDERS): True}
         else:
-            batch.changed = dict.fromkeys(chance.sample(FILES, chance.choice((1, 1, 1, 11))), False)
+            batch.changed = dict.fromkeys(chance.sample(FILES, chance.choice((1, 1, 11))), False)
         batch.recalls = self.ledger.begin_change(batch.changed, self.now_s)
-        if self.has_tickets and chance.random() < 0.4:
-            batch.created = {(path := chance.choice(FOLDERS + OBJECTS)): path in FOLDERS}
         for path in batch.changed | batch.created:
             if chance.random() < 0.3:  # for another operation, which waits by itself
                 self.ledger.void(path, self.now_s, is_folder=False)

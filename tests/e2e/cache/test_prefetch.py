@@ -235,7 +235,7 @@ def test_other_readers_cause_no_fetch(site: Site) -> None:
         turned_off.list_status(site.top, recursive=True)
         site.read(turned_off.read_bytes, paths[28:36])
     assert not site.calls["FetchAhead"]
-    assert site.calls["GetStatus"] == 20 + 4 * 8
+    assert not site.calls["GetStatus"], "workers open these files"
 
 
 def test_a_wrong_guess_makes_the_next_one_wait(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

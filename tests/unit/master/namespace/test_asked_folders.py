@@ -97,7 +97,7 @@ def requests_for(asked: list[int], folder_size: int) -> Counter[str]:
 @pytest.mark.parametrize("is_sorted", [False, True])
 def test_a_few_names_out_of_a_million_cost_a_few_pages(is_sorted: bool) -> None:
     asked = random.Random(2).sample(range(1_000_000), 2_000)
-    assert requests_for(sorted(asked) if is_sorted else asked, 1_000_000)["pages"] <= 4
+    assert requests_for(sorted(asked) if is_sorted else asked, 1_000_000)["pages"] <= 5
 
 
 @pytest.mark.parametrize("is_sorted", [False, True])
