@@ -557,3 +557,21 @@ def test_crashed_processes_return_and_the_status_says_so(user: User, bucket: str
     user.alluxio("process", "stop", "local", "--dir", user.folder)
     wait_until(lambda: cache.supervisor.running() is None, TIMEOUT_S)
     assert "The cache does not run on this host. Run `alluxio up`" in user.alluxio("status", code=1)
+
+
+@mounted.needs_fuse
+def test_commands_take_the_names_that_users_know(user: User, bucket: str) -> None:
+    """A newcomer knows the bucket and the mounted folder, but not the paths of the cluster."""
+    up = shlex.join(["alluxio", *user.up_words])
+    with mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        host.run(f"{up} s3://{bucket}/shop --name store --mount lake")
+        loaded = host.run(
+            f"cd lake; alluxio fs load s3://{bucket}/shop/2026/ $PWD/2026 . '2026/*.csv' /store/shop --json"
+        )
+        below = [each["path"].removeprefix("/store/shop") for each in json.loads(loaded)]
+        assert below == ["/2026", "/2026", "", "/2026/may orders.csv", ""]
+        assert "does not exist" in host.run("alluxio fs rm -R $PWD/lake/2026", code=1), "it may be another cluster"
+        assert "Add it with `alluxio up`" in host.run("alluxio fs test -e s3://other/key", code=2)
+        assert f"{user.home}/lake shows /store/shop" in host.run("alluxio status")
+        host.run("alluxio down")

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from pyalluxio.cli.forms import printable
-from pyalluxio.cli.fs.support import arity, bytes_of, expand, fs_command, is_pattern, paths_argument, run
+from pyalluxio.cli.fs.support import arity, bytes_of, expand, fs_command, is_pattern, own_names, paths_argument, run
 from pyalluxio.errors import AlluxioError, InvalidArgument, ResourceExhausted, Unknown, raise_all
 
 if TYPE_CHECKING:
@@ -69,6 +69,7 @@ def load_options(function: Callable[..., Any]) -> Callable[..., Any]:
 @fs_command(
     "load",
     """alluxio fs load /data/2026
+    alluxio fs load s3://lake/images ~/lake/labels
     alluxio fs load /data --submit --bandwidth 100MB
     alluxio fs load /data --progress --verbose
     alluxio fs load /data --stop""",
@@ -78,27 +79,37 @@ def load_options(function: Callable[..., Any]) -> Callable[..., Any]:
 @paths_argument
 @click.pass_obj
 def command(invocation: Invocation, /, words: tuple[str, ...], action: str | None, local: bool, **options: Any) -> int:
-    """Load the files at and below a path into the cache, and wait until they are there.
+    """Load the files at and below paths into the cache, and wait until they are there.
 
     Fails if a file could not be loaded, and names it. The workers continue if the command is interrupted or the
     leading master fails.
     """
-    arity(words, 1, 1)
+    arity(words, 1, None)
     if not local:
-        return _load(invocation, words[0], action, **options)
+        return _load(invocation, words, action, **options)
     only_json = options.pop("only_json")
     if action is not None or any(options.values()):
         raise click.UsageError(
             "--local cannot be combined with other options, because the command itself loads the files."
         )
-    return run(invocation, words, lambda fs: _load_here(fs, words[0], only_json), cluster_defaults=False)
+    return run(invocation, words, lambda fs: _load_here(fs, words, only_json), cluster_defaults=False)
 
 
-async def _load_here(fs: AsyncFileSystem, word: str, only_json: bool) -> None:
+async def _paths(fs: AsyncFileSystem, words: Sequence[str], failures: list[AlluxioError]) -> AsyncIterator[str]:
+    """Yield the paths that the words match; one that matches nothing adds to `failures`."""
+    for word in words:
+        try:
+            async for path in expand(fs, word):
+                yield path
+        except AlluxioError as error:
+            failures.append(error)
+
+
+async def _load_here(fs: AsyncFileSystem, words: Sequence[str], only_json: bool) -> None:
     """Load files one after the other, as 2.9 does, but go on after a failure."""
     failures: list[AlluxioError] = []
     loaded = []
-    async for path in expand(fs, word):
+    async for path in _paths(fs, words, failures):
         count = len(failures)
         try:
             async for file, error in fs.load_here(path):
@@ -126,12 +137,12 @@ def job_load(invocation: Invocation, /, path: str, action: str | None, **options
     Example:
       alluxio job load --path /data --submit
     """
-    return _load(invocation, path, action, **options)
+    return _load(invocation, own_names([path]), action, **options)
 
 
 def _load(
     invocation: Invocation,
-    word: str,
+    words: Sequence[str],
     action: str | None,
     *,
     bandwidth: str | None,
@@ -155,9 +166,12 @@ def _load(
 
     async def work(fs: AsyncFileSystem) -> int:
         if action is None:
-            return await _load_and_wait(fs, word, options, only_json=only_json)
+            return await _load_and_wait(fs, words, options, only_json=only_json)
+        return max([await act_on(fs, word) for word in words])
+
+    async def act_on(fs: AsyncFileSystem, word: str) -> int:
         if is_pattern(word):
-            raise InvalidArgument(f"--{action} takes one path, without wildcards: {word}.")
+            raise InvalidArgument(f"--{action} takes paths without wildcards: {word}.")
         path = await anext(expand(fs, word))
         if action == SUBMIT:
             job_id = await _submit(fs, path, options)
@@ -175,7 +189,7 @@ def _load(
             return 0
         return await _show_progress(fs, path, form or "TEXT", verbose=verbose, only_json=only_json)
 
-    return run(invocation, [word], work, cluster_defaults=False)
+    return run(invocation, words, work, cluster_defaults=False)
 
 
 def _checked(name_pattern: str) -> str:
@@ -218,10 +232,10 @@ async def _show_progress(fs: AsyncFileSystem, path: str, form: str, *, verbose: 
 # --- waiting -------------------------------------------------------------------------------------------------------
 
 
-async def _load_and_wait(fs: AsyncFileSystem, word: str, options: dict[str, Any], *, only_json: bool) -> int:
+async def _load_and_wait(fs: AsyncFileSystem, words: Sequence[str], options: dict[str, Any], *, only_json: bool) -> int:
     failures: list[AlluxioError] = []
     reports = []
-    async for path in expand(fs, word):
+    async for path in _paths(fs, words, failures):
         try:
             report = await _loaded(fs, path, options)
         except AlluxioError as error:

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from pyalluxio import path as paths
+from pyalluxio.cli.fs import known_names
 from pyalluxio.client import wildcards
 from pyalluxio.client.wildcards import WILDCARD
 from pyalluxio.errors import AlluxioError, InvalidArgument, raise_all
@@ -121,6 +123,24 @@ def run_each(
     return run(invocation, words, work)
 
 
+def own_names(words: Sequence[str]) -> tuple[str, ...]:
+    """Return the words of the current command, with paths of the cluster in the place of `known_names`."""
+    context = click.get_current_context()
+    names = known_names.candidates(context.command.name or "", words)
+
+    async def translate(fs: AsyncFileSystem) -> None:
+        for word, candidate in names.items():
+            names[word] = await known_names.translated(fs, word, candidate)
+
+    if names:
+        try:
+            run(context.obj, words, translate, cluster_defaults=False)
+        except AlluxioError as error:
+            error.exit_code = getattr(context.command, "usage_exit_code", error.exit_code)  # 1 is an answer of `test`
+            raise
+    return tuple(names.get(word, word) for word in words)
+
+
 def new_path(text: str) -> str:
     """Return the path to which a command is to copy data.
 
@@ -216,4 +236,9 @@ def paths_argument(function: Callable[..., Any]) -> Callable[..., Any]:
         callback=_remember_literal,
         help="Treat * in a path as a normal character.",
     )
-    return literal(words(function))
+
+    @wraps(function)
+    def with_own_names(*others: Any, words: Sequence[str], **options: Any) -> Any:
+        return function(*others, words=own_names(words), **options)
+
+    return literal(words(with_own_names))
