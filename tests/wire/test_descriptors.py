@@ -111,7 +111,7 @@ ADDITIONS = {
         "checksums": 10004,
         "uploadsEarly": 10005,
     },
-    "alluxio.grpc.metric.ClientMetrics": {"pageCache": 10001},
+    "alluxio.grpc.metric.ClientMetrics": {"pageCache": 10001, "unlinkedWorkers": 10002},
     "alluxio.grpc.metric.GetMetricsPOptions": {"cacheUse": 10001},
     "alluxio.grpc.metric.GetMetricsPResponse": {"cacheUse": 10001},
     "alluxio.grpc.block.GetWorkerIdPRequest": {"keptId": 10001},

@@ -8,8 +8,9 @@ import errno
 import logging
 import random
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
-from weakref import WeakSet
+from weakref import WeakSet, ref
 
 from pyalluxio import retry
 from pyalluxio.client.options import Defaults
@@ -74,6 +75,11 @@ class Lookups(Protocol):
 P = TypeVar("P", bound=Part)
 
 
+def _report_unlinked(context: ref[Context], worker: str) -> None:
+    if (alive := context()) is not None:  # links must not keep a file system that its program has dropped
+        alive.moved.unlinked(worker)
+
+
 class Context:
     """Shared by the readers and writers of one event loop."""
 
@@ -108,7 +114,7 @@ class Context:
         self.no_short_circuit: set[WorkerAddress] = set()
         self.no_local_writes: set[WorkerAddress] = set()  # workers of a secure cluster
         self.only_streams: set[WorkerAddress] = set()  # workers without PutBlock and GetBlock
-        self._worker_options = worker_options
+        self._worker_options = worker_options._replace(on_unlinked=partial(_report_unlinked, ref(self)))
         self._channels: dict[str, Channel] = {}
         self.workers_known: list[WorkerInfo] = []
         self.has_seen_several_workers = False

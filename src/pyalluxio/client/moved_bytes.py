@@ -1,7 +1,7 @@
 """Bytes that a client reads and writes directly in a local worker's files: the worker cannot count them.
 
 The client reports them to the leader as differences, under the names that 2.9's clients use. A mount adds the
-opens that the page cache has served, which no server sees.
+opens that the page cache has served, which no server sees. The report also names workers that links cannot reach.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ METRICS = "alluxio.grpc.metric.MetricsMasterClientService"
 # Neither a program that ends nor the next report waits longer for these counters.
 REPORT_TIMEOUT_S = 2.0
 _PAGE_CACHE_OPENS = "PageCacheOpens"
+_UNLINKED = "Unlinked:"  # and the address of a worker
 
 
 class MovedBytes:
@@ -59,6 +60,10 @@ class MovedBytes:
         """Count a hedge that was sent, or one that has won."""
         self._add("HedgedReadsWon" if has_won else "HedgedReads", 1)
 
+    def unlinked(self, worker: str) -> None:
+        """Note that reads from a worker use gRPC, since no link can be opened."""
+        self._add(_UNLINKED + worker, 1)
+
     def _add(self, name: str, count: int) -> None:
         if not self._is_on or not count:
             return
@@ -85,12 +90,13 @@ class MovedBytes:
         counters = [
             Metric(instance="Client", source=self._source, name=name, value=count, metricType=MetricType.COUNTER)
             for name, count in counts.items()
-            if name != _PAGE_CACHE_OPENS
+            if not name.startswith((_PAGE_CACHE_OPENS, _UNLINKED))
         ]
         for counter in counters:
             if counter.name == COUNTED_BY_WORKER:
                 counter.name, counter.tags[COUNTED_BY_WORKER] = "BytesReadLocal", "true"
         report = pb.ClientMetrics(source=self._source, metrics=counters)
+        report.unlinkedWorkers.extend(name.removeprefix(_UNLINKED) for name in counts if name.startswith(_UNLINKED))
         page_cache, self._page_cache = self._page_cache, ReadCounts()
         page_cache.thin(PAGE_CACHE_ROWS_MAX)
         for _, _, files in page_cache:

@@ -202,6 +202,10 @@ class JournalNode:
         """The number of peers that appends reach without gRPC."""
         return self._transport.link_count if isinstance(self._transport, Sockets) else 0
 
+    def unlinked_peers(self) -> list[str]:
+        """Return the addresses of the peers that answer, but cannot be reached without gRPC."""
+        return self._transport.blocked_peers if isinstance(self._transport, Sockets) else []
+
     @property
     def is_recovering(self) -> bool:
         """Return whether this member starts without a part of its journal: it needs a leader before it votes again."""

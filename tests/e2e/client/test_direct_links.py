@@ -26,7 +26,7 @@ from tests.support.e2e.worker_processes import (
     steer,
     until_serving,
 )
-from tests.support.waiting import until
+from tests.support.waiting import until, wait_until
 
 pytestmark = pytest.mark.e2e
 
@@ -136,3 +136,18 @@ def test_links_need_only_the_rpc_port(tmp_path: Path, is_secure: bool) -> None:
             of_calls, of_reads = printed.split()
             assert of_reads == port
             assert (of_calls == port) is not (is_secure and variables is older)
+
+
+def test_the_doctor_names_a_reader_without_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its job is only slow, and the administrator never sees its log."""
+
+    async def rejected(*arguments: object) -> None:
+        raise ConnectionRefusedError
+
+    monkeypatch.setattr("pyalluxio.wire.links.read_links.connect", rejected)
+    remote = {"user_short_circuit_enabled": "false", "user_metrics_heartbeat_interval": "100ms"}
+    with cluster.running(tmp_path) as site, site.file_system(**remote) as fs:
+        fs.write_bytes("/file", b"content")
+        warning = f"Programs on {HOST} cannot open links to {HOST}:{port_of(site.worker)}"
+        wait_until(lambda: fs.read_bytes("/file") and warning in site.alluxio("info", "doctor", "problems").stdout, 90)
+        assert warning in site.alluxio("status").stdout

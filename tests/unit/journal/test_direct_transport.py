@@ -144,8 +144,10 @@ def test_a_blocked_port_is_reported_and_tried_again(start: Start, caplog: pytest
     a.connect(b.peer)
     a.until_answered(append(a.id, b.id, 1), a.by_grpc)
     wait_until(lambda: f"Cannot connect to port {listener.port}" in caplog.text)
+    assert a.transport.blocked_peers == [b.peer.address]
     listener.port = port
     a.until_answered(append(a.id, b.id, 2), a.directly)
+    assert not a.transport.blocked_peers
 
 
 def test_a_taken_port_does_not_stop_a_master(start: Start, caplog: pytest.LogCaptureFixture) -> None:

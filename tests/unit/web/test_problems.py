@@ -66,6 +66,7 @@ CASES = {
         beside("/d/f", 7),
     ),
     "incomplete-files": ({"leftover_count": 2, "leftover_paths": ["/d/f"]}, "/d/f and 1 other", "alluxio fs rm"),
+    "masters-without-links": ({"unlinked_peers": ["h2:19200"]}, "a link to h2:19998", "journal.direct.port"),
     "open-mounts": ({"has_open_mounts": True}, "Every user may mount", "mount.superuser.required=true"),
 }
 

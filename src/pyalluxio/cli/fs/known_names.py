@@ -27,7 +27,7 @@ _TAKE_MOUNTED_FOLDERS |= {"ls", "stat", "du", "count", "location", "checksum", "
 
 def candidates(command: str, words: Sequence[str]) -> dict[str, str]:
     """Return the words that may need a translation: for a local one with its path in the cluster, else with itself."""
-    found = {word: word for word in words if _is_of_storage(word) and command != "mount"}
+    found = {word: word for word in words if _is_of_storage(word)}
     if command in _TAKE_MOUNTED_FOLDERS:
         found |= _in_mounted_folders(words[:1] if command == "pin" else words)  # its other words are media
     return found

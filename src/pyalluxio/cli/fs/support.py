@@ -133,11 +133,7 @@ def own_names(words: Sequence[str]) -> tuple[str, ...]:
             names[word] = await known_names.translated(fs, word, candidate)
 
     if names:
-        try:
-            run(context.obj, words, translate, cluster_defaults=False)
-        except AlluxioError as error:
-            error.exit_code = getattr(context.command, "usage_exit_code", error.exit_code)  # 1 is an answer of `test`
-            raise
+        run(context.obj, words, translate, cluster_defaults=False)
     return tuple(names.get(word, word) for word in words)
 
 
@@ -239,6 +235,8 @@ def paths_argument(function: Callable[..., Any]) -> Callable[..., Any]:
 
     @wraps(function)
     def with_own_names(*others: Any, words: Sequence[str], **options: Any) -> Any:
-        return function(*others, words=own_names(words), **options)
+        # `mount` names a storage as such. `test` translates by itself, since its errors have their own exit code.
+        is_exempt = click.get_current_context().command.name in ("mount", "test")
+        return function(*others, words=words if is_exempt else own_names(words), **options)
 
     return literal(words(with_own_names))

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.cli.fs.support import arity, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import arity, fs_command, own_names, paths_argument, run
 from pyalluxio.errors import AlluxioError, NotFound
 
 if TYPE_CHECKING:
@@ -44,6 +44,7 @@ def command(invocation: Invocation, /, words: tuple[str, ...], **questions: bool
         return TRUE if answer(question, status) else FALSE
 
     try:
+        words = own_names(words)
         return run(invocation, words, work, cluster_defaults=False)
     except NotFound:
         return MISSING

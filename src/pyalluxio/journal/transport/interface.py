@@ -62,6 +62,10 @@ class Sockets(Protocol):
     def link_count(self) -> int:
         """The number of peers that appends reach over these sockets; for any thread."""
 
+    @property
+    def blocked_peers(self) -> list[str]:
+        """The addresses of the peers whose offer of a link could not be used; for any thread."""
+
     def wait(self, timeout_s: float) -> list[Message]:
         """Wait at most `timeout_s` for the network or for `wake`; return the messages that have arrived."""
 

@@ -8,6 +8,7 @@ from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.cluster.cluster_metrics import ClusterMetrics
 from pyalluxio.obs.exposition import Numbers
+from pyalluxio.wire.auth.callers import address_of
 from pyalluxio.wire.gen import metric_master_pb2 as pb
 from pyalluxio.wire.gen.cache_use_pb2 import CacheUse, CacheUseRequest
 from pyalluxio.wire.gen.common_pb2 import MetricType
@@ -26,6 +27,7 @@ class MetricsMasterClientService:
         *,
         clear: Callable[[], None],
         cache_use: Callable[[CacheUseRequest, Call], Awaitable[CacheUse]],
+        now_ms: Callable[[], int],
         sees_all: Callable[[str], bool] = lambda user: True,
     ) -> None:
         """
@@ -36,6 +38,7 @@ class MetricsMasterClientService:
         """
         self._metrics = metrics
         self._read = read
+        self._now_ms = now_ms
         self._clear = clear
         self._sees_all = sees_all
         self._cache_use = cache_use
@@ -43,6 +46,8 @@ class MetricsMasterClientService:
     async def metrics_heartbeat(self, request: pb.MetricsHeartbeatPRequest, call: Call) -> pb.MetricsHeartbeatPResponse:
         for reported in request.options.clientMetrics:
             self._metrics.take_from_client(reported, call.identity.user)
+            if reported.unlinkedWorkers and call.caller is not None:
+                self._metrics.slow_clients.add(address_of(call.caller.peer()), reported.unlinkedWorkers, self._now_ms())
         return pb.MetricsHeartbeatPResponse()
 
     async def get_metrics(self, request: pb.GetMetricsPOptions, call: Call) -> pb.GetMetricsPResponse:

@@ -223,7 +223,9 @@ class MasterProcess:
         )
         metastore = Path(conf.text("alluxio.master.metastore.dir"))
         disk = JournalDiskWatch(Path(conf.text("alluxio.master.journal.folder")), state.snapshots, metastore)
-        pages = MasterPages(master, node.status, disk, self._host, self._own_journal_address, rpc_address)
+        pages = MasterPages(
+            master, node.status, disk, self._host, self._own_journal_address, rpc_address, node.unlinked_peers
+        )
         backups = Backups(conf, lambda: state.frozen(self._shorten(node)), master.clock.now_ms)
         numbers = MasterNumbers(master, node, state, disk, backups, rpc_address, pages.recent_problems, self._tls)
         level = LevelRise(master, master.pipeline.submit, node.status, lambda: master.configuration.conf, master.clock)

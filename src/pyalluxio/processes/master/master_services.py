@@ -157,6 +157,7 @@ def handlers(parts: Parts) -> list[Handler]:
         parts.numbers,
         clear=lambda: clear_counters(master),
         cache_use=lambda request, call: master.cache_use.answer(request, lambda: master.file_system.view(call.user)),
+        now_ms=master.clock.now_ms,
         sees_all=lambda user: not is_secure or files.is_administrator(user),
     )
     workers = FileSystemMasterWorkerService(

@@ -59,6 +59,8 @@ class MasterFacts(Struct, frozen=True):
     reverted_count   files that were reverted to their stored version, and whose lost version still exists
     lost_version_paths  the hidden paths of some of these lost versions, as far as the reader may see them
     has_open_mounts  every user may mount with the servers' rights, since the cluster is older than that rule
+    slow_clients     hosts that cannot open links, each with the address of such a worker
+    unlinked_peers   the journals of the masters to which this one cannot open a link
     journal_disk     None while it does not respond
     """
 
@@ -105,6 +107,8 @@ class MasterFacts(Struct, frozen=True):
     lost_version_paths: Sequence[str] = ()
     has_open_mounts: bool = False
     age_costs: Sequence[Mapping[str, Any]] = ()  # see `client.admin.cache_use.age_cost`
+    slow_clients: Sequence[tuple[str, str]] = ()
+    unlinked_peers: Sequence[str] = ()
     journal_disk: JournalDisk | None = None
     storage_types: Mapping[int, str] = field(default_factory=dict)
     configured_ms: int = 0

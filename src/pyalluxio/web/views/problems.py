@@ -39,7 +39,7 @@ def problems(facts: MasterFacts, members: QuorumView) -> tuple[Problem, ...]:
     own = [*_of_this_master(facts, members), *_of_quorum(members)]
     if facts.is_serving:
         own += [*_of_storages(facts), *_of_namespace(facts), *_of_space(facts), *_of_workers(facts), *_of_work(facts)]
-        own += _of_write_type(facts)
+        own += [*_of_write_type(facts), *_of_links(facts, members)]
     return merged([*own, *facts.peer_reports.problems], has_leader=members.leader is not None)
 
 
@@ -188,6 +188,21 @@ def _of_work(facts: MasterFacts) -> Iterator[Problem]:
         text = "Recently files could not be written to the under storage; this is retried."
         fix = 'The leader\'s page "To be persisted" has the errors.'
         yield Problem("persists-fail", WARNING, text, fix, link="/persisting")
+
+
+def _of_links(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
+    live = set(map(_address, facts.in_state(WorkerState.LIVE)))
+    if pairs := [pair for pair in facts.slow_clients if pair[1] in live]:
+        hosts, workers = (_named(sorted(set(column))) for column in zip(*pairs, strict=True))
+        text = f"Programs on {hosts} cannot open links to {workers}, so they read by the slower gRPC."
+        fix = "Let plain TCP through to the workers' RPC port, or to alluxio.worker.rpc.direct.port if that is set."
+        yield Problem("clients-without-links", WARNING, text, fix)
+    if peers := [
+        each.address for each in members.members if each.journal in facts.unlinked_peers and not each.is_silent
+    ]:
+        text = f"{facts.address} cannot open a link to {_named(peers)}, so commits use the slower gRPC."
+        fix = "Set alluxio.master.embedded.journal.direct.port to a port that is open between the masters."
+        yield Problem("masters-without-links", WARNING, text, fix, facts.address)
 
 
 def _of_write_type(facts: MasterFacts) -> Iterator[Problem]:

@@ -81,6 +81,7 @@ class ChannelOptions(NamedTuple):
     more_headers   returns further headers for each authenticated call
     direct_calls   whether the server's direct port may be used
     token          returns the current token or JWT to log in with; it needs `tls`
+    on_unlinked    gets the address of a worker whose read links keep failing
     """
 
     user: str = "root"
@@ -96,6 +97,7 @@ class ChannelOptions(NamedTuple):
     more_headers: Callable[[], Headers] = tuple
     direct_calls: bool = True
     token: Callable[[], str] | None = None
+    on_unlinked: Callable[[str], None] | None = None
 
     def plain_message(self) -> bytes:
         """Return the SASL message for a login. Raises ConfigurationError."""
@@ -277,7 +279,9 @@ class Channel:
         if reply.readPort and not IS_WINDOWS:  # which has no `poll`, and whose event loop watches no sockets
             from pyalluxio.wire.links.read_links import ReadLinks
 
-            self._read_links = ReadLinks(self.address, reply.readPort, text, options.tls)
+            self._read_links = ReadLinks(
+                self.address, reply.readPort, text, options.tls, on_blocked=options.on_unlinked
+            )
             self._idle_links = self._read_links.idle
             self._end_with_login(self._read_links.end_soon)
             if reply.callPort:

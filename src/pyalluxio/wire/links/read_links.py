@@ -18,6 +18,7 @@ import os
 import signal
 import socket
 import weakref
+from collections.abc import Callable
 from contextlib import suppress
 from contextvars import Context
 from typing import Any
@@ -63,7 +64,18 @@ at_fork(after_in_child=_close_inherited)
 class ReadLinks:
     """The offer of the worker at `address` ("host:port"). Only `idle` may be used outside the event loop."""
 
-    def __init__(self, address: str, port: int, greeting: bytes, tls: Tls | None, *, for_calls: bool = False) -> None:
+    def __init__(
+        self,
+        address: str,
+        port: int,
+        greeting: bytes,
+        tls: Tls | None,
+        *,
+        for_calls: bool = False,
+        on_blocked: Callable[[str], None] | None = None,
+    ) -> None:
+        """on_blocked  gets the address whenever links have failed twice in a row"""
+        self._on_blocked = on_blocked
         self.idle: list[ReadLink] = []  # the latest last
         self._address = address
         self._port = port
@@ -141,6 +153,8 @@ class ReadLinks:
                 text = "%s %s use gRPC, which is slower: cannot use its port %d (%s)."
                 what = "Writes to" if self._for_calls else "Reads from"
                 log.info(text, what, self._address, self._port, str(error) or "no answer")
+            elif self._on_blocked is not None and (link is None or not isinstance(error, TimeoutError)):
+                self._on_blocked(self._address)  # a worker that accepts and stays silent is only busy
             self._pause_s = min(max(OPEN_AGAIN_AFTER_S, 2 * self._pause_s), OPEN_AGAIN_AFTER_MAX_S)
             self._open_at_s, self._places = self._loop.time() + self._pause_s, []
         finally:

@@ -133,7 +133,9 @@ async def test_counters_of_clients_and_workers_are_summed() -> None:
         calls.observe(0.1, 5)
         return Numbers(gauges, counters, {"Master.TotalRpcs": calls}, texts={"Cluster.LeaderId": "h1_19200"})
 
-    service = MetricsMasterClientService(metrics, read, clear=lambda: metrics.clear(master.clock.ms), cache_use=None)
+    service = MetricsMasterClientService(
+        metrics, read, clear=lambda: metrics.clear(master.clock.ms), cache_use=None, now_ms=lambda: master.clock.ms
+    )
     await master.registered()
     request = metric_master_pb2.MetricsHeartbeatPRequest()
     reported = request.options.clientMetrics.add(source="app-1")

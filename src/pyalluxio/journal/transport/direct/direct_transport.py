@@ -98,6 +98,11 @@ class DirectTransport:
         """See `Sockets.link_count`."""
         return len(self._links.outgoing)
 
+    @property
+    def blocked_peers(self) -> list[str]:
+        """See `Sockets.blocked_peers`."""
+        return [peer.address for peer in self._peers.values() if peer.id in self._warned]
+
     # --- Transport -------------------------------------------------------------------------------------------------
 
     def start(self, receiver: Receiver) -> None:
