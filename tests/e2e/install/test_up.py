@@ -566,6 +566,10 @@ def test_commands_take_the_names_that_users_know(user: User, bucket: str) -> Non
     with mounted.host(user.home, {}) as host:
         host.environment = user.variables
         host.run(f"{up} s3://{bucket}/shop --name store --mount lake")
+        endpoint_client(user, "AKIAMINE").put_object(Bucket="store", Key="shop/note", Body=b"x")
+        with urlopen(f"{user.cache().existing.web_page}browse?path=/store/shop", timeout=TIMEOUT_S) as page:
+            shown = page.read().decode()
+        assert "note" in shown and not re.search("0 entries|AKIAMINE|>: <", shown)
         loaded = host.run(
             f"cd lake; alluxio fs load s3://{bucket}/shop/2026/ $PWD/2026 . '2026/*.csv' /store/shop --json"
         )

@@ -45,10 +45,10 @@ class EntryRows:
             name=inode.name if name is None else name,
             link=browse_link(path),
             is_folder=inode.is_directory,
-            size=f"{inode.child_count:,} entries" if inode.is_directory else words.size(inode.length_bytes),
+            size=_entries(inode) if inode.is_directory else words.size(inode.length_bytes),
             cached=self._cached(inode),
             marks=marks(inode),
-            owner=f"{inode.owner}:{inode.group}",
+            owner=owner_text(self._context, inode),
             mode=mode_text(inode),
             changed=words.time_text(inode.last_modified_ms),
         )
@@ -65,19 +65,32 @@ class EntryRows:
         return f"{100 * held // len(inode.block_ids)} %"
 
 
-def listed_row(status: FileInfo) -> EntryRow:
+def listed_row(context: ReadContext, status: FileInfo) -> EntryRow:
     """Return the row of an entry that the leader has listed, and that has no inode here."""
     return EntryRow(
         name=status.name,
         link=browse_link(status.path),
         is_folder=status.is_directory,
-        size=f"{status.length:,} entries" if status.is_directory else words.size(status.length),
+        size="" if status.is_directory else words.size(status.length),
         cached="" if status.is_directory or not status.length else f"{status.in_alluxio_percentage} %",
         marks=(),
-        owner=f"{status.owner}:{status.group}",
+        owner=owner_text(context, status),
         mode=f"{'d' if status.is_directory else '-'}{format_mode(status.mode)}",
         changed=words.time_text(status.last_modification_time_ms),
     )
+
+
+def _entries(folder: Inode) -> str:
+    """Return how many entries a folder has. Until it is listed, its storage may have any number of further ones."""
+    count = "1 entry" if folder.child_count == 1 else f"{folder.child_count:,} entries"
+    if folder.direct_children_loaded or folder.persistence_state != PERSISTED:
+        return count
+    return f"at least {count}" if folder.child_count else ""
+
+
+def owner_text(context: ReadContext, entry: Inode | FileInfo) -> str:
+    """Return `owner:group`, as far as they are known. Without permissions, the owner is just any access key."""
+    return f"{entry.owner}:{entry.group}".removesuffix(":") if context.settings.permission_enabled else ""
 
 
 def marks(inode: Inode) -> tuple[str, ...]:

@@ -13,7 +13,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.passwords import without_passwords
 from pyalluxio.web.links import browse_link
 from pyalluxio.web.views import words
-from pyalluxio.web.views.entries import crumbs, mode_text
+from pyalluxio.web.views.entries import crumbs, mode_text, owner_text
 from pyalluxio.web.views.slices import Slice, part
 
 # Looking where a block is costs a microsecond or two; a file may have 200,000.
@@ -118,8 +118,9 @@ def _facts(context: ReadContext, inode: Inode, held: int, examined: int, ufs_pat
         in_part = cached_bytes(context, inode, others)
         pages = f", and {words.size(in_part)} of the others" if in_part else ""
         facts.append(("In the cache", f"{held:,} of {examined:,} blocks{pages}"))
+    if owner := owner_text(context, inode):
+        facts.append(("Owner", owner))
     facts += [
-        ("Owner", f"{inode.owner}:{inode.group}"),
         ("Mode", mode_text(inode)),
         ("Written", words.time_text(inode.last_modified_ms)),
         ("Created", words.time_text(inode.creation_time_ms)),

@@ -68,7 +68,7 @@ def folder(
         if child is not None:
             by_name[name] = maker.row(child, paths.join(path, name))
     if is_paged := bool(listed) and not before and not inode.direct_children_loaded:
-        by_name = {status.name: listed_row(status) for status in listed} | by_name
+        by_name = {status.name: listed_row(context, status) for status in listed} | by_name
         has_more = has_more or len(by_name) > rows_max
     rows = [by_name[name] for name in sorted(by_name)[:rows_max]]
     total = f"{inode.child_count if is_covered and not is_paged else len(rows):,}"
