@@ -21,6 +21,7 @@ from urllib.request import Request as Asked
 from urllib.request import urlopen
 
 import pytest
+from botocore.exceptions import ClientError
 from botocore.session import Session
 
 from pyalluxio.cli.status import text as status_text
@@ -569,6 +570,8 @@ def test_commands_take_the_names_that_users_know(user: User, bucket: str) -> Non
         endpoint_client(user, "AKIAMINE").put_object(Bucket="store", Key="shop/note", Body=b"x")
         with urlopen(f"{user.cache().existing.web_page}browse?path=/store/shop", timeout=TIMEOUT_S) as page:
             shown = page.read().decode()
+        with pytest.raises(ClientError, match="add it with `alluxio up s3://other`"):
+            endpoint_client(user, "any").get_object(Bucket="other", Key="key")
         assert "note" in shown and not re.search("0 entries|AKIAMINE|>: <", shown)
         loaded = host.run(
             f"cd lake; alluxio fs load s3://{bucket}/shop/2026/ $PWD/2026 . '2026/*.csv' /store/shop --json"

@@ -154,3 +154,17 @@ def test_a_master_says_why_its_bucket_cannot_be_used(s3: S3Server, tmp_path: Pat
     assert master.process is not None and master.process.wait(60) != 0
     assert "s3://no-such-bucket/root cannot be used: There is no bucket no-such-bucket" in master.log_text()
     assert SECRET not in master.log_text()
+
+
+def test_a_second_user_learns_how_a_mount_is_shared(served: Cluster, s3: S3Server) -> None:
+    """Owner and mode alone suggest chmod, which would not reach the objects that are loaded later."""
+    s3.put(other := s3.new_bucket(), "folder/f", b"content")
+    options = {**s3.options, "alluxio.underfs.s3.inherit.acl": "false"}
+    words = ["fs", "mount", *(f"--option={name}={value}" for name, value in options.items()), f"s3://{other}"]
+    served.alluxio(*words).check_returncode()
+    served.alluxio("fs", "chmod", "755", "/").check_returncode()
+    with served.file_system(security_login_username="bob") as bob:
+        with pytest.raises(PermissionError, match="with --remount --shared"):
+            bob.read_bytes(f"/{other}/folder/f")
+        served.alluxio(*words, "--remount", "--shared").check_returncode()
+        assert bob.read_bytes(f"/{other}/folder/f") == b"content"

@@ -56,6 +56,14 @@ async def test_what_was_written_is_read(write_type: str) -> None:
         assert (last.ufsLength, last.contentHash) == ((len(DATA), "hash") if in_ufs is not None else (0, ""))
 
 
+async def test_the_cache_of_another_user_is_not_called_missing() -> None:
+    """It closes each connection, and no master could be started on its port."""
+    async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0) as server:
+        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        with pytest.raises(Unavailable, match="`alluxio up` of another user"):
+            await AsyncFileSystem.connect(address, configuration=conf_of({}), unreachable_max_ms=1000)
+
+
 async def test_without_a_master_the_way_out_is_reported() -> None:
     with pytest.raises(Unavailable, match=r"Cannot reach 127.0.0.1:1: .*\. Start a master there, or name another"):
         await AsyncFileSystem.connect("127.0.0.1:1", configuration=conf_of({}), unreachable_max_ms=1000)

@@ -60,7 +60,7 @@ def _is_of_storage(word: str) -> bool:
 def _in_mounted_folders(words: Sequence[str]) -> dict[str, str]:
     from pyalluxio.fuse.kernel import mount_table
 
-    found = {}
+    found: dict[str, str] = {}
     with suppress(OSError):  # there is no /proc, or the working directory was deleted
         for mount in mount_table.mounts():
             local = {word: os.path.abspath(word) for word in words if word and "://" not in word}  # noqa: PTH100

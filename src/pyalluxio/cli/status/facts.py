@@ -44,6 +44,8 @@ def of_this_host(cache: HostCache | None) -> Data:
     """Return a status with the mounted folders of this host and the processes of `up`, and nothing of the cluster."""
     status: Data = {**dict.fromkeys(_OF_CLUSTER), "up": None, "mounts": [], "problems": []}
     for mount in mount_table.mounts():
+        if cache is not None and mount.folder not in cache.folders:  # it may show another cluster
+            continue
         if (state := mount_table.state_of(mount)[0]) != mount_table.FOREIGN:
             status["mounts"].append({"folder": mount.folder, "path": mount_table.path_of(mount, state), "state": state})
         if state in (mount_table.CRASHED, mount_table.SILENT):

@@ -19,7 +19,7 @@ def lines(status: Data) -> Iterator[str]:
     """Yield the known parts of a status, each with its label."""
     up, cache, waiting = status["up"], status["cache"], status["unpersistedFiles"]
     processes = up["processes"] if up else []
-    writes = [status["writeType"], waiting is not None and f"{_counted(waiting, 'file')} waiting to be stored"]
+    writes = [status["writeType"], None if waiting is None else f"{_counted(waiting, 'file')} waiting to be stored"]
     parts = {
         "hosts": _hosts(status),
         "survives": [_survives(status["survives"])] if status["survives"] else [],
@@ -60,7 +60,7 @@ def _survives(counts: Mapping[str, int]) -> str:
     if counts["hosts"]:
         return f"the failure of any {_counted(counts['hosts'], 'host')}"
     spare = [_counted(counts[f"{role}s"], role) for role in ("master", "worker") if counts[f"{role}s"]]
-    now = f"the failure of {' and '.join(spare)}, but not of every host" if spare else "no failure of a host"
+    now = f"the failure of {' and '.join(spare)}, but not of a whole host" if spare else "no failure of a host"
     return f"{now}; that takes masters on three hosts, and workers on two"
 
 

@@ -633,4 +633,11 @@ class _Yielded:
 def _final(error: AlluxioError, retry: Retry) -> AlluxioError:
     seconds = retry.elapsed_s()
     fix = ". Start a master there, or name another address" if is_unreachable(error) else ""
+    text = str(error)
+    is_local = any(f"Cannot reach {host}:" in text for host in ("127.0.0.1", "localhost"))
+    if is_local and any(words in text for words in ("Socket closed", "Connection reset", "Broken pipe")):
+        fix = (
+            ". A server runs there, but closes the connection, as the `alluxio up` of another user does. Ask its owner "
+            "for `alluxio up --share`, or start your own with `alluxio up --port PORT`"
+        )
     return Unavailable(f"Failed after {retry.attempts} attempts in {seconds:.0f} s: {error}{fix}")

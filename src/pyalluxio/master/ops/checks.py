@@ -386,14 +386,28 @@ def _check_modes(context: ReadContext, path: str, inodes: list[Inode], bits: int
     for depth, inode in enumerate(inodes):
         needed = bits if depth == last else EXECUTE
         if permitted(inode.acl, user, groups) & needed != needed:
-            raise denied(user, needed, path, inode)
+            raise denied(user, needed, path, inode, _advice_on_mount(context, inode))
 
 
-def denied(user: str, bits: int, path: str, inode: Inode) -> AccessDenied:
+def _advice_on_mount(context: ReadContext, inode: Inode) -> str:
+    """Return the remedy if an inode is the mount point of a remote storage, and still closed to all but its owner."""
+    mount = context.mounts.mounts.get(path_of(context.tx, inode)) if inode.mount_point else None
+    if mount is None or mount.shared or mount.path == paths.ROOT or not split_uri(mount.ufs_uri)[0]:
+        return ""
+    stored = stored_permissions.recorded_acl(inode, mount)
+    if inode.acl.mode & 0o077 or stored is None or stored.mode != inode.acl.mode:  # its owner has chosen that mode
+        return ""
+    return (
+        ". It was mounted without --shared; to admit all users, repeat its `alluxio fs mount` with --remount --shared"
+    )
+
+
+def denied(user: str, bits: int, path: str, inode: Inode, advice: str = "") -> AccessDenied:
     """Return an error with the user, the requested bits, and the inode that denies them with its owner."""
     return AccessDenied(
         f"user={user}, access={format_bits(bits)}, path={path}: failed at {inode.name or paths.ROOT}, "
         f"inode owner={inode.acl.owner}, inode group={inode.acl.group}, inode mode={format_mode(inode.acl.mode)}"
+        + advice
     )
 
 

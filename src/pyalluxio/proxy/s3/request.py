@@ -77,7 +77,10 @@ class Request(Struct):
         address = address or self.address
         found = await self.status(address.bucket_path)
         if found is None or not found.is_directory:
-            sentence = f'There is no bucket "{address.bucket}": create it, or check its name.'
+            how = f"add it with `alluxio up s3://{address.bucket}`"
+            if self.settings.creates_buckets:
+                how = f"add a stored one with `alluxio fs mount --shared s3://{address.bucket}`, create a new one"
+            sentence = f'There is no bucket "{address.bucket}" in this cache: {how}, or check its name.'
             if address.bucket == self.exchange.host_bucket:
                 sentence += (
                     f" It comes from the host's name; to use that name in path style, add it to {hosts.DOMAINS}."

@@ -26,6 +26,7 @@ class Settings(NamedTuple):
     upload_ttl_ms: int = UPLOAD_TTL_MS
     domains: frozenset[str] = frozenset()
     reads_attributes: bool = True
+    creates_buckets: bool = True  # not in a read-only root, as under `alluxio up`
 
     @classmethod
     def of(cls, conf: Configuration) -> Settings:
@@ -46,6 +47,7 @@ class Settings(NamedTuple):
             upload_ttl_ms=conf.duration_ms(_KEY + "multipart.upload.cleaner.timeout") if cleans else UPLOAD_TTL_MS,
             domains=hosts.domains_of(conf.items(hosts.DOMAINS)),
             reads_attributes=conf.boolean(_KEY + "object.attributes.enabled"),
+            creates_buckets=not conf.boolean("alluxio.master.mount.table.root.readonly"),
         )
 
     @property
