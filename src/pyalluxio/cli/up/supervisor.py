@@ -23,6 +23,7 @@ from pyalluxio.retry import RetryPolicy
 
 NAME = "supervisor"
 COMMAND = (sys.executable, "-P", "-m", "pyalluxio.cli.up.supervisor")
+_RESTART = (sys.executable, "-P", "-m", "pyalluxio.cli.up.restart")
 CRASHES_FILE = "run/crashes.json"
 PAUSES = RetryPolicy.endless(500, 60_000).without_jitter()
 # A process that has run this long gets the shortest pause again.
@@ -85,7 +86,7 @@ def supervise(folder: Path) -> None:
                 record.add(int(time.time() * 1000), _last_report(folder, name).get("error", ""))
                 due_s[name] = time.monotonic() + record.pause_s
                 _save(folder, crashes)
-                _log(f"{name} has crashed, and starts again in {record.pause_s:g} s. {record.reason}")
+                log(f"{name} has crashed, and starts again in {record.pause_s:g} s. {record.reason}")
             elif time.monotonic() >= due_s[name]:
                 del due_s[name]
                 _restart_in_child(folder, name)
@@ -96,22 +97,9 @@ def _restart_in_child(folder: Path, name: str) -> None:
     # With this variable the child would pass for the supervisor.
     environ = {key: value for key, value in os.environ.items() if key != ready.READY_FILE_VARIABLE}
     try:
-        subprocess.run([*COMMAND, str(folder), name], env=environ, timeout=RESTART_TIMEOUT_S, check=True)
+        subprocess.run([*_RESTART, str(folder), name], env=environ, timeout=RESTART_TIMEOUT_S, check=True)
     except (OSError, subprocess.SubprocessError) as error:
-        _log(f"{name} was not started: {error}")
-
-
-def _restart(folder: Path, name: str) -> None:
-    from pyalluxio.cli.up import environment
-    from pyalluxio.cli.up.host_cache import HostCache
-
-    with HostCache.locked(folder, _log) as cache:
-        for process in cache.processes():
-            if process.name == name and has_crashed(folder, name) and process.running() is None:
-                _log(f"Started {name} (pid {process.start().pid}).")
-                if environment.digest(cache.salt) != cache.credentials:
-                    cache.credentials = ""  # the servers differ now, so the next `up` renews all
-                    cache.save()
+        log(f"{name} was not started: {error}")
 
 
 def _save(folder: Path, crashes: dict[str, Crashes]) -> None:
@@ -121,13 +109,10 @@ def _save(folder: Path, crashes: dict[str, Crashes]) -> None:
         temporary.replace(folder / CRASHES_FILE)
 
 
-def _log(text: str) -> None:
+def log(text: str) -> None:
     with suppress(OSError):
         os.write(sys.stderr.fileno(), os.fsencode(f"{time.strftime('%Y-%m-%d %H:%M:%S')} {text.rstrip()}\n"))
 
 
 if __name__ == "__main__":
-    if sys.argv[2:]:
-        _restart(Path(sys.argv[1]), sys.argv[2])
-    else:
-        supervise(Path(sys.argv[1]))
+    supervise(Path(sys.argv[1]))
