@@ -24,6 +24,7 @@ _NO_HEADERS: Mapping[str, str] = {}
 _HEADER_LINE = re.compile(r"[\w!#$%&'*+.^`|~-]+: [\t -~\x80-\xff]*\r\n", re.ASCII)
 # What a piece of a body takes in memory besides its bytes.
 _PIECE_OVERHEAD_BYTES = 64
+_UNJOINED_PIECES_MAX = 8  # more are so small that a copy costs less than passing on each
 
 
 class ClientGone(Exception):
@@ -99,10 +100,12 @@ class Exchange:
         self._has_asked_for_body = True
         while not line.transport.is_closing():
             if self._unread:
-                data, self._unread, self.unread_bytes = b"".join(self._unread), [], 0
+                pieces = self._unread if len(self._unread) <= _UNJOINED_PIECES_MAX else [b"".join(self._unread)]
+                self._unread, self.unread_bytes = [], 0
                 is_last = self.has_arrived
                 line.regulate_reading()
-                yield data
+                while pieces:
+                    yield pieces.pop(0)
                 if is_last:
                     return
             elif self.has_arrived:

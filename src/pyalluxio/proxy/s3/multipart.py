@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlreadyExists, NotFound, ResourceExhausted
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, copying, listing, uploads, writing
@@ -97,9 +98,17 @@ async def _write_part(
     is_repeatable: bool,
 ) -> None:
     options = await store.part_options(upload, number, length)
+
+    async def fill_latest(latest: AsyncFileWriter) -> None:
+        nonlocal writer
+        writer = latest
+        if upload.head_start is not None:
+            writer.request_status()
+        await fill(writer)
+
     try:
         writer = await store.fs.create_file(upload.path_of(number), **options)
-        await writing.complete_file(store.fs, writer, fill, options, is_repeatable=is_repeatable)
+        await writing.complete_file(store.fs, writer, fill_latest, options, is_repeatable=is_repeatable)
     except (NotFound, AlreadyExists) as error:
         await store.get(upload.id, upload.address, upload.user)
         raise Refusal("ServiceUnavailable", f"Part {number} was sent twice at a time: send it again. {error}") from None
@@ -107,7 +116,7 @@ async def _write_part(
         if not upload.is_uncached:
             await store.stop_caching(upload)  # clients repeat a request after SlowDown
         raise
-    await store.store_ahead(upload, number, request.fs)
+    await store.store_ahead(upload, number, writer.completed_status, request.fs)
 
 
 async def abort(request: Request) -> None:

@@ -158,15 +158,16 @@ class Uploads:
         options["block_size_bytes"] = min(length + 1, BLOCK_BYTES_MAX)
         return options | {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": CACHED_MS, "policy": policy}
 
-    async def store_ahead(self, upload: Upload, number: int, writer: AsyncFileSystem) -> None:
+    async def store_ahead(self, upload: Upload, number: int, part: FileInfo | None, writer: AsyncFileSystem) -> None:
         """Let the worker of a part add it to the head start. A failure only leaves more work for the completion.
 
+        part    its status, if the master has sent that with the completion
         writer  the client of the upload's user, who may write the object
         """
         if upload.head_start is None:
             return
         try:
-            blocks = (await self.fs.get_status(upload.path_of(number), **_KNOWN)).blocks
+            blocks = (part or await self.fs.get_status(upload.path_of(number), **_KNOWN)).blocks
             if blocks and all(block.locations for block in blocks):
                 await block_links.store_ahead(writer.context, upload.head_start, number, blocks, SameWorker(upload.id))
         except AlluxioError as error:
