@@ -42,10 +42,13 @@ def end_at_caller(public: C) -> C:
     return public
 
 
+_signature_of = functools.cache(inspect.signature)  # of the public methods; a mount meets NotFound for each new file
+
+
 def _name_path(error: AlluxioError, function: Callable[..., Any], args: Any, kwargs: Any) -> None:
     """Set the file names of an error as Python's own functions do: to the paths that the caller named."""
     if isinstance(error, OSError) and error.filename is None:
-        named = inspect.signature(function).bind(*args, **kwargs).arguments
+        named = _signature_of(function).bind(*args, **kwargs).arguments
         path = named.get("path", named.get("source"))
         # Without a path it is a call on an open file.
         error.filename = getattr(getattr(args[0], "status", None), "path", None) if path is None else path
