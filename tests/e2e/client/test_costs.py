@@ -9,6 +9,7 @@ import urllib.request
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +26,7 @@ from tests.support.e2e import mounted, proxy, quorum
 from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.e2e.uploads import upload
 from tests.support.storage.generated_bucket import Folder, content, generated_bucket
+from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.e2e
@@ -88,9 +90,9 @@ def test_masters_use_direct_links(served: Cluster) -> None:
     wait_until(lambda: metric(served, "alluxio_journal_direct_links") == 2, 90)
 
 
-def write_in_a_block(fs: FileSystem, path: str, **options: Any) -> None:
+def write_in_a_block(fs: FileSystem, path: str, data: bytes = b"x", **options: Any) -> None:
     with fs.create_file(path, **options) as file:
-        file.write(b"x")
+        file.write(data)
 
 
 @pytest.mark.parametrize(
@@ -183,6 +185,16 @@ ONE_FILE = {
     "MUST_CACHE": Counter(commit=1, CreateFile=1, CommitBlock=1, CompleteFile=1),
     "CACHE_THROUGH": Counter(commit=2, CreateFile=1, CommitBlock=1, CompleteFile=1, GetUfsInfo=1),
 }
+
+
+def test_a_stream_to_a_bucket_costs_the_leader_what_a_small_file_does(served: Cluster, fs: FileSystem) -> None:
+    """Above 256 kB, a file took two more calls and two more commits."""
+    with s3_server() as service:
+        fs.mount("/streams", f"s3://{service.new_bucket()}/", properties=service.options)
+        write = partial(write_in_a_block, fs, data=bytes(300_000), write_type="CACHE_THROUGH")
+        assert leaders_costs(served, lambda n: write(f"/streams/{n}")) == ONE_FILE["CACHE_THROUGH"] + Counter(commit=1)
+        assert all(status.blocks[0].locations for status in fs.list_status("/streams"))
+        fs.unmount("/streams")
 
 
 @pytest.mark.parametrize("write_type", ONE_FILE)

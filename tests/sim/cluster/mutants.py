@@ -42,7 +42,7 @@ from pyalluxio.wire.links import call_frames
 from pyalluxio.wire.links.read_link import ReadLink
 from pyalluxio.wire.server import read_port
 from pyalluxio.worker.disk import open_blocks
-from pyalluxio.worker.disk.blocks import BlockFiles
+from pyalluxio.worker.disk.blocks import PINNED_BIT, BlockFiles
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.leases import tenure
@@ -166,8 +166,8 @@ def pin_released_when_complete() -> list[Change]:
 @mutant(ONLY_COPY, "kill_some_worker", calls=("write_stream",), run=Crowded)
 def pins_forgotten_at_restart() -> list[Change]:
     """A writer's pin is only kept in memory."""
-    real = BlockFiles.create_temporary
-    return [(BlockFiles, "create_temporary", lambda self, *arguments: real(self, *arguments[:3]))]
+    real = BlockFiles._create_block
+    return [(BlockFiles, "_create_block", lambda self, path, mode: real(self, path, mode & ~PINNED_BIT))]
 
 
 @mutant(f"{WRONG_READ}|{BROKEN_PROMISE}|cannot be read", "fill_disk")

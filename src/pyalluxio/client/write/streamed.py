@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any
 
 from pyalluxio.client.write.block_writer import BlockWriter, LocalBlockWriter, RemoteWriter, Space, block_command
 from pyalluxio.errors import AlluxioError, ResourceExhausted, Unavailable, Unimplemented
+from pyalluxio.ids import first_block_id
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress
@@ -131,13 +132,15 @@ class StreamedWrite:
         """Open the next block on as many workers as it shall have replicas; only the first replica is required."""
         attempt, options = self._attempt, self._attempt.options
         number = self.position // attempt.block_size_bytes
-        block_id = await attempt.block_id(number, may_begin_again=number == 0 and self._storage is None)
+        block_id = await self._block_id(number)
         space, storage, used = self._space(), self._storage, list["WorkerAddress"]()
 
         async def open_on(address: WorkerAddress) -> _Replica | StorageStream:
             # The file's stream is not asked here, where a silent worker is left: that would end the file.
             if storage is not None and storage.carries_blocks_to(address):
                 return storage
+            if attempt.file.takes_only_block:  # the commit of any other block is journaled
+                await attempt.block_id(0)
             return await _Replica.open(attempt, block_id, space, address)
 
         while len(used) < options.replicas:
@@ -167,6 +170,15 @@ class StreamedWrite:
                     raise ResourceExhausted(refusal)
                 continue
             used.append(replica.address)
+
+    async def _block_id(self, number: int) -> int:
+        """Return the id of the next block. CompleteFile adds the only block of a stored file, so that takes no call."""
+        attempt = self._attempt
+        if self._storage is not None and attempt.file.takes_only_block:
+            if not number:
+                return first_block_id(attempt.file.created.file_id)
+            await attempt.block_id(0)
+        return await attempt.block_id(number, may_begin_again=number == 0 and self._storage is None)
 
     def _space(self) -> Space:
         """Return the space for the block that begins at the position."""

@@ -347,13 +347,19 @@ class BlockFiles:
         self._commit(self.temporary_path(location, session_id, block_id), location, block_id, checksums)
 
     def put(
-        self, location: Location, session_id: SessionId, block_id: BlockId, content: bytes, checksums: Checksums
+        self,
+        location: Location,
+        session_id: SessionId,
+        block_id: BlockId,
+        content: bytes | memoryview,
+        checksums: Checksums,
+        pin: bool = False,
     ) -> None:
         """Create, write and commit the file of a block; a failure leaves no file, so that it can be repeated."""
         # Subfolders spread the files of many concurrent writers. These come one at a time, and save making them.
         path = f"{self._directories[location]}/{self._temporary_folder}/0/{session_id:x}-{block_id}"
         try:
-            descriptor = self._create_block(path, self._permissions)
+            descriptor = self._create_block(path, self._permissions | (PINNED_BIT if pin else 0))
             try:
                 write_all(descriptor, content, 0)
             finally:

@@ -243,13 +243,24 @@ class LocalBlocks:
             self.abort(session_id, block_id)
             raise
 
-    async def put(self, block_id: BlockId, content: bytes) -> CommittedBlock:
-        """Cache a small block with one call on its disk's thread instead of three. Raises: like `create`."""
+    async def put(
+        self,
+        block_id: BlockId,
+        content: bytes | memoryview,
+        *,
+        tier: int = 0,
+        medium: str = "",
+        pin: bool = False,
+        may_wait: bool = True,
+    ) -> CommittedBlock:
+        """Cache a small block with one call on its disk's thread instead of three. Options and errors: see `create`."""
         session_id, checksums = new_session(), Checksums()
         checksums.append(content)
+        if pin:
+            self.store.shares.expect(block_id, current_user())
         try:
-            where = await self._place(session_id, block_id, len(content))
-            write = partial(self.files.put, where, session_id, block_id, content, checksums)
+            where = await self._place(session_id, block_id, len(content), tier, medium, pin, may_wait=may_wait)
+            write = partial(self.files.put, where, session_id, block_id, content, checksums, pin)
             return await self._commit(self._temporary(session_id, block_id), checksums, lambda: write, len(content))
         finally:
             self.end_session(session_id)

@@ -15,6 +15,7 @@ Such a file does not need the cache. If a block fails, the stream goes on, and i
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, aclosing
 from typing import Any, Protocol, runtime_checkable
@@ -85,16 +86,21 @@ class _StreamChecksum:
 
 
 class _CarriedBlock:
-    """The block that the chunks of a file also go to, if any; `error` is why the latest one has failed."""
+    """The block that the chunks of a file also go to, if any; `error` is why the latest one has failed.
+
+    The disk takes one chunk while the next one is received and summed.
+    """
 
     def __init__(self, opened: Callable[[Any], AbstractAsyncContextManager[Target]]) -> None:
         self.error: str | None = None
         self._opened = opened
         self._target: Target | None = None
         self._stack = AsyncExitStack()
+        self._writing: asyncio.Task[None] | None = None
 
     async def follow(self, command: pb.WriteRequestCommand) -> None:
         """End or begin a block, if a command says so."""
+        await self._written()
         if command.endsBlock and self._target is not None:
             await self._attempt(self._target.commit())
             await self.aclose()
@@ -106,13 +112,24 @@ class _CarriedBlock:
             await self._attempt(self._begin(command.beginsBlock))
 
     async def write(self, data: memoryview) -> None:
+        await self._written()
         if self._target is not None:
-            await self._attempt(self._target.write(data))
+            self._writing = asyncio.create_task(self._target.write(data))
+
+    async def _written(self) -> None:
+        if self._writing is not None:
+            await self._attempt(self._writing)
+            self._writing = None
 
     async def aclose(self) -> None:
         """Discard the block, unless it is committed."""
-        self._target = None
-        await self._stack.aclose()
+        self._target, writing, self._writing = None, self._writing, None
+        try:
+            if writing is not None:
+                writing.cancel()
+                await asyncio.gather(writing, return_exceptions=True)  # a thread may be using the file
+        finally:
+            await self._stack.aclose()
 
     async def _begin(self, command: pb.WriteRequestCommand) -> None:
         self._target = await self._stack.enter_async_context(self._opened(command))
@@ -149,8 +166,8 @@ async def receive_block(
                 if command is None:
                     if not data:
                         raise InvalidArgument("WriteBlock got an empty chunk.")
-                    await carried.write(data)
                     await target.write(data)
+                    await carried.write(data)
                     if is_summed:
                         checksum.add(data)
                     count(len(data))

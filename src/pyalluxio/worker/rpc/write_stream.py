@@ -56,7 +56,7 @@ class WriteStreams:
     ) -> None:
         """
         ask_master    calls the master that permits the publication; None publishes without one
-        commit_small  is used instead of `commit` for PutBlock
+        commit_small  is used instead of `commit` for PutBlock, and for the blocks of a stored file's stream
         upload_early  gets the first block of a file that is to be persisted at once
         """
         self._publisher = None if ask_master is None else Publisher(ask_master)
@@ -106,23 +106,21 @@ class WriteStreams:
         if not request.HasField("id") or not data:
             raise InvalidArgument("PutBlock needs the id of a block, and at least one byte.")
         check_block_id(request.id, "PutBlock")
-        command = pb.WriteRequestCommand(
-            id=request.id,
-            tier=request.tier,
-            medium_type=request.mediumType,
-            space_to_reserve=len(data),
-            fileBytes=len(data),
-        )
-        target = await self._open_block(command, self._commit_small, may_wait=not request.isWrittenThrough)
         self._metrics.active_writes += 1
         try:
-            await target.write(data)
+            block = await self._blocks.put(
+                BlockId(request.id),
+                data,
+                tier=request.tier,
+                medium=request.mediumType,
+                pin=True,
+                may_wait=not request.isWrittenThrough,
+            )
             if not request.isLocal:
-                self._metrics.add(counters.BYTES_WRITTEN_REMOTE, len(data))
-            await target.commit()
+                self.count_received(len(data))
+            await self._counted(self._commit_small, block)
         finally:
             self._metrics.active_writes -= 1
-            await target.discard()
 
     async def put_file(self, request: Any, call: Any) -> Any:
         """Write and publish a file of the under storage that has arrived in one message, and cache it meanwhile."""
@@ -137,7 +135,7 @@ class WriteStreams:
             assert isinstance(target, UfsFile)
             caching = asyncio.create_task(self._cache(request.block, data))
             try:
-                content_hash = await target.commit(is_completed_at_once=True)
+                content_hash = await target.commit(is_small=True)
                 return pb.WriteResponse(offset=target.position, contentHash=content_hash, isCached=await caching)
             finally:
                 caching.cancel()
@@ -189,12 +187,13 @@ class WriteStreams:
         if not command.HasField("id"):
             raise InvalidArgument("WriteBlock has no block; set the command's id.")
         check_block_id(command.id, "WriteBlock")
-        block = await self._open_block(command, self._commit, may_wait=not command.isCarried)
+        block = await self._open_block(command)
         if command.uploadsEarly and self._upload_early is not None:
             self._upload_early(command.id)
         return block
 
-    async def _open_block(self, command: Any, commit: Commit, *, may_wait: bool = True) -> NewBlock:
+    async def _open_block(self, command: Any) -> NewBlock:
+        commit, may_wait = self._commit_small if command.isCarried else self._commit, not command.isCarried
         block_id = BlockId(command.id)
         may_overflow = command.pin_on_create or command.type == pb.UFS_FALLBACK_BLOCK
         target = NewBlock(

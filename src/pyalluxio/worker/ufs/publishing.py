@@ -60,6 +60,7 @@ class Publication:
 
     stored_path  the path that gets its content: its own, or that of its target
     is_completed_at_once  its client sends CompleteFile next, which may then report the object in place of END
+    is_small  it has come with its block in one call
     """
 
     def __init__(
@@ -72,7 +73,7 @@ class Publication:
         target: Target | None = None,
     ) -> None:
         self.stored_path = ufs_path if target is None else target.ufs_path
-        self.is_completed_at_once = False
+        self.is_completed_at_once = self.is_small = False
         self._target = target
         self.unfinished_path = unfinished_path
         self._ask_master = ask_master
@@ -97,7 +98,7 @@ class Publication:
             length=length_bytes,
             contentHash=expected_hash,
             digest=None if digest is None else str(digest),
-            isCompletedAtOnce=self.is_completed_at_once,
+            isCompletedAtOnce=self.is_small,
         )
         renewing = asyncio.create_task(self._renew(partial(begin, isRenewal=True)), name="renew-publication")
         published = Published()

@@ -107,9 +107,20 @@ class LocalTransfer(Transfer):
         self.position += len(data)
 
     async def append_file(self, file: ReadFile, block_id: int, begin: int, end: int) -> None:
-        for offset in range(begin, end, READ_BYTES):
-            await self.write(await file.read(offset, min(READ_BYTES, end - offset)))
-            await asyncio.sleep(0)  # neither reading from memory nor filling a part lets other calls run
+        def read(offset: int) -> asyncio.Task[bytes] | None:
+            return asyncio.create_task(file.read(offset, min(READ_BYTES, end - offset))) if offset < end else None
+
+        reading = read(begin)
+        try:
+            while reading is not None:
+                data = await reading
+                reading = read(begin := begin + len(data))
+                await asyncio.sleep(0)  # so that the disk reads the next piece while this one is summed
+                await self.write(data)
+        finally:
+            if reading is not None:
+                reading.cancel()
+                await asyncio.gather(reading, return_exceptions=True)  # the caller closes the file
 
     async def append_foreign(self, block: BlockPlaces) -> None:
         from pyalluxio.client.read.server_reads import ServerReads  # late: most serving processes never need a client

@@ -7,6 +7,7 @@ from typing import Any
 from pyalluxio.errors import AlreadyExists
 from pyalluxio.ufs import ConditionFailed, CreateOptions
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.objects.parted_writer import WHOLE_BYTES_MAX
 from pyalluxio.worker.ufs.publishing import Publication
 from pyalluxio.worker.ufs.ufs_mounts import Mount, is_same_path
 from pyalluxio.worker.uploads.transfer import Destination, Transfer
@@ -95,11 +96,14 @@ class UfsFile:
         """
         await self.upload()
 
-    async def commit(self, *, is_completed_at_once: bool = False) -> str | None:
-        """Publish the file; see `Publication.is_completed_at_once`."""
+    async def commit(self, *, is_small: bool = False) -> str | None:
+        """Publish the file; see `Publication.is_small`."""
         upload = await self.upload()
         if self._publication is not None:
-            self._publication.is_completed_at_once = is_completed_at_once
+            # Without END, the leader may have to read the object of a client that dies, in order to recognize it.
+            is_short = self._mount.ufs.is_object_store and self.position <= WHOLE_BYTES_MAX
+            self._publication.is_completed_at_once = is_small or (is_short and self._options.HasField("file_id"))
+            self._publication.is_small = is_small
         try:
             content_hash = await upload.publish(self._publication, outlives_caller=True)
         except ConditionFailed as error:
