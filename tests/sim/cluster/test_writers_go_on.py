@@ -13,8 +13,8 @@ from pyalluxio.ufs import registry
 from tests.sim.cluster import bucket
 from tests.sim.cluster.history import Content
 from tests.sim.cluster.process import current
+from tests.sim.cluster.scripted import KEY, PATH, Scripted
 from tests.sim.cluster.system import Change, changed
-from tests.sim.cluster.test_publishing import KEY, PATH, Scripted
 from tests.sim.cluster.workload import Client
 
 HANGS_S, WITHIN_S = 45.0, 30.0

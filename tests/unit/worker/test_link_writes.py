@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.write.block_writer import RemoteWriter, Space, WriteLimits, block_command
-from pyalluxio.errors import DeadlineExceeded, ResourceExhausted, Unavailable
+from pyalluxio.errors import DeadlineExceeded, ResourceExhausted, Unauthenticated, Unavailable
 from pyalluxio.ids import block_id
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.blocks import checksums
@@ -193,6 +193,6 @@ async def test_no_block_is_committed_after_the_end_of_its_login(worker: WorkerUn
     writer = await begin(worker)
     await writer.write(DATA)
     worker.server.registry.forget(worker.channel.channel_id)
-    with pytest.raises(Unavailable):
+    with pytest.raises(Unauthenticated):
         await writer.close()
     await until_discarded(worker)
