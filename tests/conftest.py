@@ -33,6 +33,9 @@ LONG = ("java", "hosts", "e2e")
 LAST = len(LONG) + 1
 COMPILE_TIMEOUT_S = 600
 
+# In an outage, clients of a read-only bucket look for credentials of their own.
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+
 
 @pytest.fixture(scope="session")
 def s3() -> Iterator[S3Server]:

@@ -184,6 +184,10 @@ class Retry:
         """Return the seconds until the deadline, not below 0."""
         return max(0.0, self._began_s + self.policy.duration_max_ms / 1000 - self._clock())
 
+    def exclude(self, duration_s: float) -> None:
+        """Leave a time out of the elapsed one: it was spent on a wait with a deadline of its own."""
+        self._began_s += duration_s
+
     def delay_s(self, error: AlluxioError | None = None, *, unreachable: bool = False) -> float | None:
         """Count a failed attempt. Return the pause before the next one, or None if there is to be no other.
 

@@ -215,6 +215,9 @@ ADDITIONS = {
         "skipsForgotten": 10005,
     },
     "alluxio.grpc.file.ListStatusPResponse": {"unanswered": 10001},
+    "alluxio.grpc.file.GetMountTablePRequest": {"withFallbackTerms": 10060},
+    "alluxio.grpc.file.GetMountTablePResponse": {"fallbackTerms": 10060},
+    "alluxio.grpc.meta.GetConfigurationPResponse": {"hasReadOnlyBuckets": 10060},
     "alluxio.grpc.file.UnmountPResponse": {"dropped": 10001},
     "alluxio.grpc.file.CreateDirectoryPOptions": {"hasDefaultMode": 10020, "unmaskedMode": 10021},
     "alluxio.grpc.file.CreateFilePOptions": {

@@ -83,7 +83,9 @@ async def _matching(invocation: Invocation, incomplete: str) -> list[str]:
 
     folder, _, beginning = incomplete.rpartition("/")
     async with asyncio.timeout(ASKS_FOR_S):
-        fs = await AsyncFileSystem.connect(configuration=invocation.configuration(), cluster_defaults=False)
+        fs = await AsyncFileSystem.connect(
+            configuration=invocation.configuration(), cluster_defaults=False, may_fall_back=False
+        )
         async with fs:
             found, _, _ = await fs.list_status_partial(
                 folder or "/", prefix=beginning or None, batch_size=NAMES_MAX, with_ids=False

@@ -23,6 +23,7 @@ from pyalluxio.wire.client.channel import Channel, ChannelOptions
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerAddress, WorkerInfo
     from pyalluxio.client.hits import Hits
+    from pyalluxio.client.key_listing import Page
     from pyalluxio.client.masters.master_client import Advice, MasterClient
     from pyalluxio.client.masters.session import Session
     from pyalluxio.client.moved_bytes import MovedBytes
@@ -61,6 +62,7 @@ class Lookups(Protocol):
     async def get_status(self, path: str, options: Any) -> FileInfo: ...
     async def exists(self, path: str, options: Any) -> bool: ...
     async def check_access(self, path: str, options: Any) -> None: ...
+    async def list_keys(self, path: str, options: Any) -> Page: ...
     async def file_path(self, file_id: int) -> str: ...
     async def workers(self, *, with_usage: bool = True) -> list[WorkerInfo]: ...
     async def advice(self, *, cluster: bool, paths: bool) -> Advice: ...
@@ -255,6 +257,13 @@ class Context:
         if error.errno not in _TOO_MANY_OPEN and address not in self.no_short_circuit:
             log.warning("Files of the worker at %s cannot be opened from here (%s); streaming instead.", address, error)
             self.no_short_circuit.add(address)
+
+    def prolong_for_outage(self, reading: retry.Retry) -> None:
+        """Let a read that finds no worker wait as long as a call that finds no master, unless its duration is set."""
+        from pyalluxio.client.settings import BLOCK_READ_DURATION
+
+        if self.master.patience is not None and not self._configuration.is_set_by_user(BLOCK_READ_DURATION):
+            self.master.patience.prolong(reading)
 
     def report_wait(self, path: str, reason: str, waited_s: float, left_s: float) -> None:
         """Log that a file waits for a worker, once that has taken some seconds."""

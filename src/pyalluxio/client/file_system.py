@@ -33,7 +33,8 @@ from pyalluxio.client.arguments import AppendArguments, Buffer, WriteArguments
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.masters.connection import channel_options
-from pyalluxio.client.masters.master_client import MasterClient
+from pyalluxio.client.masters.master_client import Advice, MasterClient
+from pyalluxio.client.masters.patience import DURATION, Patience
 from pyalluxio.client.path_calls import PathCalls, StrPath
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
@@ -50,9 +51,10 @@ if TYPE_CHECKING:
     from pyalluxio.client.append.appender import Appended, Appender
     from pyalluxio.client.masters.outage import Outage
     from pyalluxio.client.read.announcements import Announcement, PrefetchingSampler
-    from pyalluxio.client.read.fallback import Fallback
+    from pyalluxio.client.read.fallback import Fallback, Gateway
     from pyalluxio.client.trees import Progress
     from pyalluxio.conf import Configuration
+    from pyalluxio.wire.client.channel import ChannelOptions
 
 T = TypeVar("T")
 
@@ -77,6 +79,8 @@ class AsyncFileSystem(PathCalls):
         user: str = "",
         impersonated: str = "",
         token: str = "",
+        is_job: bool | None = None,
+        gateway: Gateway | None = None,
     ) -> AsyncFileSystem:
         """Return a file system for the masters that `target` names, else the configuration.
 
@@ -88,11 +92,13 @@ class AsyncFileSystem(PathCalls):
         only_workers:        read and write through these workers only: `host:port` as reports show them.
         unreachable_max_ms:  give up earlier than `alluxio.user.rpc.retry.max.duration` while no master answers at all.
         outage:              records how long calls have been looking for a master.
-        may_fall_back:       heed `alluxio.user.ufs.fallback.enabled`. Programs that act for other users must not: the
+        may_fall_back:       read the under storage in an outage. Programs that act for other users must not: the
                              under storage does not know the permissions of those.
         user, impersonated:  the name to log in with, and the user to act for, instead of those in the properties. They
                              are taken literally, so programs that get names from others must pass them here.
         token:               a token or a JWT to log in with, instead of the configured one or the certificate.
+        is_job:              wait 15 minutes in an outage, once the cluster has answered; by default as `may_fall_back`.
+        gateway:             what the clients of the S3 endpoint share.
 
         Raises:   Unavailable: no leader in time. Without defaults to fetch, the first call raises it instead.
         """
@@ -110,18 +116,27 @@ class AsyncFileSystem(PathCalls):
             "impersonated": impersonated or rpc_options.impersonated,
         }
         rpc_options = rpc_options._replace(**login)
+        patience = Patience(tuple(addresses), has_duration=configuration.is_set_by_user(DURATION))
+        is_job = may_fall_back if is_job is None else is_job
         master = MasterClient.of(
-            configuration, addresses, rpc_options, unreachable_max_ms=unreachable_max_ms, outage=outage
+            configuration,
+            addresses,
+            rpc_options,
+            unreachable_max_ms=unreachable_max_ms,
+            outage=outage,
+            patience=patience if is_job else None,
         )
         path_defaults = cluster_defaults if path_defaults is None else path_defaults
         wants_advice = cluster_defaults or path_defaults
         fallback, advice = None, None
+        fall_back = partial(_fallback, master, rpc_options, gateway)
         try:
-            fallback = _fallback(master, configuration) if may_fall_back else None
+            fallback = fall_back(configuration, None) if may_fall_back else None
             if wants_advice and configuration.boolean("alluxio.user.conf.cluster.default.enabled"):
                 advice = await (fallback or master).advice(cluster=cluster_defaults, paths=path_defaults)
                 configuration = configuration.with_cluster_defaults(advice.cluster).with_path_defaults(advice.paths)
-                fallback = fallback or (_fallback(master, configuration) if may_fall_back else None)
+                patience.has_duration = configuration.is_set_by_user(DURATION)
+                fallback = fallback or (fall_back(configuration, advice) if may_fall_back else None)
             # A cluster default must not change the user of a client that is already connected.
             streaming = channel_options(configuration, streaming=True, token=token)._replace(**login)
             context = Context(master, streaming, configuration, only_workers=only_workers)
@@ -434,12 +449,29 @@ class AsyncFileSystem(PathCalls):
         return await self._master.load_progress(self._path_to_read(path), as_json=as_json, verbose=verbose)
 
 
-def _fallback(master: MasterClient, configuration: Configuration) -> Fallback | None:
-    if not configuration.boolean("alluxio.user.ufs.fallback.enabled"):
+def _fallback(
+    master: MasterClient,
+    login: ChannelOptions,
+    gateway: Gateway | None,
+    configuration: Configuration,
+    advice: Advice | None,
+) -> Fallback | None:
+    """Return the fallback of a client that may have a use for one; the others do not even import it."""
+    from pyalluxio.client.read import fallback_rules
+    from pyalluxio.conf.host import process_user
+
+    is_wanted = fallback_rules.choice(configuration)
+    if is_wanted is None:
+        is_wanted = advice is not None and advice.has_read_only_buckets
+        if gateway is not None:  # it often starts before its buckets are mounted
+            is_wanted |= bool(gateway.storage.mounts) or not configuration.boolean(fallback_rules.PERMISSIONS)
+        elif is_wanted:
+            is_wanted = login.user == process_user() and not login.impersonated and login.token is None
+    if not is_wanted:
         return None
     from pyalluxio.client.read.fallback import Fallback
 
-    return Fallback(master, configuration)
+    return Fallback(master, configuration, gateway)
 
 
 def authority_of(target: str) -> str:

@@ -5,11 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.client import options
-from pyalluxio.client.masters.master_client import FILES
 from pyalluxio.errors import Unimplemented
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import key_listing_pb2
-from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -49,8 +47,11 @@ async def page(
     )
     listing = options.list_status(context.defaults_at(path), recursive=recursive)
     wanted = pb.ListStatusPartialPOptions(options=listing, batchSize=0, keys=keys)
-    request = pb.ListStatusPartialPRequest(path=path, options=wanted)
-    reply = await context.master.call(method(FILES, "ListStatusPartial"), request)
+    return await context.lookups.list_keys(path, wanted)
+
+
+def page_in(reply: pb.ListStatusPartialPResponse) -> Page:
+    """Return the page in the leader's reply."""
     if not reply.HasField("keys"):
         raise Unimplemented("The leading master cannot list keys: upgrade the masters to this version of pyalluxio.")
     found = reply.keys

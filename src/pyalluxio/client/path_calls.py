@@ -232,7 +232,7 @@ class PathCalls:
         if will_read:
             wanted.willRead = True
         async with self._naming_files_on_the_way(path):
-            return await self._master.get_status(path, wanted)
+            return await self._lookups.get_status(path, wanted)
 
     async def iterate_status(
         self,

@@ -28,6 +28,7 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import impersonated_user
 from pyalluxio.client.masters.session import client_name
+from pyalluxio.client.read import fallback_rules
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailable
@@ -158,7 +159,10 @@ async def _connect(conf: Configuration, source: str, options: MountOptions) -> T
     deadline = asyncio.timeout(options.connect_timeout)
     try:
         async with deadline, contextlib.AsyncExitStack() as on_failure:
-            fs = await on_failure.enter_async_context(await AsyncFileSystem.connect(source, configuration=conf))
+            # Other local users would read with the mount's credentials, so only its own option can allow that.
+            may_fall_back = not options.allow_other or fallback_rules.ENABLED in options.properties
+            connecting = AsyncFileSystem.connect(source, configuration=conf, may_fall_back=may_fall_back, is_job=True)
+            fs = await on_failure.enter_async_context(await connecting)
             try:
                 root = await fs.get_status(source)
             except NotFound:
@@ -194,7 +198,9 @@ async def _verified_user(fs: AsyncFileSystem, root: FileInfo) -> str:
 async def _connect_for(conf: Configuration, source: str, user: str) -> AsyncFileSystem:
     """Return a client that acts for a local user. Raises Unauthenticated: no rule allows that."""
     async with contextlib.AsyncExitStack() as on_failure:
-        fs = await AsyncFileSystem.connect(source, configuration=conf, may_fall_back=False, impersonated=user)
+        fs = await AsyncFileSystem.connect(
+            source, configuration=conf, may_fall_back=False, is_job=True, impersonated=user
+        )
         on_failure.push_async_callback(fs.close)
         await fs.workers()  # logs in; the defaults of the cluster need no login
         on_failure.pop_all()

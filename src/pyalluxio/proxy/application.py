@@ -13,12 +13,14 @@ from typing import TypeVar
 from msgspec import Struct
 
 from pyalluxio import path as paths
+from pyalluxio.client.read.fallback import only_reads
 from pyalluxio.errors import AlluxioError, PermissionDenied, Unauthenticated, Unavailable
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.proxy import credentials, signatures
 from pyalluxio.proxy.access import Guard
 from pyalluxio.proxy.access_keys import KEYS_FILE, AccessKeys
 from pyalluxio.proxy.exchange import S3_OF_2_9, ClientGone, Exchange
+from pyalluxio.proxy.outage import CHECK_AFTER_S, OutageCheck
 from pyalluxio.proxy.refusal import NotVerified, Refusal
 from pyalluxio.proxy.rest import calls
 from pyalluxio.proxy.rest.calls import FileCalls
@@ -52,6 +54,7 @@ class Application:
     def __init__(
         self,
         users: Users,
+        outage: OutageCheck,
         keys: AccessKeys | None,
         settings: Settings,
         file_calls: FileCalls,
@@ -66,6 +69,7 @@ class Application:
         """
         self._guard = guard
         self._users = users
+        self._outage = outage
         self._keys = keys
         self._settings = settings
         self._file_calls = file_calls
@@ -75,6 +79,7 @@ class Application:
 
     async def answer(self, exchange: Exchange) -> None:
         """Answer a request, also if it fails."""
+        only_reads.set(False)
         current_request.set(_Named(exchange.request_id))
         exchange.host_bucket, is_own_host = self._meaning_of_host(exchange.headers.get("host", "localhost"))
         path = _own_path(exchange)
@@ -120,10 +125,19 @@ class Application:
             operation = operations.of(exchange, address)
             if guard is not None:
                 await _guarded(exchange, guard.admit(operations.name_of(operation), account))
-            async with users.client(account) as fs:
-                await operation(
-                    Request(exchange, address, account.user, fs, users, self._settings, chain, not account.token)
-                )
+            only_reads.set(operation in operations.ONLY_READING)
+            with credentials.WhileValid(partial(self._end_in_outage, exchange), CHECK_AFTER_S):
+                async with users.client(account) as fs:
+                    await operation(
+                        Request(exchange, address, account.user, fs, users, self._settings, chain, not account.token)
+                    )
+
+    async def _end_in_outage(self, exchange: Exchange) -> None:
+        """Answer 503 and raise if the cluster is away. The answer cannot wait for the cleanup, which needs a master."""
+        if not exchange.has_answered and (error := await self._outage.failure()) and not exchange.has_answered:
+            exchange.keeps_alive = False
+            await self._fail(exchange, error)
+            raise error
 
     def _read_host(self, header: str) -> tuple[str, bool]:
         """Return the bucket in a Host header, if any, and whether the header cannot be that of a foreign web site."""
@@ -154,6 +168,8 @@ class Application:
             is_ready, reason = True, "This proxy reaches the leading master."
         except (AlluxioError, TimeoutError) as error:
             is_ready, reason = False, str(error) or f"No leading master has answered within {READY_WITHIN_S:g} s."
+            if self._users.gateway is not None and self._users.gateway.serves_everyone:
+                is_ready, reason = True, f"{reason} This proxy reads the under storage meanwhile."
         body = json.dumps({"isReady": is_ready, "reason": reason}).encode()
         await exchange.answer(200 if is_ready else 503, body, calls.JSON)
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import OrderedDict
-from contextlib import AbstractAsyncContextManager, AsyncExitStack
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
 from functools import lru_cache
 from typing import NamedTuple
 
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import login_user
+from pyalluxio.client.read.fallback import Gateway
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument, ResourceExhausted, Unauthenticated
 from pyalluxio.shielding import shield
@@ -20,6 +21,7 @@ from pyalluxio.wire.auth.users import user_of
 
 log = logging.getLogger(__name__)
 
+CONNECT_AGAIN_S = 5.0
 IDLE_MAX = 32
 CLIENTS_MAX = 512
 NAME_CHARACTERS_MAX = 128
@@ -74,6 +76,9 @@ class Users:
     def __init__(self, conf: Configuration) -> None:
         self.own = Account.stated(login_user(conf))
         self._conf = conf
+        # A cluster that verifies its users might refuse any of them.
+        verifies_users = conf.boolean(tls.SECURE) or conf.enum("alluxio.security.authentication.type") == "CUSTOM"
+        self.gateway = None if verifies_users else Gateway(conf)
         self._clients: OrderedDict[Account, _Client] = OrderedDict()
         self._closing: set[asyncio.Task[None]] = set()
 
@@ -88,11 +93,21 @@ class Users:
         self._clients.move_to_end(account)
         return client
 
+    async def stay_connected(self) -> None:
+        """Keep the proxy's own client open, so that a process without requests knows the mounts in an outage."""
+        while self.gateway is not None:
+            with suppress(AlluxioError):
+                async with self.client():
+                    await asyncio.Future()
+            await asyncio.sleep(CONNECT_AGAIN_S)
+
     async def close(self) -> None:
         """Close all clients; unfinished files are discarded."""
         for account in list(self._clients):
             self._drop(account)
         await asyncio.gather(*self._closing)
+        if self.gateway is not None:
+            await self.gateway.storage.close()
 
     def _add(self, account: Account) -> _Client:
         name = account.user
@@ -124,7 +139,9 @@ class Users:
                 fs = await AsyncFileSystem.connect(
                     configuration=conf,
                     properties=None if identity.method else {"alluxio.security.login.username": identity.user},
-                    may_fall_back=False,
+                    may_fall_back=self.gateway is not None,
+                    gateway=self.gateway,
+                    is_job=False,
                     impersonated=identity.user if identity.method and not account.token else "",
                     token=account.token,
                 )

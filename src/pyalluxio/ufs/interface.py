@@ -267,6 +267,11 @@ class Ufs(ABC):
     has_current_pages: bool = False
     has_broken_order: bool = False  # `tree` has raised UnsortedListing
 
+    @property
+    def address_for_clients(self) -> str:
+        """The URL at which others can read it without showing a secret, and without being charged; "" if unknown."""
+        return ""
+
     @abstractmethod
     async def status(self, path: str) -> UfsStatus | None:
         """Return the status of `path`, following links, or None if it does not exist."""

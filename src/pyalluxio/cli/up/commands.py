@@ -26,6 +26,7 @@ from pyalluxio.cli.up import environment, host_cache, lines, settings, sizes
 from pyalluxio.cli.up import storage as storages
 from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.cli.up.storage import Storage
+from pyalluxio.client.read import fallback_rules
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.conf.sources import is_mistyped
 from pyalluxio.conf.table import TABLE
@@ -72,6 +73,11 @@ folder_option = click.option(
     metavar="AGE",
     help="How long changes by other programs may stay unseen, such as 10min, 0 or immutable.  [default: 60s]",
 )
+@click.option(
+    "--fallback/--no-fallback",
+    default=None,
+    help="Read the storages directly while the cache is down.  [default: only read-only buckets]",
+)
 @click.option("--cache-size", metavar="SIZE", help="Such as 20GB.  [default: half of the free disk space]")
 @click.option(
     "--port", type=click.IntRange(1, 65535), help=f"Of the S3 endpoint.  [default: {host_cache.STANDARD_PORT}]"
@@ -94,6 +100,7 @@ def up(
     mount_options: Sequence[str],
     write_type: str | None,
     max_age: str | None,
+    fallback: bool | None,
     cache_size: str | None,
     port: int | None,
     name: str | None,
@@ -155,6 +162,8 @@ def up(
     local_cluster.split_ports(invocation.overrides)  # refuses invalid ones
     port = port or (installation.integer(PROXY_PORT) if PROXY_PORT in invocation.overrides else before.port)
     wanted = environment.hadoop_files(installation.text(environment.HADOOP_FILES)) | invocation.overrides
+    if fallback is not None:
+        wanted[fallback_rules.ENABLED] = str(fallback).lower()
     wanted = _for_write_type(before, write_type, installation) | wanted
     wanted = _for_machine(before, cache_size) | _for_own_user(before) | wanted | {PROXY_PORT: str(port)}
     for_checks = installation.with_overrides(wanted)

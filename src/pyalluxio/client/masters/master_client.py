@@ -27,6 +27,8 @@ from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import Method, method
 
 if TYPE_CHECKING:
+    from pyalluxio.client.key_listing import Page
+    from pyalluxio.client.masters.patience import Patience
     from pyalluxio.conf import Configuration
 
 log = logging.getLogger(__name__)
@@ -54,6 +56,7 @@ CHANGES_NOTHING = frozenset(
         "ReverseResolve",
     }
 )
+_READS = CHANGES_NOTHING | {"GetBlockInfo", "GetConfiguration", "GetDeletedFile", "GetWorkerInfoList", "ListStatus"}
 
 # Official clients set no deadline; a recursive delete may take minutes. Keepalive finds dead masters much earlier.
 CALL_DEADLINE_S = 600.0
@@ -105,7 +108,9 @@ class MasterClient:
         chance: random.Random | None = None,
         suspect_after_s: float = SUSPECT_AFTER_S,
         outage: Outage | None = None,
+        patience: Patience | None = None,
     ) -> None:
+        self.patience = patience  # None: this is a command or a server
         self.suspect_after_s = suspect_after_s
         self.finder = finder
         # Whether the leader of the last creation passes them on to new versions of a file; None before the first one.
@@ -132,6 +137,7 @@ class MasterClient:
         unreachable_max_ms: int | None = None,
         outage: Outage | None = None,
         service: str = META_MASTER,
+        patience: Patience | None = None,
     ) -> MasterClient:
         """Return a client of the masters at `addresses` with the retry bounds of the configuration.
 
@@ -143,7 +149,8 @@ class MasterClient:
             duration_max_ms=configuration.duration_ms("alluxio.user.rpc.retry.max.duration"),
             unreachable_max_ms=unreachable_max_ms,
         )
-        return cls(LeaderFinder.of(configuration, addresses, options, service), options, policy, outage=outage)
+        finder = LeaderFinder.of(configuration, addresses, options, service)
+        return cls(finder, options, policy, outage=outage, patience=patience)
 
     async def close(self) -> None:
         """Hang up; calls in flight end."""
@@ -192,12 +199,14 @@ class MasterClient:
                     try:
                         search.found()
                         reply = await self._unary(lease, rpc, request, search, authenticated)
+                        if not self.answer_count and self.patience is not None:
+                            self.patience.note_answer()
                         self.answer_count += 1
                         return reply
                     finally:
                         self._release(lease)
                 except AlluxioError as error:
-                    await self._wait_or_raise(retry, search, error, address)
+                    await self._wait_or_raise(rpc, retry, search, error, address)
                 if before_resend is not None:
                     answer = await before_resend()
                     if answer is not None:
@@ -265,10 +274,14 @@ class MasterClient:
         search.looks()
         limit.reschedule(0)
 
-    async def _wait_or_raise(self, retry: Retry, search: Search, error: AlluxioError, address: str | None) -> None:
+    async def _wait_or_raise(
+        self, rpc: Method, retry: Retry, search: Search, error: AlluxioError, address: str | None
+    ) -> None:
         search.looks()
         if error.status is Status.UNIMPLEMENTED:  # an official master knows no methods until it leads
             error = self.finder.refusal or error
+        if self.patience is not None:
+            self.patience.note_failure(retry, error, is_change=rpc.name not in _READS)
         delay_s = retry.delay_s(error, unreachable=is_unreachable(error))
         if delay_s is None:
             if error.status is not Status.UNAVAILABLE or retry.attempts == 1:
@@ -361,7 +374,7 @@ class MasterClient:
                         retry = self.retry()
                         if error.status is Status.DEADLINE_EXCEEDED:
                             continue
-                    await self._wait_or_raise(retry, search, error, address)
+                    await self._wait_or_raise(rpc, retry, search, error, address)
         finally:
             search.ends()
 
@@ -394,6 +407,13 @@ class MasterClient:
         request = pb.ListStatusPartialPRequest(path=path, options=partial)
         reply = await self.call(method(FILES, "ListStatusPartial"), request)
         return [info.file_info(message) for message in reply.fileInfos], reply.isTruncated, reply.fileCount
+
+    async def list_keys(self, path: str, options: Any) -> Page:
+        """Return one page of `key_listing.page`."""
+        from pyalluxio.client.key_listing import page_in
+
+        request = pb.ListStatusPartialPRequest(path=path, options=options)
+        return page_in(await self.call(method(FILES, "ListStatusPartial"), request))
 
     async def create_file(self, path: str, options: Any) -> tuple[info.FileInfo, pb.CreateFilePResponse]:
         """Create an incomplete file; return its status, and the reply with the other facts of `NewFile`."""
@@ -592,6 +612,7 @@ class MasterClient:
                 path: {found.name: found.value for found in listed.properties}
                 for path, listed in reply.pathConfigs.items()
             },
+            reply.hasReadOnlyBuckets,
         )
 
 
@@ -600,6 +621,7 @@ class Advice(NamedTuple):
 
     cluster: list[tuple[str, str, str]]
     paths: dict[str, dict[str, str]]
+    has_read_only_buckets: bool = False
 
 
 class _Yielded:

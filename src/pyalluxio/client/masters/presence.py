@@ -61,7 +61,7 @@ class Presence:
             # The call's own retries may end before the check does.
             self._waiting.discard(limit)
             timer.cancel()
-            if _is_answer(error) or await self._check():
+            if is_answer(error) or await self._check():
                 raise
             self._keep_checking()
         finally:
@@ -97,15 +97,15 @@ class Presence:
                 await self._master.mount_table(check_ufs=False)
             is_there = True
         except (TimeoutError, AlluxioError) as error:
-            is_there = _is_answer(error) or self._master.answer_count != answer_count
+            is_there = is_answer(error) or self._master.answer_count != answer_count
         if is_there and self._away_at_answer is not None:
             log.warning("A master answers again at %s; reading through the cluster.", addresses)
         elif not is_there and self._away_at_answer is None:
-            log.warning("No master answers at %s; reading the under storage directly until one does.", addresses)
+            log.warning("No master answers at %s; until one does, reads try the under storage.", addresses)
         self._away_at_answer = None if is_there else answer_count
         return is_there
 
 
-def _is_answer(error: Exception) -> bool:
+def is_answer(error: Exception) -> bool:
     """Return whether an error comes from a master that is there."""
     return isinstance(error, (StorageUnavailable, TlsRefused)) or not isinstance(error, (Unavailable, TimeoutError))

@@ -1,7 +1,8 @@
 """The namespace as the under storages alone show it, to a client with credentials of its own.
 
-The mount table says where a path is. It is saved in the user's cache folder, with the cluster's defaults, for programs
-that start while no master answers. Older and official masters mask fewer secrets, so all are masked again here.
+The mount table says where a path is. With the fallback turned on, it is saved in the user's cache folder, with the
+cluster's defaults, for programs that start while no master answers. Older and official masters mask fewer secrets, so
+all are masked again here.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import hashlib
 import logging
 import os
 import tempfile
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,6 +21,7 @@ import msgspec
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import BlockInfo, FileInfo, MountPoint
+from pyalluxio.client.read import fallback_rules
 from pyalluxio.conf.masked import masked, passed_on, shown_option
 from pyalluxio.errors import (
     AlluxioError,
@@ -32,6 +34,7 @@ from pyalluxio.passwords import MASK
 from pyalluxio.ufs import Ufs, UfsStatus, fingerprint, registry
 from pyalluxio.ufs.interface import MODE_UNKNOWN
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
+from pyalluxio.ufs.stored_etag import ETAG, etag_of
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -42,6 +45,7 @@ MOUNTS = "alluxio.user.ufs.fallback.mounts"
 NO_BLOCK_ID = -1
 _OF_STORAGES = "alluxio.underfs."
 _ON_THE_SERVERS = "fs.gcs.credential.path"
+_ENDPOINT = "alluxio.underfs.s3.endpoint"
 _NO_OWNER = {"alluxio.underfs.s3.inherit.acl": "false"}  # it would cost a request, and a permission
 
 
@@ -51,12 +55,13 @@ class Mount(msgspec.Struct, frozen=True):
     ufs_uri: str
     options: dict[str, str] = {}
     is_shared: bool = False
+    is_read_only: bool = True
 
     @classmethod
     def of(cls, point: MountPoint) -> Mount:
         options = {name: passed_on(name, shown_option(name, value)) for name, value in point.properties.items()}
         usable = {name: value for name, value in options.items() if _is_usable(name, value)}
-        return cls(masked(point.ufs_uri), usable, point.is_shared)
+        return cls(masked(point.ufs_uri), usable, point.is_shared, point.is_read_only)
 
 
 class Saved(msgspec.Struct):
@@ -111,17 +116,33 @@ class DirectStorage:
     """Statuses and listings, which raise FileDoesNotExist only on the word of a storage, and else Unavailable."""
 
     def __init__(self, configuration: Configuration, user: str, saved: Saved) -> None:
-        self.configuration = configuration
+        self.configure(configuration)
+        self.mirrors: dict[str, str] = {}  # the address of each, or "", by its path; see `fallback_rules.py`
         self.saved = saved
         self._user = user
         self._named = mounts_in(configuration)
         self._open: dict[bytes, Ufs] = {}  # by the encoded mount
 
+    def configure(self, configuration: Configuration) -> None:
+        self.configuration, self._choice = configuration, fallback_rules.choice(configuration)
+
+    def covers(self, path: str, *, recursive: bool = False) -> bool:
+        """Return whether the property allows a path to be read here. A directory above a mirror has a status."""
+        if self._choice is not None or not self.mirrors:
+            return bool(self._choice)
+        below = {point for point in self.mounts if paths.is_below(point, path)}
+        if recursive:
+            return {self._point_of(path), *below} <= self.mirrors.keys()
+        return not self.mirrors.keys().isdisjoint({self._point_of(path), *below})
+
+    def _point_of(self, path: str) -> str | None:
+        return max((point for point in self.mounts if paths.has_prefix(path, point)), key=len, default=None)
+
     @property
     def mounts(self) -> Mapping[str, Mount]:
         """The mount table; the configuration completes it, and may name another address of a storage."""
         mounts = dict(self.saved.mounts)
-        for path, named in self._named.items():
+        for path, named in self._named.items() if self._choice else ():
             if path not in mounts or mounts[path].ufs_uri.rstrip("/") != named.ufs_uri.rstrip("/"):
                 mounts[path] = named
         return mounts
@@ -132,11 +153,15 @@ class DirectStorage:
 
     async def locate(self, path: str) -> tuple[Ufs, str, Mount]:
         """Return the storage of a path, the path there, and its mount. Raises Unavailable."""
-        mounts = self.mounts
-        point = max((each for each in mounts if paths.has_prefix(path, each)), key=len, default=None)
+        point = self._point_of(path)
         if point is None:
             raise Unavailable(f"This client does not know the under storage of {path}: set {MOUNTS}.")
-        mount, below = mounts[point], paths.relative(path, point)
+        mount, below = self.mounts[point], paths.relative(path, point)
+        if not self._choice:
+            if point not in self.mirrors:
+                raise Unavailable(f"{mount.ufs_uri} is read directly only with {fallback_rules.ENABLED}=true.")
+            if address := self.mirrors[point]:  # this process's environment may name another service
+                mount = msgspec.structs.replace(mount, options=mount.options | {_ENDPOINT: address})
         key = msgspec.json.encode(mount)
         if key not in self._open:
             try:
@@ -167,9 +192,45 @@ class DirectStorage:
         ufs, ufs_path, mount = await self.locate(path)
         with _unless_absent(path):
             found = await ufs.status(ufs_path)
-        if found is None:
+        if found is None or not _is_shown(path[1:]):
             raise _missing(path)
         return self._info(path, ufs, ufs_path, mount, found)
+
+    async def object_status(self, path: str, *, with_tags: bool) -> FileInfo:
+        """Return a status with the attributes of its object. A directory has the length 0 only if it is empty."""
+        if not any(paths.has_prefix(point, path) for point in self.mounts):
+            ufs, ufs_path, mount = await self.locate(path)
+            with _unless_absent(path):
+                found = await ufs.describe(ufs_path, with_tags=with_tags)
+            # An empty object may stand for a directory.
+            if (
+                found is not None
+                and _is_shown(path[1:])
+                and (found.length_bytes or not (await self.status(path)).is_directory)
+            ):
+                return self._info(path, ufs, ufs_path, mount, found)
+        status = await self.status(path)
+        if status.is_directory:
+            async with contextlib.aclosing(self.stored_pages(path, recursive=False)) as pages:
+                async for page in pages:
+                    if page:
+                        return status._replace(length=len(page))
+        return status
+
+    async def stored_pages(
+        self, path: str, *, recursive: bool, after: str = ""
+    ) -> AsyncGenerator[list[FileInfo], None]:
+        """Yield what the storage of a directory has in it, in the order of keys; `after` is a position."""
+        ufs, ufs_path, mount = await self.locate(path)
+        with _unless_absent(path), contextlib.suppress(UfsFileDoesNotExist):
+            async for page in ufs.tree(ufs_path, recursive=recursive, after=after):
+                for reason in page.unreadable.values():
+                    raise Unavailable(reason)
+                yield [
+                    self._info(paths.join(path, below), ufs, f"{ufs_path.rstrip('/')}/{below}", mount, found)
+                    for at, found in page.entries
+                    if _is_shown(below := at.removesuffix("/"))
+                ]
 
     async def pages(self, path: str, *, recursive: bool) -> AsyncIterator[list[FileInfo]]:
         """Yield what a directory contains, parents first; or a file itself."""
@@ -179,16 +240,8 @@ class DirectStorage:
             return
         # The directories that lead to other mounts are listed by themselves.
         others = {paths.relative(point, path).partition("/")[0] for point in self.mounts if paths.is_below(point, path)}
-        ufs, ufs_path, mount = await self.locate(path)
-        with _unless_absent(path), contextlib.suppress(UfsFileDoesNotExist):
-            async for page in ufs.tree(ufs_path, recursive=recursive):
-                for reason in page.unreadable.values():
-                    raise Unavailable(reason)
-                yield [
-                    self._info(paths.join(path, below), ufs, f"{ufs_path.rstrip('/')}/{below}", mount, found)
-                    for at, found in page.entries
-                    if _is_shown(below := at.removesuffix("/")) and below.partition("/")[0] not in others
-                ]
+        async for page in self.stored_pages(path, recursive=recursive):
+            yield [found for found in page if paths.relative(found.path, path).partition("/")[0] not in others]
         for name in sorted(others):
             yield [self._directory(paths.join(path, name))]
             if recursive:
@@ -206,6 +259,7 @@ class DirectStorage:
             BlockInfo(NO_BLOCK_ID, min(block_bytes, length - at), at) for at in range(0, length, block_bytes)
         )
         mode, modified_ms = 0o700 if found.mode == MODE_UNKNOWN else found.mode, found.last_modified_ms or 0
+        etag = {ETAG: etag_of(found.content_hash, is_opaque=found.is_hash_opaque)} if found.content_hash else {}
         return FileInfo(
             _id_of(f"{path}\0{found.content_hash or ''}"),
             paths.name(path),
@@ -221,6 +275,7 @@ class DirectStorage:
             ufs_fingerprint=fingerprint.text_of(ufs.type_name, found),
             block_size_bytes=block_bytes,
             blocks=blocks,
+            xattr={**found.xattr, **etag},
             creation_time_ms=modified_ms,
             last_modification_time_ms=modified_ms,
             last_access_time_ms=modified_ms,

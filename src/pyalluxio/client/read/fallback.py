@@ -1,7 +1,7 @@
 """Statuses and listings from the masters, and from the under storage while none answers.
 
-Only a client with `alluxio.user.ufs.fallback.enabled` imports this module. If the storage cannot answer either, the
-call waits for the masters as it would without the property. Changes never come here.
+`fallback_rules.py` says who may read which storage. In all other cases, and while the storage cannot answer either, a
+call waits for the masters. Changes never come here.
 """
 
 from __future__ import annotations
@@ -11,22 +11,29 @@ import contextlib
 import logging
 from bisect import bisect_right
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextvars import ContextVar
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerInfo
+from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerInfo, mount_point
+from pyalluxio.client.key_listing import Page
 from pyalluxio.client.masters.connection import login_user
-from pyalluxio.client.masters.master_client import Advice, MasterClient
-from pyalluxio.client.masters.presence import MastersAway, Presence
-from pyalluxio.client.read import direct_storage
-from pyalluxio.client.read.direct_storage import DirectStorage, Mount
+from pyalluxio.client.masters.master_client import FILES, Advice, MasterClient
+from pyalluxio.client.masters.presence import MastersAway, Presence, is_answer
+from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.client.read import direct_storage, fallback_keys, fallback_rules
+from pyalluxio.client.read.direct_storage import DirectStorage, Mount, Saved
 from pyalluxio.client.read.fallback_sources import FallbackSources
+from pyalluxio.client.read.file_sources import FileSources
 from pyalluxio.conf.masked import shown
-from pyalluxio.errors import FileDoesNotExist, Unavailable
+from pyalluxio.errors import AlluxioError, FileDoesNotExist, Unavailable
 from pyalluxio.ufs import registry
+from pyalluxio.wire.gen.fallback_pb2 import FallbackTerms
+from pyalluxio.wire.gen.file_system_master_pb2 import GetMountTablePRequest
+from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -37,23 +44,52 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 MOUNTS_VALID_S = 60.0
+GATEWAY_MOUNTS_VALID_S = 10.0
 REPORT_EVERY_S = 60.0
 PAGED_FOR_S = 60.0
 PAGED_MAX = 16
 _WRITE = 2
 
 
+# Whether the request that a gateway is serving only reads. A deletion, for example, must not take the storage's word
+# that its file is missing.
+only_reads: ContextVar[bool] = ContextVar("only_reads", default=False)
+
+
+class Gateway:
+    """What the clients of a process that acts for many users share, so that a new user is served in an outage, too."""
+
+    def __init__(self, configuration: Configuration) -> None:
+        self.storage = DirectStorage(configuration, login_user(configuration), Saved())
+        self.terms = FallbackTerms()
+        self.renewed_at_s = 0.0
+
+    def lends_to(self, user: str) -> bool:
+        """Return whether the storage may be read for a user, with this process's credentials."""
+        return self.terms.isOpenToAll or user == self.terms.superuser
+
+    @property
+    def serves_everyone(self) -> bool:
+        """Whether all users can read some storage in an outage."""
+        return self.terms.isOpenToAll and self.storage.covers(paths.ROOT)
+
+
 class Fallback:
     """The calls of `MasterClient` that only read."""
 
-    def __init__(self, master: MasterClient, configuration: Configuration) -> None:
+    def __init__(self, master: MasterClient, configuration: Configuration, gateway: Gateway | None) -> None:
         self._master = master
+        self._gateway = gateway
+        self._user = login_user(configuration)
         self._presence = Presence(master, configuration.duration_ms("alluxio.user.ufs.fallback.timeout") / 1000)
-        self._file = direct_storage.file_of(master.finder.addresses)
-        self._in_file = direct_storage.load(self._file)
-        self._storage = DirectStorage(configuration, login_user(configuration), self._in_file)
+        # The leader's terms are never saved: a file may be of any age.
+        has_file = gateway is None and fallback_rules.choice(configuration)
+        self._file = direct_storage.file_of(master.finder.addresses) if has_file else None
+        self._in_file = direct_storage.load(self._file) if self._file else Saved()
+        self._storage = gateway.storage if gateway else DirectStorage(configuration, self._user, self._in_file)
         self._context: Context | None = None
-        self._renew_at_s = self._report_at_s = 0.0
+        self._renewing: asyncio.Future[None] | None = None
+        self._report_at_s = 0.0
         # Directories whose next page will be requested, with the time of their listing.
         self._paged: dict[tuple[str, bool], tuple[float, list[FileInfo]]] = {}
 
@@ -73,10 +109,15 @@ class Fallback:
         if advice is not None:
             chosen = [(key, shown(key, value), source) for key, value, source in advice.cluster if source != "DEFAULT"]
             self._storage.saved = replace(self._storage.saved, cluster_defaults=chosen, path_defaults=advice.paths)
-        self._context, self._storage.configuration = context, configuration
+        self._context = context
+        self._storage.configure(configuration)
         context.lookups = context.shared(lambda _: self)
-        context.file_sources = partial(FallbackSources, self._presence, self._storage)
-        await self._renew()
+        context.file_sources = self._sources
+        with contextlib.suppress(MastersAway, AlluxioError):  # the first call reports it
+            await self._presence.answer(self._renew)
+        self._renewing = quiet_task(self._keep_renewing())
+        if not fallback_rules.choice(configuration):
+            return
         # The property may come from the cluster, so this is not an error. But an outage is too late to learn of it.
         unusable: dict[str, list[str]] = {}
         for path, mount in self._storage.mounts.items():
@@ -86,26 +127,66 @@ class Fallback:
             log.warning("In an outage, reads of %s will wait for the cluster. %s", ", ".join(sorted(points)), why)
 
     async def close(self) -> None:
+        if self._renewing is not None:
+            self._renewing.cancel()
+            await asyncio.wait([self._renewing])
         await self._presence.close()
-        await self._storage.close()
+        if self._gateway is None:
+            await self._storage.close()
+
+    async def _keep_renewing(self) -> None:
+        """Follow the mount table also while the client is idle or has only hits: in an outage it is too late."""
+        gateway, clock = self._gateway, asyncio.get_running_loop().time
+        while True:
+            await asyncio.sleep(GATEWAY_MOUNTS_VALID_S if gateway else MOUNTS_VALID_S)
+            if gateway is None or clock() - gateway.renewed_at_s > GATEWAY_MOUNTS_VALID_S / 2:
+                with contextlib.suppress(MastersAway, AlluxioError):
+                    await self._presence.answer(self._renew)
 
     async def _renew(self) -> None:
-        """Fetch the mount table, and save it if it has changed."""
-        self._renew_at_s = asyncio.get_running_loop().time() + MOUNTS_VALID_S
-        with contextlib.suppress(MastersAway):
-            await self._keep(await self._presence.answer(partial(self._master.mount_table, check_ufs=False)))
-
-    async def _keep(self, table: dict[str, MountPoint]) -> None:
-        mounts = {path: Mount.of(point) for path, point in table.items()}
+        """Fetch the mount table with the leader's terms, and save it if it has changed."""
+        request = GetMountTablePRequest(checkUfs=False, withFallbackTerms=True)
+        try:
+            reply = await self._master.call(method(FILES, "GetMountTable"), request)
+        except AlluxioError as error:
+            if is_answer(error):  # the cluster refuses this client now
+                self._accept(FallbackTerms())
+            raise
+        mounts = {path: Mount.of(mount_point(path, point)) for path, point in reply.mountPoints.items()}
         saved = self._storage.saved = replace(self._storage.saved, mounts=mounts)
-        if saved != self._in_file:
+        self._accept(reply.fallbackTerms)
+        if self._file is not None and saved != self._in_file:
             self._in_file = saved
             await asyncio.to_thread(direct_storage.save, self._file, saved)
 
+    def _accept(self, terms: FallbackTerms) -> None:
+        is_single_user = (fallback_rules.SINGLE_USER, "true") in (
+            each[:2] for each in self._storage.saved.cluster_defaults
+        )
+        self._storage.mirrors = {
+            path: address
+            for path, address in terms.mirrors.items()
+            if fallback_rules.is_same_service(address, self._master.finder.addresses, is_single_user=is_single_user)
+        }
+        if self._gateway is not None:
+            self._gateway.terms, self._gateway.renewed_at_s = terms, asyncio.get_running_loop().time()
+
+    def _may_read(self, path: str, *, recursive: bool = False) -> bool:
+        if self._gateway is not None and not (only_reads.get() and self._gateway.lends_to(self._user)):
+            return False
+        return self._storage.covers(path, recursive=recursive)
+
+    def _sources(self, context: Context, status: FileInfo, read_type: str) -> FileSources:
+        if status.is_direct or self._may_read(status.path):
+            return FallbackSources(self._presence, self._storage, context, status, read_type)
+        return FileSources(context, status, read_type)
+
+    def _at(
+        self, path: str, of_master: Callable[[], Awaitable[T]], of_storage: Callable[[], Awaitable[T]]
+    ) -> Awaitable[T]:
+        return self._either(of_master, of_storage) if self._may_read(path) else of_master()
+
     async def _either(self, of_master: Callable[[], Awaitable[T]], of_storage: Callable[[], Awaitable[T]]) -> T:
-        if self._context is not None and asyncio.get_running_loop().time() > self._renew_at_s:
-            self._renew_at_s += MOUNTS_VALID_S
-            self._context.in_background(self._renew())
         try:
             return await self._presence.answer(of_master)
         except MastersAway:
@@ -124,7 +205,10 @@ class Fallback:
     # --- one path ---------------------------------------------------------------------------------------------------
 
     async def get_status(self, path: str, options: Any) -> FileInfo:
-        return await self._either(partial(self._master.get_status, path, options), partial(self._storage.status, path))
+        of_storage = partial(self._storage.status, path)
+        if options.withObjectAttributes:
+            of_storage = partial(self._storage.object_status, path, with_tags=options.withObjectTags)
+        return await self._at(path, partial(self._master.get_status, path, options), of_storage)
 
     async def exists(self, path: str, options: Any) -> bool:
         async def is_stored() -> bool:
@@ -134,7 +218,7 @@ class Fallback:
                 return False
             return True
 
-        return await self._either(partial(self._master.exists, path, options), is_stored)
+        return await self._at(path, partial(self._master.exists, path, options), is_stored)
 
     async def check_access(self, path: str, options: Any) -> None:
         """Without a master, the storage decides about reading when it is read."""
@@ -145,13 +229,13 @@ class Fallback:
         if (options.bits - 1) & _WRITE:  # the wire counts from 1
             await self._master.check_access(path, options)
         else:
-            await self._either(partial(self._master.check_access, path, options), require_stored)
+            await self._at(path, partial(self._master.check_access, path, options), require_stored)
 
     async def file_path(self, file_id: int) -> str:
         async def unknown() -> str:
             raise FileDoesNotExist(f"The path of file {file_id} is unknown while no master answers.")
 
-        return await self._either(partial(self._master.file_path, file_id), unknown)
+        return await self._at(paths.ROOT, partial(self._master.file_path, file_id), unknown)
 
     # --- the cluster ------------------------------------------------------------------------------------------------
 
@@ -161,27 +245,38 @@ class Fallback:
                 raise Unavailable("This client knows no worker yet.")
             return self._context.workers_known
 
-        return await self._either(partial(self._master.workers, with_usage=with_usage), last_known)
+        return await self._at(paths.ROOT, partial(self._master.workers, with_usage=with_usage), last_known)
 
     async def mount_table(self, check_ufs: bool = True) -> dict[str, MountPoint]:
         async def fetch() -> dict[str, MountPoint]:
             table = await self._master.mount_table(check_ufs)
-            await self._keep(table)
+            if {path: Mount.of(point) for path, point in table.items()} != self._storage.saved.mounts:
+                await self._renew()
             return table
 
         async def last_known() -> dict[str, MountPoint]:
             if not self._storage.mounts:
                 raise Unavailable(f"This client has never seen the mount table: set {direct_storage.MOUNTS}.")
             return {
-                path: MountPoint(path, mount.ufs_uri, "", -1, -1, True, mount.is_shared, 0, mount.options)
+                path: MountPoint(path, mount.ufs_uri, "", -1, -1, mount.is_read_only, mount.is_shared, 0, mount.options)
                 for path, mount in self._storage.mounts.items()
             }
 
-        return await self._either(fetch, last_known)
+        return await self._at(paths.ROOT, fetch, last_known)
 
     # --- listings ---------------------------------------------------------------------------------------------------
 
-    async def list_status(
+    async def list_keys(self, path: str, options: Any) -> Page:
+        of_storage = partial(fallback_keys.page, self._storage, path, options.keys, recursive=options.options.recursive)
+        return await self._at(path, partial(self._master.list_keys, path, options), of_storage)
+
+    def list_status(
+        self, path: str, options: Any, unanswered: Callable[[str], None] | None = None
+    ) -> AsyncIterator[list[FileInfo]]:
+        may_read = self._may_read(path, recursive=options.recursive)
+        return (self._list_either if may_read else self._master.list_status)(path, options, unanswered)
+
+    async def _list_either(
         self, path: str, options: Any, unanswered: Callable[[str], None] | None = None
     ) -> AsyncIterator[list[FileInfo]]:
         """Yield a listing. The storage continues one that a master has begun in the order of names."""
@@ -214,7 +309,7 @@ class Fallback:
 
     async def list_status_partial(self, path: str, options: Any, **part: Any) -> tuple[list[FileInfo], bool, int]:
         of_master = partial(self._master.list_status_partial, path, options, **part)
-        return await self._either(of_master, partial(self._stored_page, path, options.recursive, **part))
+        return await self._at(path, of_master, partial(self._stored_page, path, options.recursive, **part))
 
     async def _stored_page(
         self,

@@ -156,6 +156,8 @@ class FallbackSources(FileSources):
         with contextlib.suppress(MastersAway):
             await self._presence.answer(partial(super().pause, retry, error))
             return
+        self._context.prolong_for_outage(retry)
+        self._context.report_wait(self.status.path, str(error), retry.elapsed_s(), retry.remaining_s())
         delay_s = retry.delay_s(error)
         if delay_s is None:
             raise self._with_path(error) from error

@@ -16,6 +16,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, TypeGuard
 
+from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.options import get_status
 from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
 from pyalluxio.client.quiet_task import quiet_task
@@ -421,6 +422,9 @@ class FileSources(Sources):
 
     async def pause(self, retry: Retry, error: AlluxioError) -> None:
         """Wait and ask the master again, until the retry policy gives up; sooner if no worker has the block."""
+        workers = [worker.address for worker in self._context.workers_known]
+        if is_unreachable(error) or self._context.silent.are_all_silent(workers):
+            self._context.prolong_for_outage(retry)
         waited_s, left_s, reason = retry.elapsed_s(), retry.remaining_s(), str(error)
         if self._has_no_replica(error):
             left_s = min(left_s, self._settings.no_copy_wait_ms / 1000 - waited_s)
@@ -435,8 +439,12 @@ class FileSources(Sources):
         self._context.report_wait(self.status.path, reason, waited_s, left_s)
         await asyncio.sleep(delay_s)
         self.failed.clear()
+        asked_s = self._context.clock()
         await self._refresh()
         await self._context.workers(fresh=True)
+        retry.exclude(
+            self._context.clock() - asked_s
+        )  # after a restart of the cluster, the workers still need their time
 
     async def check_version(self, error: AlluxioError, block: BlockInfo, *, is_last: bool) -> BlockInfo:
         failure = await self._explain(error, sync_interval_ms=0)

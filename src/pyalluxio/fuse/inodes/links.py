@@ -23,6 +23,7 @@ from collections.abc import Callable, Sequence
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.read.file_sources import has_other_content
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, NotFound, OutOfRange, PermissionDenied
 from pyalluxio.fuse.inodes.attributes import SYMLINK
 from pyalluxio.ufs import attributes
@@ -106,14 +107,12 @@ class Links:
         return status._replace(xattr={**status.xattr, SYMLINK: target})
 
     async def _is_marked(self, status: FileInfo) -> bool:
-        if status.is_direct:  # no master answers
-            return False
         try:
             described = await self._fs().get_object_status(status.path)
         except NotFound:
             return False
         headers = attributes.headers_of(described.xattr)
-        return described.file_id == status.file_id and attributes.USER_PREFIX + _MARK in headers
+        return not has_other_content(status, described) and attributes.USER_PREFIX + _MARK in headers
 
     async def cleared_page(self, page: Sequence[FileInfo]) -> list[FileInfo]:
         """Return a listing's statuses; those that cannot be read in time stay unclear, and do not fail the listing."""

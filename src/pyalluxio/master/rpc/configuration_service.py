@@ -94,10 +94,12 @@ class MetaMasterConfigurationService:
         current: CurrentConfiguration,
         paths: PathConfiguration,
         is_revoked: Callable[[str], bool] = lambda serial: True,
+        has_read_only_buckets: Callable[[], bool] = bool,
     ) -> None:
         """is_revoked  judges the serial number of a certificate, in secure mode"""
         self._current = current
         self._is_revoked = is_revoked
+        self._has_read_only_buckets = has_read_only_buckets
         self._paths = paths
         self._kept_for: Configuration | None = None
         self._kept_hash = ""
@@ -118,6 +120,8 @@ class MetaMasterConfigurationService:
         elif not request.ignoreClusterConf:
             response.MergeFrom(self._cluster_answer(request.rawValue, is_masked=is_secure and not caller.is_node))
             response.clusterConfigLastUpdateTime = self._current.changed_ms
+            if self._has_read_only_buckets():
+                response.hasReadOnlyBuckets = True
         if not request.ignorePathConf:
             paths = self._paths.path_properties()
             for path, properties in paths.items():

@@ -41,6 +41,7 @@ from pyalluxio.master.rpc import (
 from pyalluxio.master.rpc.block_service import BlockMasterClientService, BlockMasterWorkerService
 from pyalluxio.master.rpc.configuration_service import MetaMasterConfigurationService
 from pyalluxio.master.rpc.files import file_worker_service
+from pyalluxio.master.rpc.files.fallback_terms import may_have_mirrors
 from pyalluxio.master.rpc.files.file_worker_service import FileSystemMasterJobService, FileSystemMasterWorkerService
 from pyalluxio.master.rpc.jobs import job_service
 from pyalluxio.master.rpc.jobs.job_quorum import JobMasterQuorum
@@ -148,7 +149,10 @@ def handlers(parts: Parts) -> list[Handler]:
         master.file_system.check_superuser,
     )
     configuration = MetaMasterConfigurationService(
-        master.configuration, master.path_configuration, parts.credentials.is_revoked
+        master.configuration,
+        master.path_configuration,
+        parts.credentials.is_revoked,
+        lambda: may_have_mirrors(master.file_system),
     )
     files = master.file_system
     is_secure = files.settings.is_secure

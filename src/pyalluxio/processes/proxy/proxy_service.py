@@ -21,6 +21,7 @@ from pyalluxio.proxy import connections
 from pyalluxio.proxy.access import Guard
 from pyalluxio.proxy.access_keys import KEYS_FILE, AccessKeys
 from pyalluxio.proxy.application import Application
+from pyalluxio.proxy.outage import OutageCheck
 from pyalluxio.proxy.rest import other_processes
 from pyalluxio.proxy.rest.calls import FileCalls
 from pyalluxio.proxy.rest.streams import PROCESSES_MAX, Streams
@@ -106,7 +107,10 @@ async def serve_until(stop: asyncio.Event, plan: Plan, place: Place, on_serving:
             on_exit.push_async_callback(verifier.close)
             guard = Guard(users, plan.keys, verifier, check_interval_s(conf))
         info = partial(_info, conf, place)
-        application = Application(users, plan.keys, plan.settings, file_calls, info, names, guard)
+        application = Application(
+            users, OutageCheck(users, conf), plan.keys, plan.settings, file_calls, info, names, guard
+        )
+        on_exit.callback(asyncio.create_task(users.stay_connected(), name="own-client").cancel)
         if place.number == 0:
             on_exit.callback(asyncio.create_task(_send_heartbeats(conf, users, place), name="heartbeats").cancel)
         on_exit.push_async_callback(connections.Server(application.answer, place.listener, plan.tls).close)

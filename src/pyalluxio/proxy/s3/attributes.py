@@ -40,7 +40,7 @@ def etag(value: bytes, file_id: int, length: int) -> str:
     One that was not written through S3 gets a made-up one, with a suffix, so that clients do not take it for an MD5.
     """
     found = _ETAG.fullmatch(value) if value else None
-    return found[1].decode() if found else f"{file_id:016x}{max(0, length):016x}-1"
+    return found[1].decode() if found else f"{abs(file_id) if file_id < -1 else file_id:016x}{max(0, length):016x}-1"
 
 
 def etag_of(status: FileInfo) -> str:

@@ -43,6 +43,10 @@ _OF_OBJECT: dict[tuple[str, str], Operation] = {
     ("DELETE", "uploadId"): multipart.abort,
     ("DELETE", "tagging"): tagging.delete,
 }
+# The under storage can answer these while the cluster is away.
+ONLY_READING = frozenset(
+    {reading.get, listing.list_objects, listing.list_versions, buckets.head, buckets.location, buckets.versioning}
+)
 # Every other parameter selects an operation: `DELETE /bucket?policy` must not delete the bucket.
 _OPTIONS = frozenset({"versionId", "AWSAccessKeyId", "Expires", "Signature", "content-type", "content-md5"})
 _READING_OPTIONS = frozenset(

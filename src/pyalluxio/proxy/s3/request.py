@@ -120,7 +120,8 @@ class Request(Struct):
                 else:
                     found = await self.fs.get_status(path, confirm_absence=True, will_read=will_read)
         if found is not None and found.is_directory == address.is_folder and is_object(found):
-            await self.fs.require_readable(found, self.user)
+            if not found.is_direct:  # which only a user with all permissions gets
+                await self.fs.require_readable(found, self.user)
             return found
         if found is None:
             await self.bucket(address)

@@ -115,6 +115,10 @@ class ObjectUfs(Ufs):
         self._hiding_keys: set[str] = set()
 
     @property
+    def address_for_clients(self) -> str:
+        return self._objects.address_for_clients
+
+    @property
     def is_limited(self) -> bool:
         return self._objects.limiter.is_limited
 

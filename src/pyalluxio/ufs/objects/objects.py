@@ -70,6 +70,11 @@ class Objects(ABC):
     walks_folders = False  # its name or a probe has shown that the service lists by walking a tree of folders
     limiter: Limiter = UNLIMITED  # each request waits for it
 
+    @property
+    def address_for_clients(self) -> str:
+        """As in `Ufs`."""
+        return ""
+
     @abstractmethod
     def marker(self, directory: str) -> str:
         """Return the key of the empty object that marks a directory; `directory` has no slash at its end."""

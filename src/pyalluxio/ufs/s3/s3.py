@@ -101,6 +101,12 @@ class S3Objects(ObstoreObjects):
         self.encryption = dict(settings.encryption)
         self._writes = ConditionalWrites(self, settings.bucket, self._ask, self._reason, self.encryption)
 
+    @property
+    def address_for_clients(self) -> str:
+        if self.type_name != "s3" or self._settings.requester_pays:
+            return ""
+        return self._place.address if self._connection is not None else self._settings.endpoint or ""
+
     def marker(self, directory: str) -> str:
         return f"{directory}/"
 

@@ -1,6 +1,7 @@
 from pyalluxio.wire.gen import common_pb2 as _common_pb2
 from pyalluxio.wire.gen import fscommon_pb2 as _fscommon_pb2
 from pyalluxio.wire.gen import journal_file_pb2 as _journal_file_pb2
+from pyalluxio.wire.gen import fallback_pb2 as _fallback_pb2
 from pyalluxio.wire.gen import key_listing_pb2 as _key_listing_pb2
 from pyalluxio.wire.gen import publication_pb2 as _publication_pb2
 from pyalluxio.wire.gen import session_pb2 as _session_pb2
@@ -822,7 +823,7 @@ class MountPRequest(_message.Message):
     def __init__(self, alluxioPath: _Optional[str] = ..., ufsPath: _Optional[str] = ..., options: _Optional[_Union[MountPOptions, _Mapping]] = ...) -> None: ...
 
 class GetMountTablePResponse(_message.Message):
-    __slots__ = ("mountPoints",)
+    __slots__ = ("mountPoints", "fallbackTerms")
     class MountPointsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -831,14 +832,18 @@ class GetMountTablePResponse(_message.Message):
         value: MountPointInfo
         def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[MountPointInfo, _Mapping]] = ...) -> None: ...
     MOUNTPOINTS_FIELD_NUMBER: _ClassVar[int]
+    FALLBACKTERMS_FIELD_NUMBER: _ClassVar[int]
     mountPoints: _containers.MessageMap[str, MountPointInfo]
-    def __init__(self, mountPoints: _Optional[_Mapping[str, MountPointInfo]] = ...) -> None: ...
+    fallbackTerms: _fallback_pb2.FallbackTerms
+    def __init__(self, mountPoints: _Optional[_Mapping[str, MountPointInfo]] = ..., fallbackTerms: _Optional[_Union[_fallback_pb2.FallbackTerms, _Mapping]] = ...) -> None: ...
 
 class GetMountTablePRequest(_message.Message):
-    __slots__ = ("checkUfs",)
+    __slots__ = ("checkUfs", "withFallbackTerms")
     CHECKUFS_FIELD_NUMBER: _ClassVar[int]
+    WITHFALLBACKTERMS_FIELD_NUMBER: _ClassVar[int]
     checkUfs: bool
-    def __init__(self, checkUfs: _Optional[bool] = ...) -> None: ...
+    withFallbackTerms: bool
+    def __init__(self, checkUfs: _Optional[bool] = ..., withFallbackTerms: _Optional[bool] = ...) -> None: ...
 
 class MountPointInfo(_message.Message):
     __slots__ = ("ufsUri", "ufsType", "ufsCapacityBytes", "ufsUsedBytes", "readOnly", "properties", "shared", "mountId")

@@ -105,7 +105,7 @@ class GetConfigurationPOptions(_message.Message):
     def __init__(self, rawValue: _Optional[bool] = ..., ignoreClusterConf: _Optional[bool] = ..., ignorePathConf: _Optional[bool] = ..., asInForce: _Optional[bool] = ...) -> None: ...
 
 class GetConfigurationPResponse(_message.Message):
-    __slots__ = ("clusterConfigs", "pathConfigs", "clusterConfigHash", "pathConfigHash", "clusterConfigLastUpdateTime", "pathConfigLastUpdateTime")
+    __slots__ = ("clusterConfigs", "pathConfigs", "clusterConfigHash", "pathConfigHash", "clusterConfigLastUpdateTime", "pathConfigLastUpdateTime", "hasReadOnlyBuckets")
     class PathConfigsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -119,13 +119,15 @@ class GetConfigurationPResponse(_message.Message):
     PATHCONFIGHASH_FIELD_NUMBER: _ClassVar[int]
     CLUSTERCONFIGLASTUPDATETIME_FIELD_NUMBER: _ClassVar[int]
     PATHCONFIGLASTUPDATETIME_FIELD_NUMBER: _ClassVar[int]
+    HASREADONLYBUCKETS_FIELD_NUMBER: _ClassVar[int]
     clusterConfigs: _containers.RepeatedCompositeFieldContainer[_common_pb2.ConfigProperty]
     pathConfigs: _containers.MessageMap[str, ConfigProperties]
     clusterConfigHash: str
     pathConfigHash: str
     clusterConfigLastUpdateTime: int
     pathConfigLastUpdateTime: int
-    def __init__(self, clusterConfigs: _Optional[_Iterable[_Union[_common_pb2.ConfigProperty, _Mapping]]] = ..., pathConfigs: _Optional[_Mapping[str, ConfigProperties]] = ..., clusterConfigHash: _Optional[str] = ..., pathConfigHash: _Optional[str] = ..., clusterConfigLastUpdateTime: _Optional[int] = ..., pathConfigLastUpdateTime: _Optional[int] = ...) -> None: ...
+    hasReadOnlyBuckets: bool
+    def __init__(self, clusterConfigs: _Optional[_Iterable[_Union[_common_pb2.ConfigProperty, _Mapping]]] = ..., pathConfigs: _Optional[_Mapping[str, ConfigProperties]] = ..., clusterConfigHash: _Optional[str] = ..., pathConfigHash: _Optional[str] = ..., clusterConfigLastUpdateTime: _Optional[int] = ..., pathConfigLastUpdateTime: _Optional[int] = ..., hasReadOnlyBuckets: _Optional[bool] = ...) -> None: ...
 
 class InconsistentPropertyValues(_message.Message):
     __slots__ = ("values",)

@@ -62,6 +62,7 @@ from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files.attribute_calls import AttributeCalls
 from pyalluxio.master.rpc.files.call_ids import call_id
+from pyalluxio.master.rpc.files.fallback_terms import Mirrors
 from pyalluxio.master.rpc.files.file_messages import file_info_message
 from pyalluxio.master.rpc.files.info_bytes import InfoBytes
 from pyalluxio.master.rpc.files.job_calls import JobCalls
@@ -106,6 +107,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         self._master = master
         self._metadata = metadata
         self._infos = infos
+        self._mirrors = Mirrors(master)
         self._writers = Writers()
         self._objects = ObjectAttributes(master)
         self._overwritten = OverwrittenFiles(master, metadata)

@@ -19,6 +19,7 @@ from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.mount import MountRequest
 from pyalluxio.master.ops.unmount import NotPersistedYet
 from pyalluxio.master.rpc.files.call_ids import call_id
+from pyalluxio.master.rpc.files.fallback_terms import Mirrors
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -42,6 +43,7 @@ class MountCalls:
 
     _master: FileSystemMaster
     _metadata: Metadata
+    _mirrors: Mirrors
 
     async def mount(self, request: Any, call: Call) -> Any:
         wanted = _mount_request(request, "Mount", call, request.ufsPath, remount=request.options.remount)
@@ -84,7 +86,8 @@ class MountCalls:
         asks_storage = not request.HasField("checkUfs") or request.checkUfs
         points = await asyncio.gather(*(self._mount_point(info, asks_storage) for info in mounts))
         return messages.GetMountTablePResponse(
-            mountPoints={info.path: point for info, point in zip(mounts, points, strict=True)}
+            mountPoints={info.path: point for info, point in zip(mounts, points, strict=True)},
+            fallbackTerms=await self._mirrors.terms(mounts) if request.withFallbackTerms else None,
         )
 
     async def _mount_point(self, info: MountInfo, asks_storage: bool) -> Any:

@@ -1,0 +1,96 @@
+"""Who may read the bucket directly while no master answers, and that they get the cluster's answers."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from pyalluxio.client import FileSystem
+from pyalluxio.client.read.fallback_rules import ENABLED, PERMISSIONS
+from pyalluxio.errors import Unavailable
+from tests.support.e2e import cluster as clusters
+from tests.support.e2e import proxy
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
+
+pytestmark = pytest.mark.e2e
+
+USER = "alluxio.security.login.username"
+KEYS = ("a", "a-b", "d/", "d/e/f", "d/e0", "d/g h", "d0", "empty/", "z")
+OF_CLIENTS = {
+    "alluxio.user.rpc.retry.max.duration": "500ms",
+    "alluxio.user.ufs.fallback.timeout": "500ms",
+    "s3a.accessKeyId": KEY_ID,
+    "s3a.secretKey": SECRET,
+}
+
+
+def mounted_bucket(fs: FileSystem, s3: S3Server, *, read_only: bool) -> str:
+    bucket = s3.new_bucket()
+    for key in KEYS:
+        body = b"" if key.endswith("/") else key.encode()
+        s3.client.put_object(Bucket=bucket, Key=key, Body=body, ContentType="text/csv", Metadata={"rows": "1"})
+    fs.mount(f"/{bucket}", f"s3://{bucket}", properties=s3.options, read_only=read_only)
+    return bucket
+
+
+def answers(client: Any, bucket: str) -> list[object]:
+    seen: list[object] = [
+        proxy.keys_of(client, bucket, Prefix=prefix, Delimiter=delimiter, MaxKeys=2)
+        for prefix in ("", "d", "d/", "d/e", "empty/", "a/", "missing/")
+        for delimiter in ("", "/")
+    ]
+    listed = client.list_objects_v2(Bucket=bucket, Prefix="d")["Contents"]
+    head = client.head_object(Bucket=bucket, Key="d/g h")
+    client.head_bucket(Bucket=bucket)
+    for key in ("missing", "d", "d/e/"):
+        with proxy.refused("NoSuchKey"):
+            proxy.content(client, bucket, key)
+    return [*seen, listed, head | {"ResponseMetadata": None}]
+
+
+def test_one_setting_lets_the_endpoint_read_but_not_change(s3: S3Server, tmp_path: Path) -> None:
+    """With another ETag, a download in ranges would fail; a deletion must not be acknowledged on the bucket's word."""
+    with ExitStack() as stack:
+        of_master = {ENABLED: "true", PERMISSIONS: "false"}
+        cluster = stack.enter_context(clusters.running(tmp_path, workers=0, master=of_master))
+        with cluster.file_system(user_ufs_fallback_enabled="false") as fs:
+            bucket = mounted_bucket(fs, s3, read_only=False)
+        endpoint = stack.enter_context(proxy.running(tmp_path / "proxy", cluster.client | OF_CLIENTS))
+        before = answers(endpoint.s3("ann"), bucket)
+        cluster.master.kill()
+        newcomer = endpoint.s3("bob")
+        assert answers(newcomer, bucket) == before
+        assert proxy.content(newcomer, bucket, "d/g h", Range="bytes=2-") == b"g h"
+        with proxy.refused("ServiceUnavailable"):
+            newcomer.delete_object(Bucket=bucket, Key="missing")
+        assert endpoint.send("GET", "/health/ready").status == 200
+
+
+def test_the_default_gives_no_wrong_answer_and_no_wider_access(s3: S3Server, tmp_path: Path) -> None:
+    """An outage would hide the files that only the cluster has, or open a bucket to users whom it refuses."""
+    with ExitStack() as stack:
+        cluster = stack.enter_context(clusters.running(tmp_path, workers=0))
+        with cluster.file_system() as fs:
+            mirror, writable, once_writable = (mounted_bucket(fs, s3, read_only=each) for each in (True, False, False))
+            fs.create_directory(f"/{once_writable}/d/unstored", recursive=True, write_type="MUST_CACHE")
+            fs.update_mount(f"/{once_writable}", read_only=True, properties=s3.options)
+        own = {key: value for key, value in cluster.client.items() if key != USER} | OF_CLIENTS
+        itself, for_ann, opted_out = (
+            stack.enter_context(FileSystem(properties=own | more)) for more in ({}, {USER: "ann"}, {ENABLED: "false"})
+        )
+        endpoint = stack.enter_context(proxy.running(tmp_path / "proxy", own | {ENABLED: "true"}))
+        with proxy.refused("AccessDenied"):
+            proxy.content(endpoint.s3("ann"), mirror, "a")
+        cluster.master.kill()
+        assert itself.read_bytes(f"/{mirror}/a") == proxy.content(endpoint.s3("root"), mirror, "a") == b"a"
+        for client, bucket in ((itself, writable), (itself, once_writable), (for_ann, mirror), (opted_out, mirror)):
+            with pytest.raises(Unavailable):
+                client.list_status(f"/{bucket}/d")
+        for user in ("ann", "bob"):
+            with proxy.refused("ServiceUnavailable"):
+                proxy.content(endpoint.s3(user), mirror, "a")
+            with proxy.refused("ServiceUnavailable"):
+                proxy.keys_of(endpoint.s3(user), mirror)
