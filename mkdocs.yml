@@ -79,6 +79,7 @@ nav:
       - The first five minutes: start.md
       - Concepts: concepts.md
       - Guarantees: operate/guarantees.md
+      - When the cache is down: operate/outages.md
       - Performance: performance.md
       - Compared with others: compared.md
       - Changelog: repository/CHANGELOG.md

@@ -232,17 +232,16 @@ def worker_info(running: Cluster) -> dict[str, Any]:
 
 @pytest.mark.full
 def test_a_written_through_file_waits_while_workers_restart_in_turn(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     """One worker is not reachable yet when the next one stops; nothing was sent so far, so the job need not fail."""
     with cluster.running(tmp_path, workers=2) as servers, servers.file_system() as fs, ThreadPoolExecutor(1) as pool:
         for worker in servers.workers:
             worker.kill()
-        monkeypatch.setattr(placement, "RESTARTS", RetryPolicy.counted(2, 0, 0))
-        with pytest.raises(Unavailable, match="Cannot write /f"):
-            fs.write_bytes("/f", b"x", write_type="CACHE_THROUGH")
+        impatient = servers.file_system(user_rpc_retry_max_duration="2s")
+        with impatient, pytest.raises(Unavailable, match="Cannot write /f"):
+            impatient.write_bytes("/f", b"x", write_type="CACHE_THROUGH")
         caplog.clear()
-        monkeypatch.setattr(placement, "RESTARTS", RetryPolicy.counted(200, 500, 500))
         writing = pool.submit(fs.write_bytes, "/f", b"x", write_type="CACHE_THROUGH")
         wait_until(lambda: "may be restarting" in caplog.text or writing.done(), 60, "the failure of both workers")
         servers.worker.start()

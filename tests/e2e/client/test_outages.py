@@ -22,7 +22,7 @@ from tests.support.e2e import mounted, proxy, running_jobs
 from tests.support.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.support.e2e.running_jobs import Interface, Job
 from tests.support.relay import Relay
-from tests.support.scale import rounds
+from tests.support.scale import rounds, sample
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 from tests.support.waiting import wait_until
@@ -171,7 +171,11 @@ def wait_for(jobs: Iterable[Job], counter: str, more: int, all_jobs: Iterable[Jo
         wait_until(partial(has_reached, job, goal), TIMEOUT_S, f"{counter} {goal} of {job.name}")
 
 
-@pytest.mark.parametrize("event", [silent_connections, hang_in_put, no_master, no_worker, restart, cut_network])
+# No property shortens the 20 s of a hanging worker, so the gate has that event in the simulated cluster.
+IN_GATE = [silent_connections, no_master, no_worker, restart, cut_network]
+
+
+@pytest.mark.parametrize("event", sample([hang_in_put, *IN_GATE], *IN_GATE))
 def test_no_job_dies_of_the_cache(
     site: Site, s3: S3Server, event: Callable[[Site], AbstractContextManager[None]]
 ) -> None:

@@ -152,6 +152,21 @@ def test_from_a_bucket_to_a_cached_read(user: User, s3: S3Server, service: OddSe
     assert not service.seen(is_download)
 
 
+@pytest.mark.full
+def test_with_fallback_the_endpoint_needs_no_master(user: User, bucket: str) -> None:
+    """The option has to reach the endpoint, and to stay across a restart."""
+    user.up(f"s3://{bucket}", "--fallback", "--max-age", "0", "-Dalluxio.proxy.processes=1")
+    user.alluxio("down")
+    user.up()
+    assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
+    master = user.pids()["master"]
+    os.kill(master, signal.SIGSTOP)
+    try:
+        assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
+    finally:
+        os.kill(master, signal.SIGCONT)
+
+
 @mounted.needs_fuse
 def test_repeating_it_takes_nothing_away(user: User, s3: S3Server, service: OddService, bucket: str) -> None:
     """A user who adds a mounted folder does not repeat --readonly, and would find out by a deleted object."""

@@ -19,6 +19,7 @@ pytestmark = pytest.mark.e2e
 
 USER = "alluxio.security.login.username"
 KEYS = ("a", "a-b", "d/", "d/e/f", "d/e0", "d/g h", "d0", "empty/", "z")
+NO_SAFE_MODE = {"alluxio.master.worker.connect.wait.time": "0s"}
 OF_CLIENTS = {
     "alluxio.user.rpc.retry.max.duration": "500ms",
     "alluxio.user.ufs.fallback.timeout": "500ms",
@@ -54,7 +55,7 @@ def answers(client: Any, bucket: str) -> list[object]:
 def test_one_setting_lets_the_endpoint_read_but_not_change(s3: S3Server, tmp_path: Path) -> None:
     """With another ETag, a download in ranges would fail; a deletion must not be acknowledged on the bucket's word."""
     with ExitStack() as stack:
-        of_master = {ENABLED: "true", PERMISSIONS: "false"}
+        of_master = {ENABLED: "true", PERMISSIONS: "false", **NO_SAFE_MODE}
         cluster = stack.enter_context(clusters.running(tmp_path, workers=0, master=of_master))
         with cluster.file_system(user_ufs_fallback_enabled="false") as fs:
             bucket = mounted_bucket(fs, s3, read_only=False)
@@ -72,7 +73,7 @@ def test_one_setting_lets_the_endpoint_read_but_not_change(s3: S3Server, tmp_pat
 def test_the_default_gives_no_wrong_answer_and_no_wider_access(s3: S3Server, tmp_path: Path) -> None:
     """An outage would hide the files that only the cluster has, or open a bucket to users whom it refuses."""
     with ExitStack() as stack:
-        cluster = stack.enter_context(clusters.running(tmp_path, workers=0))
+        cluster = stack.enter_context(clusters.running(tmp_path, workers=0, master=NO_SAFE_MODE))
         with cluster.file_system() as fs:
             mirror, writable, once_writable = (mounted_bucket(fs, s3, read_only=each) for each in (True, False, False))
             fs.create_directory(f"/{once_writable}/d/unstored", recursive=True, write_type="MUST_CACHE")

@@ -45,5 +45,7 @@ def test_the_refusal_of_an_address_does_not_repeat_it() -> None:
 
 def test_a_client_without_the_cluster_keeps_the_address() -> None:
     """Without the whole option, it would read a stranger's bucket of the same name at Amazon."""
-    point: Any = SimpleNamespace(ufs_uri="s3://b/", properties={ENDPOINT: "https://******@s3:9000"}, is_shared=False)
+    point: Any = SimpleNamespace(
+        ufs_uri="s3://b/", properties={ENDPOINT: "https://******@s3:9000"}, is_shared=False, is_read_only=False
+    )
     assert Mount.of(point).options == {ENDPOINT: "https://s3:9000"}

@@ -5,7 +5,8 @@ or full, the next one is tried. When none is left, the writer waits in three cas
 
 - A worker has run out of file descriptors. It is healthy otherwise, so the writer waits as long as for a master.
 - No worker is registered, as after a restart of the whole cluster. That wait is as long, too.
-- The workers may be restarting, as in a rolling upgrade or after a crash. That takes a few seconds.
+- The workers may be restarting, as in a rolling upgrade or after a crash. That takes a few seconds, but a running job
+  whose workers cannot be reached waits as long as for their registration.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ class Placement:
         self._settings = settings
         self._path = path
         self._avoided = frozenset(avoid)
-        self._shortage: Retry | None = None  # the wait for descriptors, until a worker has some again
+        self._shortage: Retry | None = None  # the wait for descriptors or for dead workers, until a worker accepts
 
     async def open(
         self,
@@ -149,10 +150,22 @@ class Placement:
                 log.warning("%s waits for a worker that has too many open files: %s", self._path, failure)
                 self._shortage = self._context.master.retry()
             return await self._shortage.wait(failure)
+        if restarts is not None and self._is_outage(failure):
+            if self._shortage is None:
+                log.warning("%s waits for the workers, which may be restarting: %s", self._path, failure)
+                self._shortage = self._context.master.retry()
+            return await self._shortage.wait()
         if restarts is None or not self.may_recover(failure):
             return False
         log.warning("%s waits for the workers, which may be restarting: %s", self._path, failure)
         return await restarts.wait()
+
+    def _is_outage(self, error: AlluxioError) -> bool:
+        """Return whether a job has found a worker dead. The master lists such a one for minutes."""
+        return self._context.master.patience is not None and self._is_unreachable(error)
+
+    def _is_unreachable(self, error: AlluxioError) -> bool:
+        return any(f"Cannot reach {each.target}" in str(error) for each in self.failed)
 
     def may_recover(self, error: AlluxioError) -> bool:
         """Return whether waiting may help against this error of a worker.
@@ -160,10 +173,10 @@ class Placement:
         For a restart, the other workers need not have failed: one that is about to stop leaves the master's list first.
         An only worker that has answered with an error is not restarting.
         """
-        if lacks_descriptors(error):
+        if lacks_descriptors(error) or self._is_outage(error):
             return self._shortage is None  # otherwise this file has waited until its deadline
         context = self._context
-        is_away = not context.workers_known or any(f"Cannot reach {each.target}" in str(error) for each in self.failed)
+        is_away = not context.workers_known or self._is_unreachable(error)
         return is_retryable(error, RESTARTING) and (is_away or context.has_seen_several_workers)
 
     def forget_failures(self) -> None:
