@@ -23,7 +23,7 @@ from pyalluxio.wire.client.channel import Channel, ChannelOptions
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerAddress, WorkerInfo
     from pyalluxio.client.hits import Hits
-    from pyalluxio.client.key_listing import Page
+    from pyalluxio.client.key_page import Page
     from pyalluxio.client.masters.master_client import Advice, MasterClient
     from pyalluxio.client.masters.session import Session
     from pyalluxio.client.moved_bytes import MovedBytes

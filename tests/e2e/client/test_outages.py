@@ -198,7 +198,13 @@ def test_no_job_dies_of_the_cache(
         wait_for(jobs, "step_count", 1, jobs)
         for job in refused:
             job.refused_count = 0
+        # As the table says, the one write whose worker dies under it may fail. Later ones have to wait.
+        exposed = [job for job in jobs if "writer" in job.name and event in (no_worker, restart)]
+        for job in exposed:
+            job.excused_until_s = float("inf")
         with event(site):
+            for job in exposed:
+                job.excused_until_s = time.monotonic()
             wait_for(going_on, "step_count", 3, jobs)
             wait_until(lambda: all(job.refused_count or job.failure for job in refused), TIMEOUT_S, "503")
         wait_for(jobs, "step_count", 2, jobs)

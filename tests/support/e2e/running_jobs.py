@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import errno
 import random
 import threading
+import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -11,6 +13,7 @@ from typing import Any, NamedTuple
 from botocore.exceptions import ClientError
 
 from pyalluxio.client import FileSystem
+from pyalluxio.errors import Unavailable
 from tests.support.e2e import proxy
 
 PAUSE_S = 0.2
@@ -63,15 +66,20 @@ class Job(threading.Thread):
         super().__init__(name=name, daemon=True)
         self.step_count = self.refused_count = 0
         self.failure: Exception | None = None
+        self.excused_until_s = 0.0  # a step that has begun before may fail as unavailable
         self.should_end = threading.Event()
         self._step, self._chance = step, random.Random(f"{seed} {name}")
 
     def run(self) -> None:
         while not self.should_end.wait(PAUSE_S):
+            began_s = time.monotonic()
             try:
                 self._step(self._chance)
                 self.step_count += 1
             except Exception as error:
+                is_unavailable = isinstance(error, Unavailable) or getattr(error, "errno", None) == errno.EIO
+                if is_unavailable and began_s < self.excused_until_s:
+                    continue
                 if not isinstance(error, ClientError) or error.response["Error"]["Code"] != "ServiceUnavailable":
                     self.failure = error
                     return

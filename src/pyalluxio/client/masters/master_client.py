@@ -27,7 +27,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import Method, method
 
 if TYPE_CHECKING:
-    from pyalluxio.client.key_listing import Page
+    from pyalluxio.client.key_page import Page
     from pyalluxio.client.masters.patience import Patience
     from pyalluxio.conf import Configuration
 
@@ -410,7 +410,7 @@ class MasterClient:
 
     async def list_keys(self, path: str, options: Any) -> Page:
         """Return one page of `key_listing.page`."""
-        from pyalluxio.client.key_listing import page_in
+        from pyalluxio.client.key_page import page_in
 
         request = pb.ListStatusPartialPRequest(path=path, options=options)
         return page_in(await self.call(method(FILES, "ListStatusPartial"), request))

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerInfo, mount_point
-from pyalluxio.client.key_listing import Page
+from pyalluxio.client.key_page import Page
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.masters.master_client import FILES, Advice, MasterClient
 from pyalluxio.client.masters.presence import MastersAway, Presence, is_answer

@@ -11,7 +11,7 @@ from itertools import zip_longest
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.key_listing import Entry, Page
+from pyalluxio.client.key_page import Entry, Page
 from pyalluxio.client.read.direct_storage import DirectStorage
 from pyalluxio.errors import FileDoesNotExist, Unavailable
 from pyalluxio.ufs.key_order import just_before

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pyalluxio import path as paths
 from pyalluxio.client import key_listing
+from pyalluxio.client.key_page import Entry
 from pyalluxio.errors import AlreadyExists, FailedPrecondition, NotDirectory, NotFound
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import copying, documents, folders, hosts, keys, names
@@ -23,7 +24,7 @@ async def list_buckets(request: Request) -> None:
     query = request.exchange.query
     count_max = min(request.number("max-buckets", BUCKETS_MAX), BUCKETS_MAX) or BUCKETS_MAX
     prefix, after = query.get("prefix", ""), query.get("continuation-token", "")
-    found: list[key_listing.Entry] = []
+    found: list[Entry] = []
     position = None if "/" in prefix or names.problem_of([f"_{prefix}{after}"]) else after and f"{after}/"
     while position is not None and len(found) <= count_max:
         page = await key_listing.page(

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from pyalluxio.client import key_listing
-from pyalluxio.client.key_listing import Entry
+from pyalluxio.client.key_page import Entry
 from pyalluxio.errors import InvalidPath, NotFound
 from pyalluxio.proxy.s3 import attributes
 from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, IMPLIED

@@ -1,0 +1,36 @@
+"""The entries of a listing in the order of a bucket's keys; `key_listing.py` asks for them."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from pyalluxio.errors import Unimplemented
+from pyalluxio.wire.gen import file_system_master_pb2 as pb
+
+
+class Entry(NamedTuple):
+    """A complete file, or a directory: its position ends with a slash, and its length is its number of children."""
+
+    position: str
+    file_id: int
+    length: int
+    modified_ms: int
+    owner: str
+    attribute: bytes
+
+
+class Page(NamedTuple):
+    """More may follow after the position `next`, even if there are no entries; it is None at the end."""
+
+    entries: list[Entry]
+    next: str | None
+
+
+def page_in(reply: pb.ListStatusPartialPResponse) -> Page:
+    """Return the page in the leader's reply."""
+    if not reply.HasField("keys"):
+        raise Unimplemented("The leading master cannot list keys: upgrade the masters to this version of pyalluxio.")
+    found = reply.keys
+    columns = found.positions, found.ids, found.lengths, found.modifiedMs, found.owners, found.attributes
+    entries = list(map(Entry._make, zip(*(column[:] for column in columns), strict=True)))
+    return Page(entries, found.next if found.HasField("next") else None)
