@@ -35,6 +35,7 @@ from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.inodes.local_users import ClusterUser, acting_as
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.openers import CALLER, Opener
+from pyalluxio.fuse.inodes.page_cache import PageCache
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.connection import SENT
@@ -42,7 +43,6 @@ from pyalluxio.fuse.kernel.protocol import Request
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, replaced, stale
 from pyalluxio.fuse.read.cached_reads import CachedReads
 from pyalluxio.fuse.read.holds import Holder
-from pyalluxio.fuse.read.page_cache import PageCache
 from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.rules import drafts, logs, versions
 from pyalluxio.fuse.rules.drafts import AtClose, Write
