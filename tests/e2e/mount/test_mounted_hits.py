@@ -94,22 +94,26 @@ def read_small(mount: Mounted, names: Iterable[str] = SMALL, *, keeps_pages: boo
             assert file.read() == SMALL[name]
 
 
+def forget_names(host: Host, mount: Mounted) -> None:
+    host.run(f"mount --internal-only --options-mode ignore -o remount,nosuid,nodev {mount.folder}")
+
+
 def drop_pages(descriptor: int) -> None:
     os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def test_a_small_file_takes_one_round_trip_besides_its_lookup(host: Host, mount: Mounted) -> None:
+def test_a_small_file_takes_one_round_trip_with_its_lookup(host: Host, mount: Mounted) -> None:
     """As in a long epoch, the kernel has forgotten all names, also those of the folders."""
 
     def epoch() -> None:
-        host.run(f"mount --internal-only --options-mode ignore -o remount,nosuid,nodev {mount.folder}")
+        forget_names(host, mount)
         counts(mount)  # without the work of that command
         read_small(mount, keeps_pages=False)
 
     used = once_leased(mount, epoch)
     assert used["LOOKUP"] > used["OPEN"] == used["READ"] == COUNT and not used["FLUSH"]
     assert used["replies"] - used["LOOKUP"] < 4.2 * COUNT  # OPEN, IOCTL, READ, RELEASE
-    assert used["workers"] <= used["LOOKUP"] + used["GETATTR"] + COUNT + 1
+    assert used["workers"] <= used["LOOKUP"] + used["GETATTR"] + COUNT / 2  # the first opens have to earn that
     assert used["tasks"] < COUNT / 10
     assert used["Python calls"] < 400 * COUNT
 
@@ -179,6 +183,28 @@ def test_the_next_open_sees_a_change_by_another_client(
     file = mount.here / name / "f"
     once_leased(mount, file.read_bytes)
     change(fs, f"/{name}")
+    assert content_or_error(file) == expected
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        (lambda fs, path: fs.write_bytes(path, b"new", overwrite=True), b"new"),
+        (lambda fs, path: fs.set_attribute(path, mode=0o600), PermissionError),
+    ],
+    ids=["replaced", "closed"],
+)
+def test_the_answer_for_a_stat_serves_no_later_open(
+    host: Host, mount: Mounted, fs: FileSystem, change: Callable[[FileSystem, str], object], expected: object
+) -> None:
+    """After many opens, the mount takes that lookup for the beginning of a further one."""
+    fs.write_bytes("/set/guessed", b"old", mode=0o644, overwrite=True)
+    file = mount.here / "set/guessed"
+    once_leased(mount, file.read_bytes)
+    forget_names(host, mount)
+    read_small(mount, keeps_pages=False)
+    file.stat()
+    change(fs, "/set/guessed")
     assert content_or_error(file) == expected
 
 

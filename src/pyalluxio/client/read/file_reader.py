@@ -200,11 +200,17 @@ class AsyncFileReader:
             raise InvalidArgument(f"Cannot read {count} bytes at {offset}: both must be 0 or more.")
         return await self._begin(lambda: self._pread(offset, count), partial(self._fits_range, offset, count))
 
-    async def pread_in_run(self, offset: int, count: int) -> bytes | memoryview:
-        """As `pread`, for a caller that cuts long reads into many: neighbouring ones share streams and read-ahead."""
+    async def pread_in_run(self, offset: int, count: int, buffer: memoryview | None = None) -> bytes | memoryview:
+        """As `pread`, for a caller that cuts long reads into many: neighbouring ones share streams and read-ahead.
+
+        buffer  of at least `count` bytes; the result is then its start
+        """
         if offset < 0 or count < 0:
             raise InvalidArgument(f"Cannot read {count} bytes at {offset}: both must be 0 or more.")
-        return await self._begin(lambda: self._pread(offset, count, True), partial(self._fits_range, offset, count))
+        fits = partial(self._fits_range, offset, count)
+        if buffer is None:
+            return await self._begin(lambda: self._pread(offset, count, True), fits)
+        return buffer[: await self._begin(lambda: self._pread_into(offset, buffer[:count], True), fits)]
 
     async def pread_into(self, offset: int, buffer: Any) -> int:
         """Fill `buffer`, such as a numpy array, from `offset`; return the number of bytes. Otherwise as `pread`."""

@@ -67,7 +67,7 @@ class KernelCache:
         known_s = now_s if node.is_dirty else node.known_s
         if not node.attributes.is_complete or node.attributes.is_volatile or known_s <= tree.outdated_s:
             return 0.0
-        if node.former is not None and node.former.is_in_use(now_s):
+        if (node.former is not None and node.former.is_in_use(now_s)) or tree.early_opens.withholds_name(node):
             return 0.0
         until_s = known_s + tree.options.entry_timeout
         if until_s > now_s:

@@ -24,11 +24,11 @@ class PageCache:
         self.held_bytes = 0
         self._is_read_whole = {False: True, True: False}  # by whether the file was read before
 
-    def bytes_to_bring(self, node: Node) -> int:
-        """Return the length of the content that an open should request; 0 for none."""
-        size_bytes = node.attributes.size_bytes
+    def bytes_to_bring(self, node: Node | None) -> int:
+        """Return the length of the content that an open should request, also for an unknown file; 0 for none."""
+        size_bytes = DATA_BYTES_MAX if node is None else node.attributes.size_bytes
         fits = size_bytes <= DATA_BYTES_MAX and self.held_bytes < HELD_BYTES_MAX
-        return size_bytes if fits and self._is_read_whole[node.read_bytes > 0] else 0
+        return size_bytes if fits and self._is_read_whole[node is not None and node.read_bytes > 0] else 0
 
     def note_close(self, node: Node, bytes_before: int, open_s: float) -> int:
         """Return how many bytes the page cache has probably served to a reader that was open for so long.

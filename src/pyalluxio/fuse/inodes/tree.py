@@ -26,11 +26,14 @@ from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.fuse.inodes import owners
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.copies import Copies
+from pyalluxio.fuse.inodes.early_opens import EarlyOpens
 from pyalluxio.fuse.inodes.links import Links, is_unclear
 from pyalluxio.fuse.inodes.local_users import ACTING, ClusterUser
 from pyalluxio.fuse.inodes.lookups_ahead import LookupsAhead, Run
+from pyalluxio.fuse.inodes.missing_names import KERNEL_LAG_S
 from pyalluxio.fuse.inodes.nodes import Node, Nodes
 from pyalluxio.fuse.inodes.openers import Openers
+from pyalluxio.fuse.inodes.page_cache import PageCache
 from pyalluxio.fuse.inodes.path_gate import PathGate
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
@@ -38,7 +41,7 @@ from pyalluxio.fuse.kernel.refusals import Refused, stale
 from pyalluxio.fuse.rules.logs import Mark
 from pyalluxio.fuse.rules.versions import NO_FILE_ID
 from pyalluxio.shielding import shield
-from pyalluxio.wire.blocks.read_frames import FETCHES, FOLDERS, ONLY_WHOLE, OPENS, WITH_STATUS
+from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, FETCHES, FOLDERS, ONLY_WHOLE, OPENS, WITH_STATUS
 
 # A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
 # files count as the beginning of a read, and one request to the bucket fetches both their status and their content.
@@ -72,6 +75,10 @@ class Tree:
         self._statuses = StatusCache(options.open_timeout)
         self._permissions_changed_s = -math.inf  # of a directory, through this mount
         self._ahead = LookupsAhead(min(options.attr_timeout, options.entry_timeout))
+        self.page_cache = PageCache()
+        self.early_opens = EarlyOpens()
+        # Longer timeouts are chosen to save the lookups of later epochs.
+        self._opens_early = not options.open_timeout and options.entry_timeout <= MountOptions().entry_timeout
         self.gate = PathGate()
         self.openers = Openers()
         self.links = Links(lambda: self.fs, root.path)
@@ -108,9 +115,11 @@ class Tree:
         """The client of that user."""
         return (ACTING.get() or self.own).fs
 
-    def note_open(self, status: FileInfo) -> None:
+    def note_open(self, opened: FileInfo | Hit) -> None:
         """Note that a program has opened a file for reading."""
-        if is_cold(status):
+        if self._opens_early and opened.length <= DATA_BYTES_MAX:
+            self.early_opens.earn()
+        if opened.is_fetched if isinstance(opened, Hit) else is_cold(opened):
             self._expected_reads = EXPECTED_READS
 
     def note_link(self, node: Node, source: Node) -> None:
@@ -138,6 +147,8 @@ class Tree:
     async def look_up(self, parent: Node, name: str, *, confirm_absence: bool = False) -> Node | None:
         """Return the node that a name has now, after asking for it or for a page of its directory."""
         asked_s, known = monotonic(), parent.children.get(name)
+        if known is not None:
+            self.early_opens.discard(known)
         # The kernel asks for a name that has not expired only if it needs a fresh answer.
         is_forced = confirm_absence or (known is not None and asked_s - known.known_s < self.options.entry_timeout / 2)
         run = None if is_forced else self._ahead.follow(parent, name)
@@ -147,15 +158,7 @@ class Tree:
             return self._learn(parent, name, *listed)
         # Each creation begins with the lookup of a missing name, which no worker can answer.
         is_new = confirm_absence or (known is None and asked_s - parent.changed_s < CHANGING_S)
-        flags = self._flags_for(known, asked_s) | (FETCHES if self._expected_reads and not (known or run) else 0)
-        if not is_new and (hit := await self.fs.context.hits.look_up(path, flags)):
-            if hit.is_fetched and not is_unclear(hit.status):
-                self._expected_reads = max(0, self._expected_reads - 1)
-                return self._learn(parent, name, hit.status, asked_s)
-            attributes = await self._attributes_in(hit, parent.children.get(name))
-            node = self.nodes.learn(parent, name, attributes, asked_s)
-            assert node is not None
-            self._note_hit(node, hit, asked_s)
+        if not is_new and (node := await self._look_up_at_worker(parent, name, path, is_in_run=run is not None)):
             return node
         status = await self.status(path, confirm_absence=confirm_absence, will_read=self._expected_reads > 0)
         if status is not None and is_cold(status):
@@ -163,6 +166,39 @@ class Tree:
         if run is not None and listed is None and status is not None and not status.is_volatile:
             await self._read_ahead(run, parent, name)
         return self._learn(parent, name, status, asked_s)
+
+    async def _look_up_at_worker(self, parent: Node, name: str, path: str, *, is_in_run: bool) -> Node | None:
+        """Return the node of a name, and open its file if the kernel will probably ask for that next."""
+        asked_s, known, fs = monotonic(), parent.children.get(name), self.fs
+        flags, length = self._flags_for(known, asked_s), 0
+        opens = self._may_open_early(known, asked_s) and not fs.prefetcher.is_wanted(path) and self.early_opens.guess()
+        if opens:
+            flags, length = flags | _OPENING, self.page_cache.bytes_to_bring(known)
+        if self._expected_reads and not is_in_run and (opens or known is None):
+            flags |= FETCHES
+        node = None
+        if (hit := await fs.context.hits.look_up(path, flags, 0, length)) is not None:
+            node = self.nodes.learn(parent, name, await self._attributes_in(hit, parent.children.get(name)), asked_s)
+            assert node is not None
+            if hit.is_fetched:
+                self._expected_reads = max(0, self._expected_reads - 1)
+            else:
+                self._note_hit(node, hit, asked_s)
+            if opens and node.attributes.kind == stat.S_IFREG:
+                is_name_lent = node.cached_name is not None and node.cached_name[1] + KERNEL_LAG_S > asked_s
+                if node.known_s == asked_s and not is_name_lent:
+                    self.early_opens.keep(node, hit, self.acting.name, monotonic())
+                return node
+        if opens:
+            self.early_opens.withdraw()
+        return node
+
+    def _may_open_early(self, known: Node | None, now_s: float) -> bool:
+        """Return whether a name may be that of a small file. One in constant use is better lent, to save lookups."""
+        if known is None:
+            return True
+        is_small_file = known.attributes.kind == stat.S_IFREG and known.attributes.size_bytes <= DATA_BYTES_MAX
+        return is_small_file and now_s > known.known_s + self.options.entry_timeout + KERNEL_LAG_S
 
     def _learn(self, parent: Node, name: str, status: FileInfo | None, asked_s: float) -> Node | None:
         node = self.nodes.learn(parent, name, status and Attributes.of(status), asked_s)
@@ -219,15 +255,26 @@ class Tree:
         if node.attributes.kind == stat.S_IFDIR:
             self._permissions_changed_s = monotonic()
 
-    async def open_at_worker(self, node: Node, content_bytes: int) -> Hit | None:
-        """Return a worker's permission to read a file, with the content if it is that short; None: open a reader.
+    async def open_at_worker(self, node: Node) -> Hit | None:
+        """Return a worker's permission to read a file, with the content of a small one; None: open a reader.
 
         Raises ESTALE if the path has another file now.
         """
-        fs, path, asked_s = self.fs, self.nodes.path(node), monotonic()
+        fs, path = self.fs, self.nodes.path(node)
+        hit = self.early_opens.take(node, self.acting.name, monotonic()) or await self._ask_to_open(node, path)
+        if hit is not None:
+            self.note_open(hit)
+            if hit.data:  # so it needs no reader, which would report these
+                fs.prefetcher.opening(path, read_type := fs.context.defaults_at(path).read_type)
+                if hit.is_fetched:
+                    fs.prefetcher.looked_up(read_type)
+        return hit
+
+    async def _ask_to_open(self, node: Node, path: str) -> Hit | None:
+        fs, asked_s = self.fs, monotonic()
         if not (node.leased or node.was_read) or fs.prefetcher.is_wanted(path):
             return None  # it is probably not cached, or a worker waits with it
-        if (hit := await fs.context.hits.look_up(path, _OPENING, 0, content_bytes)) is None:
+        if (hit := await fs.context.hits.look_up(path, _OPENING, 0, self.page_cache.bytes_to_bring(node))) is None:
             return None
         if not self.nodes.update(node, await self._attributes_in(hit, node), asked_s):
             raise stale()

@@ -35,11 +35,10 @@ from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.inodes.local_users import ClusterUser, acting_as
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.openers import CALLER, Opener
-from pyalluxio.fuse.inodes.page_cache import PageCache
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.connection import SENT
-from pyalluxio.fuse.kernel.protocol import Request
+from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Request
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, replaced, stale
 from pyalluxio.fuse.read.cached_reads import CachedReads
 from pyalluxio.fuse.read.holds import Holder
@@ -92,7 +91,7 @@ class Files:
         self._writes: dict[int, Write] = {}  # the running ones, by the id of their request
         self._restarted: dict[tuple[int, Node | None, str], float] = {}  # by thread, directory and name
         self._holder = Holder(self._read_from_cluster)
-        self._page_cache = PageCache()
+        self._page_cache = tree.page_cache
         self._readers: dict[int, tuple[float, int]] = {}  # by handle: when it was opened, and its node's `read_bytes`
         self.cached_reads = CachedReads()
         self.lockers: set[int] = set()  # the handles that have asked for a lock
@@ -117,11 +116,7 @@ class Files:
             elif not node.attributes.is_complete and await self._is_incomplete(node):
                 await tree.fs.check_access(tree.nodes.path(node), "r--")
             else:
-                file = (
-                    tree.status_to_open(node)
-                    or await tree.open_at_worker(node, self._page_cache.bytes_to_bring(node))
-                    or await self._open_reader(node)
-                )
+                file = tree.status_to_open(node) or await tree.open_at_worker(node) or await self._open_reader(node)
             draft = self._join_draft(node) if writes else None
             reading = Reading(tree, node, file, follows=draft is None)
             await reading.confirm_version()
@@ -322,6 +317,9 @@ class Files:
                 return b""
             draft = self._drafts.get(node)
             try:
+                if draft is None and count <= TRANSFER_BYTES_MAX:
+                    await self.cached_reads.answer_miss(request.id, partial(handle.reading.read, offset, count))
+                    return SENT
                 data = None if draft is None else await draft.read(offset, count)
                 return await handle.reading.read(offset, count) if data is None else data
             except (AlluxioError, OSError) as error:
@@ -503,7 +501,7 @@ class Files:
         if handle is None or not handle.reading.is_unused or handle.node in self._drafts:
             return False
         node = self._remove(handle_id).node
-        if (path := self._tree.nodes.find_path(node)) is not None:
+        if not handle.reading.content and (path := self._tree.nodes.find_path(node)) is not None:
             handle.user.fs.prefetcher.order.add_open(path)  # no reader has, and the next files may not be cached
         node.handles -= 1
         self._tree.nodes.forget(node.id, 0)
@@ -625,25 +623,32 @@ class Files:
                 log.error("The changes of %s are discarded: it is still open while the mount ends.", path)
             await draft.close()
 
-    async def _open_reader(self, node: Node) -> AsyncFileReader:
+    async def _open_reader(self, node: Node) -> AsyncFileReader | Hit:
+        """Open a file that may not be cached. One whose content comes with that needs no reader."""
         nodes, asked_s = self._tree.nodes, monotonic()
         self._tree.drop_status(node)  # after a refusal, no earlier answer counts
         try:
-            file = await self._tree.fs.open_file(nodes.path(node))
+            file: AsyncFileReader | Hit = await self._tree.fs._open(nodes.path(node), None, takes_hit=True)
         except FileIncomplete as error:
             raise Refused(errno.EBUSY, str(error)) from error
         except (NotFound, IsDirectory, NotDirectory):
             nodes.update(node, None, asked_s)
             raise stale() from None
-        self._tree.note_open(file.version)
+        fs, status = self._tree.fs, file.status if isinstance(file, Hit) else file.version
+        self._tree.note_open(file if isinstance(file, Hit) else status)
         try:
-            if not nodes.update(node, Attributes.of(file.version), asked_s):
+            if not nodes.update(node, Attributes.of(status), asked_s):
                 raise stale()
-            await self._tree.fs.require_readable(file.version, self._tree.acting.name)
+            # A master that grants leases also checks each open, unlike official ones and those before 0.3.
+            if status.is_direct or not any(worker.holds_leases for worker in fs.context.workers_known):
+                await fs.require_readable(status, self._tree.acting.name)
         except BaseException:
-            await file.close()
+            if not isinstance(file, Hit):
+                await file.close()
             raise
-        self._tree.keep_status(node, file.version, asked_s)
+        if isinstance(file, Hit) and status.file_id != node.attributes.file_id:
+            file.data = None  # the node has changed meanwhile
+        self._tree.keep_status(node, status, asked_s)
         if node.known_s == asked_s and node.parent is not None:
             node.opened_s = node.parent.opened_s = asked_s
         return file

@@ -47,11 +47,7 @@ class CachedReads:
 
     async def answer(self, request_id: int, fill: _Fill, offset: int, count: int) -> bool:
         """Send a range within a file as the reply to a request, from any thread; return False if it is not a hit."""
-        try:
-            buffer = self._buffers.pop()
-        except IndexError:  # the kernel copies page by page, so a buffer that begins with a page halves its steps
-            buffer = memoryview(mmap.mmap(-1, TRANSFER_BYTES_MAX, mmap.MAP_PRIVATE))
-        done = 0
+        buffer, done = self._take_buffer(), 0
         try:
             while done < count and (filled := await fill(offset + done, buffer[done:count])):
                 done += filled
@@ -61,6 +57,19 @@ class CachedReads:
             self.send(request_id, buffer[:count])
         self._buffers.append(buffer)  # not after an error: a read of a disk may still fill it
         return done == count
+
+    async def answer_miss(self, request_id: int, read: Callable[[memoryview], Awaitable[bytes | memoryview]]) -> None:
+        """Send the result of a read as the reply to a request. It gets a buffer, and may return a part of that."""
+        buffer = self._take_buffer()
+        self.send(request_id, data := memoryview(await read(buffer)))
+        if data.obj is buffer.obj:  # otherwise a failed attempt may still fill it
+            self._buffers.append(buffer)
+
+    def _take_buffer(self) -> memoryview:
+        try:
+            return self._buffers.pop()
+        except IndexError:  # the kernel copies page by page, so a buffer that begins with a page halves its steps
+            return memoryview(mmap.mmap(-1, TRANSFER_BYTES_MAX, mmap.MAP_PRIVATE))
 
     async def in_thread(self, work: _Work) -> bool:
         """Return the result of an `answer`, which begins in another thread if one is free."""

@@ -145,11 +145,11 @@ class Reading:
             file.note_read(offset, count)
         return is_sent
 
-    async def read(self, offset: int, count: int) -> bytes | memoryview:
-        """Return `count` bytes, fewer only at the end of the file."""
+    async def read(self, offset: int, count: int, buffer: memoryview | None = None) -> bytes | memoryview:
+        """Return `count` bytes, fewer only at the end of the file. They may be in `buffer`."""
         start, node = self._start, self._node
         if start is None or offset >= START_BYTES or (start.done() and start.exception()):
-            return await self._read_anywhere(offset, count)
+            return await self._read_anywhere(offset, count, buffer)
         end = min(offset + count, node.attributes.size_bytes)
         first = await shield(start)
         if end >= len(first):
@@ -160,13 +160,14 @@ class Reading:
             return await self._read_anywhere(offset, count)
         return first[offset:end] if is_within else b"".join((first[offset:], rest))
 
-    async def _read_anywhere(self, offset: int, count: int) -> bytes | memoryview:
+    async def _read_anywhere(self, offset: int, count: int, buffer: memoryview | None = None) -> bytes | memoryview:
         finds_left = FINDS_MAX if self._follows else 0
         while True:
             file_id, find_count = self._node.attributes.file_id, self._find_count
             try:
-                return await self._read(offset, count)
+                return await self._read(offset, count, buffer)
             except AlluxioError as error:
+                buffer = None  # a read of a disk may still fill it
                 self._tree.drop_status(self._node)
                 if self._node.attributes.file_id != file_id:
                     continue  # this mount has stored a new version meanwhile
@@ -190,13 +191,13 @@ class Reading:
                 self._tree.drop_status(self._node)
             await file.close()
 
-    async def _read(self, offset: int, count: int) -> bytes | memoryview:
+    async def _read(self, offset: int, count: int, buffer: memoryview | None) -> bytes | memoryview:
         count = max(0, min(count, self._node.attributes.size_bytes - offset))
         async with self._lock:
             file = await self._opened()
         status = file.version
         try:
-            data = await file.pread_in_run(offset, count)
+            data = await file.pread_in_run(offset, count, buffer)
         except InvalidArgument:
             if file is self._file:
                 raise
