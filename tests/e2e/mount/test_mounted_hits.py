@@ -118,6 +118,16 @@ def test_a_small_file_takes_one_round_trip_with_its_lookup(host: Host, mount: Mo
     assert used["Python calls"] < 400 * COUNT
 
 
+def test_the_open_of_an_uncached_file_is_its_only_check(mount: Mounted, fs: FileSystem) -> None:
+    """The mode alone does not show that this user may read the first file, which used to cost a further call."""
+    fs.write_bytes("/stored/open", b"open", mode=0o604, write_type="THROUGH", recursive=True)
+    fs.write_bytes("/stored/closed", b"closed", mode=0o600, write_type="THROUGH")
+    counts(mount)
+    assert content_or_error(mount.here / "stored/open") == b"open"
+    assert content_or_error(mount.here / "stored/closed") is PermissionError
+    assert not counts(mount)["CheckAccess"]
+
+
 def test_opens_that_the_page_cache_serves_count_as_hits(mount: Mounted, cluster: Cluster) -> None:
     def page(name: str) -> str:
         port = cluster.master.properties["alluxio.master.web.port"]

@@ -26,6 +26,7 @@ from pyalluxio.wire.links.read_link import ReadLink
 COUNTS = "system.counts"
 _COUNTED = {
     MasterClient._acquire.__code__: "masters",
+    MasterClient.check_access.__code__: "CheckAccess",
     ReadLink.ask.__code__: "workers",
     Connection.write_reply.__code__: "replies",
     Stream.write.__code__: "steps of gRPC",
