@@ -40,6 +40,7 @@ from pyalluxio.wire.blocks.read_frames import (
     HAS_REPLICAS,
     IS_FETCHED,
     KEEPS_ACCESS_TIME,
+    MOVES,
     NO_CACHE,
     ONLY_WHOLE,
     PATH,
@@ -231,6 +232,8 @@ class Hits:
             silent.hit_count += 1
             if link.marks & ASKS_STORAGE:
                 link.timeout_s, link.when_late = STORAGE_WAIT_S + TIMEOUT_S, partial(self._watch_cold, path, address)
+                if link.marks & MOVES:
+                    link.idle = None
                 link.late_s, began_s = STORAGE_AFTER_S, self._context.clock()
                 is_hit = await link.next_frame()
                 if (waited_s := self._context.clock() - began_s) < STORAGE_AFTER_S:

@@ -342,7 +342,7 @@ async def test_the_budget_limits_what_waits(site: Site) -> None:
     async with await AsyncFileSystem.connect(properties=properties) as fs:
         await fs.load_metadata(f"{site.top}/small", recursive=True)
         await fs.prefetch(order(), read_type="NO_CACHE")
-        await until(lambda: site.calls["GetStatus"] == FILES and site.fetches >= 5)
+        await until(lambda: len(fs.prefetcher._over_budget) == FILES - 5 and site.fetches >= 5)
         await fs.get_status(site.top)
         assert site.fetches == 5
         for path in paths:

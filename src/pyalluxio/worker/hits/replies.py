@@ -49,6 +49,7 @@ LINGER_S: Final = 0.01
 
 _MISS: Final = frames.refusal(frames.MISS)
 _ASKS_STORAGE: Final = frames.head(frames.ASKS_STORAGE)
+_ASKS_AND_MOVES: Final = frames.head(frames.ASKS_STORAGE | frames.MOVES)
 _EMPTY: Final = frames.head(LAST)
 
 # What the first frame for a path has besides its data: marks, status, length of the file, stamp.
@@ -58,6 +59,9 @@ _OF_BLOCK: Final[About] = (0, b"", 0, 0)
 
 class MainProcess(Keeper, Protocol):
     """What only the main process can do."""
+
+    def leaves_misses(self) -> bool:
+        """Return whether the caller is the main process itself, and others could answer its misses."""
 
     async def check(self, call: Call, subject: bytes, flags: int) -> None:
         """Have the bucket confirm the status of a PATH; the table has the result."""
@@ -303,7 +307,7 @@ class Replies:
 
     async def _answer_miss(self, link: ReadLink, stamp: int, path: bytes, wish: Wish) -> None:
         if (finding := self._misses.begin(link.call, path, wish)) is not None:
-            link.send(_ASKS_STORAGE)
+            link.send(_ASKS_AND_MOVES if self._main.leaves_misses() else _ASKS_STORAGE)
             await asyncio.wait((finding,), timeout=frames.STORAGE_WAIT_S)
         if finding is None or not finding.done() or (file := finding.result()) is None:
             link.send(_MISS)

@@ -90,6 +90,9 @@ class Borrower:
                 exchange.post(packed((source.sent_bytes,)))
                 exchange.close(cancels=False)
 
+    def leaves_misses(self) -> bool:
+        return False
+
     async def check(self, call: Call, subject: bytes, flags: int) -> None:
         await self._ask(messages.PATH, packed((subject, flags)), call)
 

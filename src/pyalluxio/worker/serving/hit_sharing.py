@@ -7,7 +7,8 @@
 The kernel gives a new connection to any process. If it is a link, a serving process sends its descriptor to the main
 process, which serves direct links itself, and hands out the others.
 
-Read links go to all processes in turn. One that is stuck, or stops, asks for no more, and is passed over.
+Read links go to all processes in turn. One that is stuck, or stops, asks for no more, and is passed over. A link
+that has a miss leaves the main process, which has to cache what all of them fetch.
 
 Call links carry writes, which would keep the main process from the work that only it can do. So they go to the serving
 processes in turn, and wait if none is ready. The main process serves them only as long as it is alone.
@@ -169,6 +170,9 @@ class SharedHits:
             await self._guard.check_read(request, call.identity)
         async with self._reads.opened(request) as source:
             yield source
+
+    def leaves_misses(self) -> bool:
+        return any(self._wanted_links.values())
 
     async def check(self, call: Call, subject: bytes, flags: int) -> None:
         if isinstance(file := self._leases.find(subject, call.identity, flags), Expired):
