@@ -484,6 +484,9 @@ class DiskFull(ResourceExhausted):
     pass
 
 
+# Answers of an under storage that are the same for every worker, library and attempt.
+FINAL_IN_STORAGE = (ObjectArchived, StorageRefused, UfsAccessDenied, UfsRefused)
+
 BY_STATUS: dict[Status, type[AlluxioError]] = {
     Status.CANCELLED: Cancelled,
     Status.UNKNOWN: Unknown,

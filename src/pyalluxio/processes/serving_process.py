@@ -24,13 +24,16 @@ import uvloop
 from pyalluxio import __version__
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.processes.worker import worker_port
 from pyalluxio.ufs.objects import upload_buffer
+from pyalluxio.ufs.registry import load_libraries
 from pyalluxio.wire.server import own_user
 from pyalluxio.wire.server.options import group_mapping
+from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.hits.misses import Misses
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.masters.master_link import MasterLink
@@ -39,6 +42,7 @@ from pyalluxio.worker.serving.hit_sharing import BorrowedHits
 from pyalluxio.worker.serving.link import Link
 from pyalluxio.worker.serving.logins import LinkedLogins
 from pyalluxio.worker.serving.mounts import BorrowedMounts
+from pyalluxio.worker.serving.ranges import HostedRanges
 from pyalluxio.worker.serving.transfers import HostedTransfers
 from pyalluxio.worker.serving.upkeep import Reporter
 
@@ -120,6 +124,7 @@ async def _serve(link: Link, reporter: Reporter) -> None:
 
     parts = [asyncio.create_task(part) for part in (reporter.run(borrower.disks), give_back_when_quiet(), stop.wait())]
     parts.append(asyncio.create_task(transfers.run(borrower.open_lent)))
+    parts.append(asyncio.create_task(_fetch_ranges(link, mounts, borrower, conf)))
     if (read_port := server.serve_reads(replies.answer)) is not None:
         parts.append(asyncio.create_task(hits.take_links(read_port)))
     for ended in (await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED))[0]:
@@ -128,6 +133,12 @@ async def _serve(link: Link, reporter: Reporter) -> None:
         await server.stop(worker_port.STOP_GRACE_S)
     await transfers.close()
     reporter.report()
+
+
+async def _fetch_ranges(link: Link, mounts: BorrowedMounts, borrower: Borrower, conf: Configuration) -> None:
+    """Fetch for the main process, which does that itself until the libraries are loaded here."""
+    await in_own_thread(load_libraries, conf.text("alluxio.master.mount.table.root.ufs"))
+    await HostedRanges(link, mounts, borrower.lent_file).run()
 
 
 if __name__ == "__main__":

@@ -38,6 +38,7 @@ from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.logins import LinkedLogins
 from pyalluxio.worker.serving.mounts import BorrowedMounts
+from pyalluxio.worker.serving.ranges import HostedRanges, RangeHosts
 from pyalluxio.worker.serving.transfers import HostedTransfers, TransferHosts
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
 from pyalluxio.worker.ufs.known_files import KnownFile, KnownFiles
@@ -189,7 +190,8 @@ async def running_worker(
 
     mounts = UfsMounts(mount_info)
     files = NamesOfOneFile(store)
-    ufs_blocks = UfsBlocks(mounts, KnownFiles(files))
+    ranges = RangeHosts()
+    ufs_blocks = UfsBlocks(mounts, KnownFiles(files), open_hosted=ranges.open)
     reads = ReadStreams(blocks, ufs_blocks, commit, metrics)
     caching = CacheRequests(
         reads.fetches,
@@ -224,7 +226,9 @@ async def running_worker(
     hits = SharedHits(blocks, reads, metrics, leases, guard, Renewals(leases, None), mounts)
     replies, counting = hits.replies, asyncio.create_task(hits.counter.run())
     if is_lent:
-        lender = Lender(handlers, reads, service.writes, mistakes.append, guard=guard, hits=hits, hosts=hosts)
+        lender = Lender(
+            handlers, reads, service.writes, mistakes.append, guard=guard, hits=hits, hosts=hosts, ranges=ranges
+        )
         ends = socket.socketpair()
         links = [Link(ends[0], partial(lender.answer, no_upkeep)), Link(ends[1])]
         calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
@@ -232,6 +236,7 @@ async def running_worker(
         transfers = HostedTransfers(links[1], borrowed_mounts, ChannelOptions)
         await transfers.begin()
         borrower = Borrower(links[1], reads.chunk_bytes_max, transfers)
+        fetching = asyncio.create_task(HostedRanges(links[1], borrowed_mounts, borrower.lent_file).run(), name="ranges")
         transferring = asyncio.create_task(transfers.run(borrower.open_lent))
         replies = await BorrowedHits(links[1]).replies(
             leases, borrower, Misses(leases, None, mounts, borrower), borrower.disks
@@ -255,6 +260,7 @@ async def running_worker(
         if is_lent:
             await transfers.close()
             transferring.cancel()
+            fetching.cancel()
         for link in links:
             link.close()
             await link.until_answered(30)

@@ -23,6 +23,7 @@ from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.serving import upkeep
 from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.lending import Lender
+from pyalluxio.worker.serving.ranges import RangeHosts
 from pyalluxio.worker.serving.transfers import TransferHosts
 from tests.support.configuration import conf_of
 from tests.support.ports import free_port
@@ -44,7 +45,9 @@ def pool_of_one(hits: SharedHits | None = None) -> ServingPool:
     return ServingPool(
         1,
         settings,
-        Lender([], NO_STREAMS, NO_STREAMS, pytest.fail, hits=hits, hosts=TransferHosts(None, None)),
+        Lender(
+            [], NO_STREAMS, NO_STREAMS, pytest.fail, hits=hits, hosts=TransferHosts(None, None), ranges=RangeHosts()
+        ),
         CallTimes(),
         dict,
     )  # type: ignore[arg-type]

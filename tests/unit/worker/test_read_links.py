@@ -13,7 +13,7 @@ import tempfile
 import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack, closing
+from contextlib import AsyncExitStack, closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -32,11 +32,15 @@ from pyalluxio.wire.links import call_frames
 from pyalluxio.wire.server import direct_port, read_port
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.hits import hit_log, replies
 from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks
 from pyalluxio.worker.leases.table import Leased
 from pyalluxio.worker.serving.link import Link
+from pyalluxio.worker.serving.ranges import HostedRanges
+from pyalluxio.worker.ufs.range_copy import RangeCopy
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from tests.support.certificates import Authority
 from tests.support.configuration import conf_of
 from tests.support.waiting import until
@@ -166,6 +170,67 @@ async def test_a_miss_is_fetched_and_its_pages_are_hits(start: Start, is_lent: b
     assert await link.read(A, 0, len(DATA), **stored) == DATA
     assert A in site.worker.committed
     assert await link.read(A, 0, len(DATA), CACHED_ONLY, **stored) == DATA
+
+
+def files_of_uncached_ranges() -> list[Path]:
+    found = []
+    for descriptor in list(Path("/proc/self/fd").iterdir()):
+        with suppress(OSError):
+            found += [descriptor] if "uncached-range" in str(descriptor.readlink()) else []
+    return found
+
+
+@pytest.mark.parametrize(("is_lent", "is_admitted"), [(False, True), (True, True), (True, False)])
+async def test_a_large_miss_is_neither_read_back_nor_relayed(
+    start: Start, monkeypatch: pytest.MonkeyPatch, is_lent: bool, is_admitted: bool
+) -> None:
+    """Otherwise the main process limits how fast a worker fills its cache, whatever cores it has."""
+    site, copied, read_back, hosted = await start(is_lent), [], [], []
+    queue, response, serve = Link.queue, ReadFile.response, HostedRanges._serve
+    monkeypatch.setattr(Link, "queue", lambda *frame: copied.extend(map(len, frame[3:4])) or queue(*frame))
+    monkeypatch.setattr(ReadFile, "response", lambda *at, **how: read_back.append(at[2]) or response(*at, **how))
+    monkeypatch.setattr(HostedRanges, "_serve", lambda *order: hosted.append(order[3].length) or serve(*order))
+    monkeypatch.setattr(UfsBlocks, "is_bucket", lambda *_: asyncio.sleep(0, True))
+    monkeypatch.setattr(site.blocks.store, "admits", lambda *_: is_admitted)
+    assert await site.link.read(A, 7, len(LONG) - 7, **site.stored(LONG)) == LONG[7:]
+    assert sum(read_back) <= PIECE_BYTES and sum(copied) < len(LONG) // 100
+    assert (sum(hosted) >= len(LONG) - 7, A in site.worker.committed) == (is_lent, is_admitted)
+    assert not files_of_uncached_ranges()
+
+
+async def test_a_reader_that_leaves_frees_its_uncached_ranges(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+    site = await start()
+    monkeypatch.setattr(UfsBlocks, "is_bucket", lambda *_: asyncio.sleep(0, True))
+    monkeypatch.setattr(site.blocks.store, "admits", lambda *_: False)
+    site.link.ask(A, 0, 2 * len(LONG), **site.stored(2 * LONG))
+    await site.link.frame()
+    await until(files_of_uncached_ranges)
+    site.link.close()
+    await until(lambda: not (files_of_uncached_ranges() or site.worker.reads.fetches.budget.used_bytes))
+
+
+async def test_a_fetch_outlives_its_serving_process(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+    site, copy = await start(), RangeCopy.copy
+    (hosting,) = (task for task in asyncio.all_tasks() if task.get_name() == "ranges")
+
+    async def ending(self: RangeCopy, file: ReadFile, position: int, *rest: Any) -> Any:
+        if position and hosting.cancel():
+            await asyncio.Event().wait()
+        return await copy(self, file, position, *rest)
+
+    monkeypatch.setattr(RangeCopy, "copy", ending)
+    assert await site.link.read(A, 0, len(DATA), **site.stored(DATA)) == DATA
+    assert hosting.done() and A in site.worker.committed
+
+
+@everywhere
+async def test_a_damaged_page_within_a_miss_is_fetched_again(start: Start, is_lent: bool, on_disk: bool) -> None:
+    site = await start(is_lent, on_disk)
+    stored = site.stored(DATA)
+    await site.link.read(A, 0, 300_000, **stored)
+    flip(site.worker.folder / ".partial" / f"{A}.pages", 150_000)
+    assert not (await site.link.block(A, 0, 1_000_000, **stored)).is_intact
+    assert await site.link.read(A, 0, 1_000_000, CHECKED, **stored) == DATA[:1_000_000]
 
 
 async def test_a_path_gets_its_status_or_its_range(start: Start) -> None:

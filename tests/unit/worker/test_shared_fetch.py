@@ -15,14 +15,14 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from pyalluxio.errors import NotFound, OutOfRange
+from pyalluxio.errors import NotFound, ObjectArchived, OutOfRange
 from pyalluxio.wire.blocks import checksums
 from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk import open_pages, page_file
+from pyalluxio.worker.disk import page_file
 from pyalluxio.worker.disk.block_io import ReadFile, failed, write_all
-from pyalluxio.worker.ufs import budget, shared_fetch, stored_ranges
+from pyalluxio.worker.ufs import budget, range_copy, shared_fetch, stored_ranges, ufs_blocks
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader, UfsBlocks
 from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
@@ -82,15 +82,17 @@ class Bucket:
         assert not self.worker.committed and not self.worker.blocks.store.partial_count
 
 
-@pytest.fixture
-async def bucket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Bucket]:
+@pytest.fixture(params=[False, True], ids=["main process", "serving process"])
+async def bucket(
+    request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> AsyncIterator[Bucket]:
     opened = UfsBlocks.open
 
-    async def open_range(self: UfsBlocks, *where: Any, **_: Any) -> UfsBlockReader:
+    async def open_range(self: UfsBlocks, *where: Any, **how: Any) -> UfsBlockReader:
         made.requested.append(where[3])
         made.ranges.append((where[3], where[3] + where[4]))
         await made.answers.wait()
-        source = await opened(self, *where)
+        source = await opened(self, *where, **how)
         if where[3] >= made.replaced_from:
             source.version = (len(CONTENT), "newer")
         return source
@@ -101,9 +103,13 @@ async def bucket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
     monkeypatch.setattr("pyalluxio.worker.ufs.fetches.SMALL_BLOCK_BYTES_MAX", 10)
     monkeypatch.setattr(checksums, "SPAN_BYTES", 50)
     monkeypatch.setattr(checksums, "PIECE_BYTES", 10)
-    monkeypatch.setattr(shared_fetch, "PIECE_BYTES_MAX", 30)
+    monkeypatch.setattr(range_copy, "PIECE_BYTES_MAX", 30)
+    monkeypatch.setattr(shared_fetch, "FIRST_STEP_BYTES", 50)
+    monkeypatch.setattr(shared_fetch, "CACHED_BYTES_MAX", 10)
+    for module in (ufs_blocks, stored_ranges):
+        monkeypatch.setattr(module, "HOSTED_BYTES_MIN", 20)
     monkeypatch.setattr(shared_fetch, "BORROWED_MAX", 3)
-    async with running_worker(tmp_path) as worker:
+    async with running_worker(tmp_path, is_lent=request.param) as worker:
         (worker.ufs / "file").write_bytes(CONTENT)
         made = Bucket(worker)
         yield made
@@ -151,13 +157,46 @@ async def test_a_missing_object_is_reported(bucket: Bucket) -> None:
     await bucket.until_nothing_is_left()
 
 
+async def test_a_final_refusal_of_a_later_range_is_not_repeated(
+    bucket: Bucket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    opened, refused = UfsBlocks.open, []
+
+    async def until_archived(self: UfsBlocks, *where: Any, **how: Any) -> UfsBlockReader:
+        if where[3] == 1000:
+            refused.append(where)
+            raise ObjectArchived("It cannot be read or copied: restore it.")
+        return await opened(self, *where, **how)
+
+    monkeypatch.setattr(UfsBlocks, "open", until_archived)
+    bucket.answers.set()
+    with pytest.raises(ObjectArchived):
+        await bucket.read()
+    assert len(refused) == 1
+
+
+async def test_a_disk_that_is_full_once_loses_no_byte(bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
+    full_at = {130, 660}
+
+    def full_once(descriptor: int, data: bytes, position: int) -> None:
+        if reached := full_at.intersection(range(position, position + len(data))):
+            full_at.difference_update(reached)
+            raise OSError(errno.ENOSPC, "No space left on device")
+        write_all(descriptor, data, position)
+
+    monkeypatch.setattr(range_copy, "write_all", full_once)
+    monkeypatch.setattr(shared_fetch, "STEP_S", 0)  # as with a slow bucket, steps end within pieces
+    assert len(await bucket.fetched_for(0, len(CONTENT))) == 11
+    assert not full_at and (bucket.worker.folder / str(BLOCK)).read_bytes() == CONTENT
+
+
 async def test_a_full_disk_costs_only_the_copy(bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
     def until_full(descriptor: int, data: bytes, position: int) -> None:
         if position >= 630:
             raise OSError(errno.ENOSPC, "No space left on device")
         write_all(descriptor, data, position)
 
-    monkeypatch.setattr(open_pages, "write_all", until_full)
+    monkeypatch.setattr(range_copy, "write_all", until_full)
     bucket.answers.set()
     assert await bucket.read() == CONTENT
     await bucket.until_nothing_is_left()
@@ -165,17 +204,18 @@ async def test_a_full_disk_costs_only_the_copy(bucket: Bucket, monkeypatch: pyte
 
 async def test_an_unreadable_copy_is_bypassed(bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
     """The disk fails in the middle of a block; the rest comes from the bucket, from the same position."""
-    response = ReadFile.response
+    response, broken_at = ReadFile.response, []
 
     async def until_broken(self: ReadFile, offset: int, length: int, *, is_summed: bool) -> bytes:
-        if offset >= 640:
+        if offset >= 640 and self.path == str(bucket.page_file):
+            broken_at.append(offset)
             raise failed(OSError(errno.EIO, "Input/output error"), self.path)
         return await response(self, offset, length, is_summed=is_summed)
 
     monkeypatch.setattr(ReadFile, "response", until_broken)
     bucket.answers.set()
     assert await bucket.read() == CONTENT
-    assert 640 in bucket.requested
+    assert bucket.requested.count(broken_at[0]) == (1 if broken_at[0] % 100 else 2)
 
 
 async def test_only_the_pages_that_are_read_are_fetched_until_the_block_is_whole(bucket: Bucket) -> None:
@@ -304,7 +344,7 @@ async def test_pages_survive_a_kill_at_any_write(bucket: Bucket, monkeypatch: py
             states.append(bucket.page_file.read_bytes())
 
     with monkeypatch.context() as patch:
-        patch.setattr(open_pages, "write_all", in_halves)
+        patch.setattr(range_copy, "write_all", in_halves)
         patch.setattr(page_file, "write_all", in_halves)
         await bucket.fetched_for(100, 200)
     held = []

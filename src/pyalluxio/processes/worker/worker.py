@@ -95,6 +95,7 @@ from pyalluxio.worker.rpc.short_circuit import ShortCircuit
 from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.lending import Lender
+from pyalluxio.worker.serving.ranges import RangeHosts
 from pyalluxio.worker.serving.transfers import TransferHosts
 from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
@@ -232,8 +233,9 @@ async def _serve(conf: Configuration) -> None:
         uploader = Uploader(blocks, mounts, metrics, channel_options(conf, streaming=True), hosts.anywhere)
         timeout_s = _timeout_s(conf, PERSIST_TIMEOUT_S)
         persister = Persister(link, lambda: reporting.worker_id, uploader, peers.holders, metrics, timeout_s=timeout_s)
+        ranges = RangeHosts()
         service, cache_requests = _service(
-            conf, link, uploader, persister.early.follow, reporting, metrics, address, peers, spares, attributes
+            conf, link, uploader, persister.early.follow, reporting, metrics, address, peers, spares, attributes, ranges
         )
         on_exit.push_async_callback(service.writes.head_starts.close)
         on_exit.push_async_callback(service.reads.fetches.close)
@@ -305,6 +307,7 @@ async def _serve(conf: Configuration) -> None:
             server.shares,
             hits,
             hosts,
+            ranges,
         )
         pool = ServingPool(process_count - 1, settings._replace(leases=renewals.shared), lender, times, blocks.given_up)
         # Once the last stream has ended: until then writers commit their blocks.
@@ -449,12 +452,13 @@ def _service(
     peers: Peers,
     spares: SpareReplicas,
     attributes: FetchedAttributes,
+    ranges: RangeHosts,
 ) -> tuple[BlockWorkerService, CacheRequests]:
     async def report_changes() -> None:
         await asyncio.gather(attributes.report(), reporting.report_changes())
 
     blocks, mounts = uploader.blocks, uploader.mounts
-    ufs_blocks = UfsBlocks(mounts, KnownFiles(link), attributes)
+    ufs_blocks = UfsBlocks(mounts, KnownFiles(link), attributes, ranges.open)
     blocks.mend = Mender(
         blocks,
         ufs_blocks,

@@ -259,8 +259,12 @@ class Checksums:
         count = SPAN_BYTES // PIECE_BYTES
         return self._values[span * count : (span + 1) * count].tobytes().ljust(span_record_bytes(), b"\0")
 
+    def spans_record(self, begin: int, end: int) -> bytes:
+        """Return the checksums of a range, from the start of its first span on."""
+        return self._values[(begin - begin % SPAN_BYTES) // PIECE_BYTES : _piece_count(end)].tobytes()
+
     def set_span(self, span: int, record: bytes) -> None:
-        """Take the checksums of one span from its `span_record`."""
+        """Take the checksums of one span from its `span_record`, or those from there on from a `spans_record`."""
         first = span * (SPAN_BYTES // PIECE_BYTES)
         values = array("I", record)[: len(self._values) - first]
         self._values[first : first + len(values)] = values

@@ -6,9 +6,10 @@ import asyncio
 import errno
 import io
 import os
+from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
 from contextlib import closing
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from pyalluxio import system_calls
 from pyalluxio.errors import AlluxioError, DataLoss, DiskFull, InvariantViolated, OutOfRange, Unavailable
@@ -122,6 +123,29 @@ class ReadFile:
         if count != length:
             size = offset + count if self.checksums is None else f"or after {offset + count}"
             raise OutOfRange(f"{self.path} ended at {size}; {offset + length} bytes were expected.")
+
+
+class Extent(NamedTuple):
+    """A range of an open file, whose checksums are known."""
+
+    file: ReadFile
+    begin: int
+    end: int
+
+
+class FetchedSource(ABC):
+    """A `sending.Source` whose bytes arrive in files. Its caller may send them from there, instead of a `response`."""
+
+    @abstractmethod
+    async def extent(self, length: int) -> Extent | None:
+        """Wait for about `length` further bytes, and return all that are ready; None if only `response` has them.
+
+        They are not verified. Their file stays open until the next call of this method, or of `response`.
+        """
+
+    @abstractmethod
+    def advance(self, length: int) -> None:
+        """Note that so many bytes of the last extent were sent."""
 
 
 def response_with(data: bytes | memoryview, *, is_summed: bool) -> bytes:

@@ -8,13 +8,14 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+from collections.abc import Awaitable, Callable
 from functools import partial
 
 from pyalluxio.errors import DataLoss
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk import page_file
-from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
+from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.page_file import Pages, page_bytes, page_count
 from pyalluxio.worker.store import CommittedBlock, PartialBlock
@@ -104,22 +105,20 @@ class OpenPages:
             self._blocks.store.resize_partial(self.block, length_bytes)
         self._set_unwritten(length_bytes - written_bytes)
 
-    async def write(self, piece: bytes | memoryview, position: int) -> range:
-        """Write bytes that begin a page or continue an earlier call; return the pages that they have completed."""
-        checksums, end = self.checksums, position + len(piece)
-        checksums.put(position, piece)
-        is_last = end == checksums.length_bytes
-        pages = range(position // page_bytes(), page_count(end) if is_last else end // page_bytes())
+    async def write(self, copy: Callable[[ReadFile, int, int], Awaitable[Checksums]], begin: int, end: int) -> int:
+        """Have `copy` write whole pages, as `RangeCopy.copy` does, and return where they end; `record` them next."""
+        clear_disk = partial(self._blocks.grow_partial, self.block, 0, end - begin)
+        written = await despite_full_disk(partial(copy, self.file(), begin, end - begin), clear_disk, self._path)
+        self.checksums.set_span(begin // page_bytes(), written.spans_record(0, written.length_bytes))
+        self._set_unwritten(max(0, self._unwritten_bytes - written.length_bytes))
+        return begin + written.length_bytes
 
-        def write_with_slots() -> None:
-            write_all(self._descriptor, piece, position)
-            if pages and len(piece) < checksums.length_bytes:  # a whole block is about to be committed
-                page_file.write_slots(self._descriptor, self.block.block_id, checksums, pages)
-
-        clear_disk = partial(self._blocks.grow_partial, self.block, 0, len(piece))
-        await despite_full_disk(partial(self._disk.transfer, write_with_slots), clear_disk, self._path)
-        self._set_unwritten(max(0, self._unwritten_bytes - len(piece)))
-        return pages
+    async def record(self, pages: range) -> None:
+        """Write the slots of pages, by which other processes and later runs find them."""
+        if len(pages) < page_count(self.block.block_bytes):  # a whole block is about to be committed
+            slots = (self._descriptor, self.block.block_id, self.checksums, pages)
+            write = partial(self._disk.transfer, page_file.write_slots, *slots)
+            await despite_full_disk(write, partial(self._blocks.grow_partial, self.block, 0, 0), self._path)
 
     async def seal(self, version: bytes) -> None:
         """Record the version of all present and later pages, from when on they survive a restart."""

@@ -23,6 +23,7 @@ from pyalluxio.errors import Unavailable
 from pyalluxio.wire.blocks.checksums import PIECE_BYTES, Checksums, stored_checksums
 from pyalluxio.worker.disk import page_file
 from pyalluxio.worker.disk.block_index import DIRECTORY_MASK, IS_PARTIAL, BlockIndex
+from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.disk.blocks import PARTIAL_FOLDER, PARTIAL_SUFFIX
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -175,6 +176,13 @@ class CachedBlocks:
             if block.folder.is_local and not self.index.checksums(block_id, entry):
                 self.index.keep_checksums(block_id, entry, block.checksums)
         return block
+
+    def of_fetch(self, block_id: int, file: ReadFile) -> CachedBlock:
+        """Return the file that a fetch writes, for sending from it. Do not close it."""
+        assert file.checksums is not None, "a fetch computes them"
+        folder = next((each for each in self._folders if each.disk is file.disk), Folder(file.disk, False, False))
+        length = file.checksums.length_bytes
+        return CachedBlock(block_id, 0, length, True, folder, file.path, file.descriptor, file.checksums)
 
     def release(self, block: CachedBlock) -> None:
         """Close a block in the step that has opened it, or keep it by rule 3."""

@@ -3,6 +3,7 @@
 Rule 1: cached bytes go from their file to the link unread, with their stored checksums; the reader verifies them. If
         they are one frame, and in memory, that takes no task. A path gets its range only then.
 Rule 2: everything else comes from the main process (`rpc/read_stream.py`), which fetches, verifies and mends.
+        It names the file in which the bytes of a large miss have arrived, and they are then sent by rule 1.
 Rule 3: a reply that has to wait locks its block, so it is finished even if the file is deleted. Pages cannot be locked:
         a reader that rests on evicted ones is disconnected, since it holds their space.
 Rule 4: in secure mode the main process says until when a user may read a file. A long reply asks again after that.
@@ -27,14 +28,14 @@ from pyalluxio.errors import InvalidArgument, NotFound, RemoteProtocolError, Una
 from pyalluxio.ids import SEQUENCE_BITS
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks import read_frames as frames
-from pyalluxio.wire.blocks.checksums import SPAN_BYTES, Bytes, Mismatch
+from pyalluxio.wire.blocks.checksums import PIECE_BYTES, SPAN_BYTES, Bytes, Mismatch
 from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.blocks.read_frames import CACHED_ONLY, CHECKED, DATA_BYTES_MAX, HAS_RANGE, LAST
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.read_port import ReadLink, Rest
-from pyalluxio.worker.disk.block_io import ReadFile, response_with
+from pyalluxio.worker.disk.block_io import FetchedSource, ReadFile, response_with
 from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks, NeedsDisk
 from pyalluxio.worker.hits.hit_log import HIT, SENT, HitLog
 from pyalluxio.worker.hits.misses import Answer, Keeper, Misses, Wish
@@ -222,7 +223,7 @@ class Replies:
                     return None
         finally:
             self._cached.close(block)
-        return await self._send_from_main(link, request)
+        return await self._send_from_main(link, request, is_checked=bool(flags & CHECKED))
 
     async def _open(self, call: Call, request: Any, terms: _Terms) -> CachedBlock | None:
         """Return the block of a request if it is cached. Raises PermissionDenied."""
@@ -317,30 +318,53 @@ class Replies:
         elif rest := self._send_file(link, file, wish.flags, stamp, wish.begin, wish.length):
             await rest
 
-    async def _send_from_main(self, link: ReadLink, request: Any) -> None:
+    async def _send_from_main(self, link: ReadLink, request: Any, *, is_checked: bool) -> None:
         """Send what ReadBlock would. The last frame waits until the read is counted, and its block committed."""
         link.may_rest = None
         request.chunk_size, request.wantsChunkChecksums = await link.until_memory(), False
         left_bytes, finishes, due_s = request.length, _awaits_commit(request), self._next_check_s()
         last: Bytes = b""
         async with self._main.opened(link.call, request, finishes=finishes) as source, _lingering():
-            while response := await source.response(request.chunk_size, is_summed=False):
-                data = data_and_checksum(response)[0]
-                if not (left_bytes := left_bytes - len(data)):
-                    last = data
-                    continue
-                link.send(frames.head_for(data), data)
-                del response, data  # the next one uses their memory
+            fetched = source if isinstance(source, FetchedSource) and not is_checked else None
+            while True:
+                if fetched is not None and (sent_bytes := await self._send_fetched(link, fetched, request, left_bytes)):
+                    left_bytes -= sent_bytes
+                elif response := await source.response(request.chunk_size, is_summed=False):
+                    data = data_and_checksum(response)[0]
+                    if not (left_bytes := left_bytes - len(data)):
+                        last = data
+                        continue
+                    link.send(frames.head_for(data), data)
+                    del response, data  # the next one uses their memory
+                else:
+                    if finishes:
+                        await source.finish()
+                    break
                 await link.until_room()
                 if link.is_stopped:
                     break
                 await link.until_memory()
                 if time.monotonic() >= due_s:
                     due_s = await self._check_again(link.call, request.block_id, request.grant)
-            else:
-                if finishes:
-                    await source.finish()
         link.send(frames.head_for(last, LAST), last)
+
+    async def _send_fetched(
+        self, link: ReadLink, source: FetchedSource, request: pb.ReadRequest, left_bytes: int
+    ) -> int:
+        """Send one frame from the file of a fetch, and return its length; 0 if its bytes have to pass memory."""
+        if (extent := await source.extent(request.chunk_size)) is None:
+            return 0
+        file, begin, end = extent
+        if end - begin == left_bytes:  # the last piece is sent when its file is closed
+            end = (end - 1) // PIECE_BYTES * PIECE_BYTES
+        end = _frame_end(begin, end, request.chunk_size)
+        block = self._cached.of_fetch(request.block_id, file)
+        if begin >= end or not (block.checksums and block.is_warm(begin, end)):
+            return 0
+        head = frames.head(0, end - begin, *block.checksums.of_runs(block.descriptor, begin, end))
+        source.advance(end - begin)
+        await _finish_frame(link, block, link.send_file(head, block.descriptor, begin, end), end)
+        return end - begin
 
     # --- ReadBlock, whose bytes are verified here, since official clients do not --------------------------------------
 

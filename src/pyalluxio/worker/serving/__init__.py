@@ -6,6 +6,7 @@
 | `lending` | main process | the answers to those |
 | `hit_sharing` | both | the index of blocks, a log of hits and a share of the read links for each process |
 | `transfers` | both | the bytes of uploads go to their storage from a serving process |
+| `ranges` | both | the bytes of large misses come from their storage into a serving process |
 | `mounts` | both | the records, limits and counters of under storages |
 | `logins` | both | a channel that has logged in to one process is known to all |
 | `upkeep` | both | settings, log lines, times of calls, signs of life |

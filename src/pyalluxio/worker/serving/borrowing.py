@@ -1,14 +1,14 @@
 """The handlers of a serving process: they read and write the files of blocks, and pass all other calls on.
 
 The bytes of a cached block do not enter the main process, unless there are very few. Nor do those of a file that is
-stored. Those that are read from the under storage do: it has the fetches that readers share.
+stored, or of a large miss: the main process has the fetches that readers share, and lends their files.
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import aclosing, asynccontextmanager, closing
 from functools import partial
 from typing import Any
@@ -20,8 +20,9 @@ from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import Method, method
 from pyalluxio.wire.server.handlers import Call, Handler
-from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
+from pyalluxio.worker.disk.block_io import Extent, FetchedSource, ReadFile, despite_full_disk, failed, write_all
 from pyalluxio.worker.disk.disk import Disk
+from pyalluxio.worker.disk.page_file import page_bytes
 from pyalluxio.worker.hits.replies import Replies
 from pyalluxio.worker.rpc.arrivals import Arrival
 from pyalluxio.worker.rpc.receiving import Target, first_command, receive_block
@@ -71,13 +72,14 @@ class Borrower:
         with closing(self._link.begin(opening(messages.READ if finishes else messages.PART, call))) as exchange:
             exchange.post(request.SerializeToString())
             first = await exchange.receive()
-            if first is None or first.descriptor is None:
-                relayed, first = _Relayed(exchange, first), None  # a slow reader holds one chunk, not two
-                yield relayed
+            if first is None or first.descriptor is None or LentFile(*unpacked(first.payload)).extent:
+                with closing(_Relayed(exchange, first, self.lent_file)) as relayed:
+                    first = None  # a slow reader holds one chunk, not two
+                    yield relayed
                 # If the client has ended early, it may ask for a copy next, which needs the block's place.
                 exchange.end()
-                while await exchange.receive() is not None:
-                    pass
+                while (unread := await exchange.receive()) is not None:
+                    unread.discard()
                 return
             lent, disk, descriptor = self._lent(first)
             mend = partial(self.mend, call, request.block_id)
@@ -149,6 +151,11 @@ class Borrower:
         mend = partial(self.mend, Call(ANONYMOUS), block_id)
         return ReadFile(disk, descriptor, lent.path, Checksums.of_record(lent.checksums), mend)
 
+    def lent_file(self, message: Message) -> ReadFile:
+        """Return the file of a fetch, without checksums."""
+        lent, disk, descriptor = self._lent(message)
+        return ReadFile(disk, descriptor, lent.path)
+
     def _lent(self, message: Message) -> tuple[LentFile, Disk, int]:
         lent = LentFile(*unpacked(message.payload))
         if message.descriptor is None or message.descriptor < 0:
@@ -196,16 +203,56 @@ class Borrower:
                 passing.cancel()
 
 
-class _Relayed:
-    """A source whose responses come from the main process."""
+class _Relayed(FetchedSource):
+    """A source whose responses and extents come from the main process. Close it."""
 
-    def __init__(self, exchange: Exchange, first: Message | None) -> None:
+    def __init__(self, exchange: Exchange, first: Message | None, open_lent: Callable[[Message], ReadFile]) -> None:
         self._exchange = exchange
-        self._first = first
+        self._message = first  # received, and not used yet
+        self._open_lent = open_lent
+        self._extent: Extent | None = None
+        self._position = 0  # in its file
+
+    async def extent(self, length: int) -> Extent | None:
+        if self._extent is None or self._position == self._extent.end:
+            self._give_back()
+            message = self._message = self._message or await self._exchange.receive()
+            if message is None or message.descriptor is None:
+                return None
+            self._message, lent = None, LentFile(*unpacked(message.payload))
+            assert lent.extent is not None, "a whole block is lent at once"
+            file, (self._position, block_bytes) = self._open_lent(message), lent.extent
+            file.checksums = Checksums(block_bytes)
+            file.checksums.set_span(self._position // page_bytes(), lent.checksums)
+            self._extent = Extent(file, self._position, lent.end)
+        return self._extent._replace(begin=self._position)
+
+    def advance(self, length: int) -> None:
+        self._position += length
 
     async def response(self, length_max: int, *, is_summed: bool) -> bytes:
-        message, self._first = self._first or await self._exchange.receive(), None
+        while (extent := await self.extent(length_max)) is not None:
+            length = min(length_max, extent.end - extent.begin)
+            try:
+                response = await extent.file.response(extent.begin, length, is_summed=is_summed)
+            except AlluxioError:
+                self._give_back()  # the main process finds the same, and fetches these pages again
+            else:
+                self.advance(length)
+                return response
+        message, self._message = self._message, None
         return b"" if message is None else message.payload
+
+    def close(self) -> None:
+        self._give_back()
+        if self._message is not None:
+            self._message.discard()
+
+    def _give_back(self) -> None:
+        if (extent := self._extent) is not None:
+            self._extent = None
+            extent.file.close()
+            self._exchange.post(packed((self._position - extent.begin,)))
 
     async def finish(self) -> None:
         """Do nothing: the responses only end when the main process has finished."""

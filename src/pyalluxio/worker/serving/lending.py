@@ -17,7 +17,7 @@ from pyalluxio.wire.server.call_shares import CallShares
 from pyalluxio.wire.server.dispatcher import Dispatcher, not_served
 from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.access.guard import Guard
-from pyalluxio.worker.disk.block_io import CACHED_BYTES_MAX, failed
+from pyalluxio.worker.disk.block_io import CACHED_BYTES_MAX, Extent, FetchedSource, failed
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.rpc.read_stream import LocalBlock, ReadStreams
 from pyalluxio.worker.rpc.sending import Source, chunk_bytes
@@ -27,6 +27,7 @@ from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.link import Exchange
 from pyalluxio.worker.serving.logins import AllLogins
 from pyalluxio.worker.serving.messages import LentFile, Progress, packed, unpacked
+from pyalluxio.worker.serving.ranges import RangeHosts
 from pyalluxio.worker.serving.transfers import TransferHosts
 from pyalluxio.worker.uploads.ufs_file import UfsFile
 
@@ -47,6 +48,7 @@ class Lender:
         shares: CallShares | None = None,
         hits: SharedHits | None = None,
         hosts: TransferHosts | None = None,
+        ranges: RangeHosts | None = None,
     ) -> None:
         """
         registry  the channels of the main process's server
@@ -56,6 +58,7 @@ class Lender:
         self._guard = guard
         self._hits = hits
         self._hosts = hosts
+        self._ranges = ranges
         self._logins = AllLogins(ChannelRegistry() if registry is None else registry)
         # Its times are not reported: the serving processes count their calls themselves.
         self._dispatcher = Dispatcher(handlers, on_fatal=on_fatal, shares=shares)
@@ -98,6 +101,8 @@ class Lender:
             await self._hosts.keep(exchange, *unpacked(await _next(exchange)))
         elif subject == messages.MOUNT and self._hosts is not None:
             exchange.post(await self._hosts.answer(await _next(exchange)))
+        elif subject == messages.RANGES and self._ranges is not None:
+            await self._ranges.keep(exchange)
         elif subject == messages.MEND:
             await self._reads.mend(*unpacked(await _next(exchange)))
         elif subject == messages.LOGIN:
@@ -126,14 +131,19 @@ class Lender:
 
     async def _relay(self, exchange: Exchange, request: Any, source: Source, *, finishes: bool) -> None:
         chunk = chunk_bytes(request, self._reads.chunk_bytes_max)
-        while response := await source.response(chunk, is_summed=request.wantsChunkChecksums):
-            if exchange.is_ended:
+        fetched = source if isinstance(source, FetchedSource) else None
+        while not exchange.is_ended:
+            if fetched is not None and (extent := await fetched.extent(chunk)) is not None:
+                if not await _lend_extent(exchange, fetched, extent):
+                    fetched = None
+            elif response := await source.response(chunk, is_summed=request.wantsChunkChecksums):
+                exchange.post(response)
+                del response
+                await exchange.until_room()
+            else:
+                if finishes:
+                    await source.finish()
                 return
-            exchange.post(response)
-            del response
-            await exchange.until_room()
-        if finishes:
-            await source.finish()
 
     async def _write(self, exchange: Exchange, call: Call) -> None:
         command = pb.WriteRequestCommand.FromString(await _next(exchange))
@@ -201,6 +211,27 @@ def _lend(
         exchange.post(packed(LentFile(path, disk.path, disk.is_in_memory, end, record)), descriptor)
     except OSError as error:
         raise failed(error, path) from error
+
+
+async def _lend_extent(exchange: Exchange, source: FetchedSource, extent: Extent) -> bool:
+    """Advance a source by what the serving process sends of its extent, and return whether that is all of it."""
+    file, begin, end = extent
+    assert file.checksums is not None, "a fetch computes them"
+    sums, where = file.checksums.spans_record(begin, end), (begin, file.checksums.length_bytes)
+    try:
+        exchange.post(
+            packed(LentFile(file.path, file.disk.path, file.disk.is_in_memory, end, sums, where)), file.descriptor
+        )
+    except OSError:  # no descriptor is free
+        return False
+    try:
+        while not exchange.is_ready:
+            await exchange.until_ready()
+    finally:  # a cancellation follows the reply closely, and the bytes still count
+        reply = await exchange.receive() if exchange.is_ready else None
+        sent_bytes: int = 0 if reply is None else unpacked(reply.payload)[0]
+        source.advance(sent_bytes)
+    return sent_bytes == end - begin
 
 
 class _Stream(NamedTuple):

@@ -56,6 +56,9 @@ class Message(NamedTuple):
     payload: bytes
     descriptor: int | None = None
 
+    def discard(self) -> None:
+        _close(self.descriptor)
+
 
 class Exchange:
     """Messages in both directions; one task may send and one may receive at a time."""
@@ -143,7 +146,7 @@ class Exchange:
         if self._link.forget(self._number) and cancels and not self.is_ended:
             self._link.queue(self._number, CANCEL)
         while self._inbox:
-            _close(self._inbox.popleft().descriptor)
+            self._inbox.popleft().discard()
         self._link.flush()
 
     # --- called by the link -----------------------------------------------------------------------------------------

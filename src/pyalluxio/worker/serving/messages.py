@@ -1,7 +1,9 @@
 """What a serving process (S) and the main process (M) say in each kind of exchange.
 
     READ     S: ReadRequest        M: LentFile + descriptor    S: bytes sent
-                                   or ReadResponse …           S may end early
+                                   or, for a fetch, any number of
+                                   ReadResponse                S may end early
+                                   LentFile of an extent       S: bytes sent; after too few, M verifies the rest
     PART     a READ that does not wait for the commit of its block
     RIGHT    S: block id, grant    M: until when the caller may read it
     PATH     S: subject, flags     M: an empty message, when the bucket was asked for an expired status
@@ -11,6 +13,7 @@
     WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
     STORE    S: its pid, command   M: the number of a transfer S: COUNT or COPY  M: nothing  …  S: COMMIT  M: a hash
     TRANSFERS  see `transfers`
+    RANGES   see `ranges`
     MOUNT    see `mounts`
     MEND     S: block id, start, end                           M ends the exchange when these bytes are mended
     LOGIN    M: an empty message, once it knows the login; S cancels the exchange when the login ends
@@ -35,6 +38,7 @@ READ, PART, PATH, WRITE, UPKEEP = "read", "part", "path", "write", "upkeep"
 LOGIN, WHO, MEND, RIGHT, HITS, SILENT = "login", "who", "mend", "right", "hits", "silent"
 STORE, TRANSFERS, MOUNT, COUNT, COPY = "store", "transfers", "mount", "count", "copy"
 ADOPT, ARRIVALS = "adopt", "arrivals"
+RANGES = "ranges"
 RESERVE, CLEAR, CHUNK, COMMIT, DISCARD = "reserve", "clear", "chunk", "commit", "discard"
 
 
@@ -44,6 +48,7 @@ class LentFile(NamedTuple):
     directory  of its disk
     end        for a reader, where its bytes end; for a writer, how many bytes are reserved
     checksums  for a reader, their record; empty if the block has none
+    extent     where that of a fetch begins, and the length of its block; `checksums` is then a `spans_record`
     """
 
     path: str
@@ -51,6 +56,7 @@ class LentFile(NamedTuple):
     is_in_memory: bool
     end: int
     checksums: bytes = b""
+    extent: tuple[int, int] | None = None
 
 
 class Progress(NamedTuple):

@@ -14,6 +14,7 @@ Rule 4: neighbouring WANTED pages are one request, whichever readers want them.
 Rule 5: a reader never waits for a connection. Further ones are borrowed from a limit for the whole worker.
 Rule 6: a reader whose pages are not to be cached, or cannot be, reads the missing ones by a connection of its own.
 Rule 7: if the block is then admitted for a second reader of the same bytes, the first one joins that fetch.
+Rule 8: this process only decides. Serving processes write long ranges (`range_copy.py`), and readers get `Extent`s.
 """
 
 from __future__ import annotations
@@ -21,21 +22,25 @@ from __future__ import annotations
 import asyncio
 import logging
 from enum import Enum
+from functools import partial
 from typing import NamedTuple
 
-from pyalluxio.errors import AlluxioError, BlockAlreadyExists, DataLoss, UfsFileChanged
+from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, BlockAlreadyExists, DataLoss, UfsFileChanged
 from pyalluxio.obs.request_id import current_user
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.block_io import ReadFile, response_with
+from pyalluxio.worker.disk.block_io import CACHED_BYTES_MAX, Extent, FetchedSource, ReadFile, response_with
 from pyalluxio.worker.disk.open_pages import OpenPages
 from pyalluxio.worker.disk.page_file import Pages, page_bytes, page_count
 from pyalluxio.worker.ufs import stored_ranges
 from pyalluxio.worker.ufs.fetch_table import FetchTable
+from pyalluxio.worker.ufs.range_copy import HostEnded
 from pyalluxio.worker.ufs.stored_ranges import RANGES_JOINED_MAX, StoredBlock, StoredRanges, UncachedRange
 
 log = logging.getLogger(__name__)
 
-PIECE_BYTES_MAX = 2 << 20
+# Pages become present in steps, each of which costs several messages. A step is a range, or what arrives in STEP_S.
+# A reader that waits for a request gets its first bytes sooner.
+STEP_S, FIRST_STEP_BYTES = 0.1, 1 << 20
 CONNECTIONS_PER_BLOCK_MAX = 16
 BORROWED_MAX = 32
 # Each request opens its block, and loading the record of its pages would take longer than a small read. So those of
@@ -55,7 +60,7 @@ class Caching(Enum):
     NO_CACHE = "no cache"  # the reader's own choice; it may stop at any time, so only one connection is used
 
 
-class Follower:
+class Follower(FetchedSource):
     """One request for a range of a block, as a `sending.Source`.
 
     hit_bytes   sent from pages that were cached when it began
@@ -80,7 +85,7 @@ class Follower:
         self._own: UncachedRange | None = None
         self._own_read: asyncio.Timeout | None = None  # of the running read from `_own`; `share` ends it
         self._is_own_obsolete = False
-        self._sent_version = b""  # of the bytes that it has sent before `share`
+        self._sent_version = b""  # of the bytes that it has given out, which `share` must not change
         self._joined_at = 0 if fetch is None else fetch.join(self)
 
     @property
@@ -97,7 +102,6 @@ class Follower:
         if fetch.ranges.block != self._ranges.block:
             return
         self._forget_refusal()
-        self._sent_version = self._ranges.version if self.miss_bytes else b""
         self.fetch, self.caching, self._ranges = fetch, Caching.STORE, fetch.ranges
         self._uses_file = self._is_own_obsolete = True
         self._joined_at = fetch.join(self)
@@ -112,27 +116,62 @@ class Follower:
 
     async def response(self, length_max: int, *, is_summed: bool) -> bytes:
         """Return a ReadResponse with the next bytes; b"" at the end."""
+        while length := self._next_length(length_max):
+            if isinstance(piece := await self._peek(length), Extent):
+                length = min(length, piece.end - piece.begin)
+                try:
+                    response = await piece.file.response(piece.begin, length, is_summed=is_summed)
+                except AlluxioError as error:
+                    self._replace_pages(length, error)
+                    continue
+            else:
+                length = min(length, len(piece))
+                response = response_with(piece[:length], is_summed=is_summed)
+            self.advance(length)
+            return response
+        return b""
+
+    async def extent(self, length: int) -> Extent | None:
+        if self.end - self.position <= CACHED_BYTES_MAX:  # so few bytes are cheaper to copy
+            return None
+        piece = await self._peek(self._next_length(length))
+        return piece if isinstance(piece, Extent) else None
+
+    def advance(self, length: int) -> None:
+        hit_bytes = 0
+        if self._own is not None:
+            self._own.advance(length)
+        elif self.fetch is not None:
+            hit_bytes = self.fetch.bytes_before(self._joined_at, self.position, self.position + length)
+        self.position += length
+        self.hit_bytes += hit_bytes
+        self.miss_bytes += length - hit_bytes
+
+    def _next_length(self, length_max: int) -> int:
         if self._owner.metrics.active_reads > MANY_READS:
             length_max = min(length_max, CHUNK_BYTES_OF_MANY)
-        length = min(length_max, self.end - self.position)
-        if not length:
-            return b""
-        while not (response := await self._from_any(length, is_summed=is_summed)):
+        return min(length_max, self.end - self.position)
+
+    async def _peek(self, length: int) -> Extent | memoryview:
+        """Return the bytes at its position: from `_own` if that is set afterwards, and else from the pages."""
+        while (piece := await self._from_any(length)) is None:
             pass  # it has joined a fetch meanwhile, which happens once
         if self._sent_version not in (b"", self._ranges.version):
             raise UfsFileChanged(f"{self._ranges.block.ufs_path} was replaced while it was being read. Open it again.")
-        return response
+        self._sent_version = self._ranges.version
+        return piece
 
-    async def _from_any(self, length: int, *, is_summed: bool) -> bytes | None:
-        if self._is_own_obsolete:
-            own, self._own, self._is_own_obsolete = self._own, None, False
-            if own is not None:
-                await own.close()
-        if self._own is None and (response := await self._from_pages(length, is_summed=is_summed)):
-            return response
+    async def _from_any(self, length: int) -> Extent | memoryview | None:
+        if (own := self._own) is not None and (self._is_own_obsolete or own.is_done):
+            self._own = None
+            await own.close()
+        fetch, self._is_own_obsolete = self.fetch, False
+        if self._own is None and fetch is not None and self._uses_file and await fetch.ready_bytes(self, length):
+            self._file = self._file or fetch.file()
+            return Extent(self._file, self.position, fetch.present_end(self))
         try:
             async with asyncio.timeout(None) as self._own_read:
-                data = await self._from_storage(length)
+                piece = await self._from_storage(length)
         except TimeoutError:
             if not self._is_own_obsolete:
                 raise
@@ -142,47 +181,27 @@ class Follower:
             raise
         finally:
             self._own_read = None
-        if self._is_own_obsolete:
-            return None
-        self.position += len(data)
-        self.miss_bytes += len(data)
-        return response_with(data, is_summed=is_summed)
+        return None if self._is_own_obsolete else piece
 
-    async def _from_pages(self, length_max: int, *, is_summed: bool) -> bytes | None:
-        fetch = self.fetch
-        while fetch is not None and self._uses_file and (length := await fetch.ready_bytes(self, length_max)):
-            self._file = self._file or fetch.file()
-            try:
-                response = await self._file.response(self.position, length, is_summed=is_summed)
-            except AlluxioError as error:
-                log.warning("Cached pages of block %d cannot be read: %s", self._ranges.block.block_id, error)
-                self._owner.metrics.add(counters.PIECES_DAMAGED, isinstance(error, DataLoss))
-                # Damaged pages are fetched again, once. A disk that keeps failing is bypassed.
-                self._uses_file = isinstance(error, DataLoss) and self._damaged_at != self.position
-                self._damaged_at, self._file = self.position, None
-                fetch.forget_pages(self.position, self.position + length)
-                if not self._uses_file:
-                    self.give_up_caching(error)
-                continue
-            hit_bytes = fetch.bytes_before(self._joined_at, self.position, self.position + length)
-            self.position += length
-            self.hit_bytes += hit_bytes
-            self.miss_bytes += length - hit_bytes
-            return response
-        return None
-
-    async def _from_storage(self, length_max: int) -> bytes:
+    async def _from_storage(self, length: int) -> Extent | memoryview:
         if self._own is None:
             end = self.fetch.gap_end(self) if self.fetch is not None and self._uses_file else self.end
             is_long = self.caching is Caching.REFUSED and end - self.position > stored_ranges.RANGE_BYTES
             is_wide = is_long and await self._owner.ufs_blocks.is_bucket(self._ranges.block.mount_id)
             self._own = UncachedRange(self._ranges, self.position, end, self._owner.budget if is_wide else None)
-        own = self._own
-        data = await own.read(length_max)
-        if own.is_done:
-            await own.close()
-            self._own = None
-        return data
+        return await self._own.peek(length)
+
+    def _replace_pages(self, length: int, error: AlluxioError) -> None:
+        """Have the next pages fetched again if they are damaged, once. A disk that keeps failing is bypassed."""
+        if self._own is not None or self.fetch is None:
+            raise error
+        log.warning("Cached pages of block %d cannot be read: %s", self._ranges.block.block_id, error)
+        self._owner.metrics.add(counters.PIECES_DAMAGED, isinstance(error, DataLoss))
+        self._uses_file = isinstance(error, DataLoss) and self._damaged_at != self.position
+        self._damaged_at, self._file = self.position, None
+        self.fetch.forget_pages(self.position, self.position + length)
+        if not self._uses_file:
+            self.give_up_caching(error)
 
     async def finish(self) -> None:
         """Wait until a block that has all pages is committed, so that the next read finds it. Raises UfsFileChanged.
@@ -272,6 +291,11 @@ class PageFetch:
         while self.is_whole and not self.task.done():
             self._has_news.clear()
             await self._has_news.wait()
+
+    def present_end(self, reader: Follower) -> int:
+        """Return where the present bytes at a reader's position end."""
+        pages = reader.pages
+        return min(reader.end, (pages.start + self._run_length(PRESENT, pages.start, pages.stop)) * page_bytes())
 
     def gap_end(self, reader: Follower) -> int:
         """Return where the missing bytes at a reader's position end."""
@@ -431,7 +455,8 @@ class PageFetch:
                     count *= RANGES_JOINED_MAX
                 pages = range(page, page + self._run_length(WANTED, page, page + count))
                 self._change(pages, WANTED, FETCHING)
-                task = asyncio.create_task(self._copy(pages, reader.user))
+                step_bytes = FIRST_STEP_BYTES if is_waited_for else stored_ranges.RANGE_BYTES
+                task = asyncio.create_task(self._copy(pages, step_bytes, reader.user))
                 task.add_done_callback(self._wake)
                 self._requests[task] = _Request(pages, is_borrowed)
                 owner.borrowed_count += is_borrowed
@@ -442,13 +467,13 @@ class PageFetch:
         error = None if task.cancelled() else task.exception()
         readers = [reader for reader in self._storing() if self._overlap(FETCHING, request.pages, reader.pages)]
         self._change(request.pages, FETCHING, ABSENT)
-        if error is None:
+        if error is None or isinstance(error, HostEnded):  # then another process fetches the rest
             return
         if not isinstance(error, AlluxioError):
             raise error
         if isinstance(error, UfsFileChanged):
             self.fail(error)
-        elif self.ranges.first is None:  # the storage has refused, or has not answered for all its retries
+        elif self.ranges.first is None or isinstance(error, FINAL_IN_STORAGE):  # it has had all its retries
             self._refuse(readers, error)
         else:
             log.warning("A range of block %d is read without caching it: %s", self._block.block_id, error)
@@ -464,26 +489,28 @@ class PageFetch:
 
     # --- fetching and keeping -----------------------------------------------------------------------------------
 
-    async def _copy(self, pages: range, user: str) -> None:
+    async def _copy(self, pages: range, step_bytes: int, user: str) -> None:
+        """Fetch pages by one request, whose first step has at most `step_bytes`."""
         assert self._pages is not None
-        position, end = pages.start * page_bytes(), min(pages.stop * page_bytes(), self._block.length_bytes)
         is_first = not self.ranges.version and next(iter(self._requests)) is asyncio.current_task()
+        position, end = pages.start * page_bytes(), min(pages.stop * page_bytes(), self._block.length_bytes)
         async with await self.ranges.open(position, end, describes=is_first) as source:
-            while position < end:
-                piece = await source.read_some(min(PIECE_BYTES_MAX, end - position))
-                self._owner.metrics.count_fetch(self._block.block_id, len(piece), source.mount_uri, user)
+            copy = partial(source.copy, within_s=STEP_S)
+            while (begin := position) < end:
                 try:
-                    written = await self._pages.write(piece, position)
+                    position = await self._pages.write(copy, begin, min(end, begin + step_bytes))
+                    self._owner.metrics.count_fetch(self._block.block_id, position - begin, source.mount_uri, user)
+                    await self._pages.record(written := range(begin // page_bytes(), page_count(position)))
                 except AlluxioError as error:
+                    if position == begin and not source.has_write_failed:
+                        raise  # an error of the storage, which leaves the other pages alone
                     self.fail(error)
                     return
-                position += len(piece)
-                del piece  # before the next one arrives
-                if written:
-                    self._write_count += 1
-                    self._written_at.update(dict.fromkeys(written, self._write_count))
-                    self._change(written, FETCHING, PRESENT)
-                    self._has_news.set()
+                step_bytes = stored_ranges.RANGE_BYTES
+                self._write_count += 1
+                self._written_at.update(dict.fromkeys(written, self._write_count))
+                self._change(written, FETCHING, PRESENT)
+                self._has_news.set()
 
     async def _seal(self, pages: OpenPages) -> None:
         """Keep the pages beyond this fetch. Later ones are compared with their version, and need no confirmation."""

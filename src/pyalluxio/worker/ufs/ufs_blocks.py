@@ -6,6 +6,7 @@ still has its path. A difference ends the read with OUT_OF_RANGE, upon which cli
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable
 from types import TracebackType
 from typing import TypeVar
@@ -17,17 +18,34 @@ from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.wire.blocks.checksums import Checksums
+from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 from pyalluxio.worker.ufs.known_files import Checked, KnownFiles
+from pyalluxio.worker.ufs.range_copy import (
+    HOSTED_BYTES_MIN,
+    HostedReader,
+    OpenHosted,
+    RangeCopy,
+    StoredRange,
+    too_short,
+)
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
-_Data = TypeVar("_Data", bound=bytes | memoryview)
+_T = TypeVar("_T")
 
 
 class UfsBlocks:
     """Opens blocks that are in the under storage."""
 
-    def __init__(self, mounts: UfsMounts, files: KnownFiles, attributes: FetchedAttributes | None = None) -> None:
+    def __init__(
+        self,
+        mounts: UfsMounts,
+        files: KnownFiles,
+        attributes: FetchedAttributes | None = None,
+        open_hosted: OpenHosted | None = None,
+    ) -> None:
+        self._open_hosted = open_hosted
         self._attributes = attributes
         self._mounts = mounts
         self._files = files
@@ -51,6 +69,7 @@ class UfsBlocks:
         content_hash: str = "",
         *,
         describes: bool = False,
+        may_host: bool = False,
     ) -> UfsBlockReader:
         """Open `length` bytes of the file that a block belongs to.
 
@@ -58,6 +77,7 @@ class UfsBlocks:
         content_hash  from the master's status, if the client has passed it on: the master is then asked only for
                       another version
         describes     the bytes are for the cache, so the attributes of an object are reported to the master
+        may_host      a serving process may open it: the caller can do with `copy`
 
         Raises:   BlockDoesNotExist: there is no such file.  UfsFileChanged: the master knows another version.
         """
@@ -67,13 +87,14 @@ class UfsBlocks:
         if ufs_path and mount.ufs.is_object_store and not content_hash:
             self._files.ask_ahead(file_id, path)
         try:
-            verified = None if ufs_path else await open_verified(mount.ufs, path, offset_in_file, length)
-            if describes and ufs_path and isinstance(mount.ufs, ObjectUfs) and reports and reports.wants(file_id):
-                source, described = await mount.ufs.open_described(path, offset_in_file, length)
-                if described is not None:
+            source = None if ufs_path else await open_verified(mount.ufs, path, offset_in_file, length)
+            if source is None:
+                describes = bool(describes and ufs_path and reports and reports.wants(file_id))
+                wanted = StoredRange(mount_id, path, offset_in_file, length, describes)
+                open_hosted = self._open_hosted if may_host and length >= HOSTED_BYTES_MIN else None
+                source, described = (await open_hosted(wanted) if open_hosted else None) or await wanted.open(mount.ufs)
+                if described is not None and reports:
                     reports.add(file_id, mount_id, path, described, opened_at_s)
-            else:
-                source = verified or await mount.ufs.open_reader(path, offset_in_file, length)
         except UfsFileDoesNotExist as error:
             if ufs_path:
                 # Otherwise it would always fail: a file whose metadata the master has is not checked elsewhere.
@@ -90,7 +111,7 @@ class UfsBlocks:
             checked = None if is_certain else await self._files.check(file_id, path, source)
             reader = UfsBlockReader(self._files, checked, source, path, mount.uri, opened_at_s)
             if source.file_bytes < offset_in_file + length:
-                raise _too_short(path, f"{source.file_bytes} bytes, and {length} at {offset_in_file} are wanted")
+                raise too_short(path, f"{source.file_bytes} bytes, and {length} at {offset_in_file} are wanted")
         except BaseException:
             await source.close()
             raise
@@ -114,6 +135,7 @@ class UfsBlockReader:
         self._files = files
         self._checked = checked
         self._source = source
+        self._copy = source if isinstance(source, HostedReader) else RangeCopy(source, path)
         self._path = path
         self._opened_at_s = opened_at_s
 
@@ -121,6 +143,16 @@ class UfsBlockReader:
     def md5(self) -> str:
         """See `UfsReader.md5`."""
         return self._source.md5
+
+    @property
+    def is_hosted(self) -> bool:
+        """Whether a serving process has it open, so that it has only `copy`."""
+        return isinstance(self._source, HostedReader)
+
+    @property
+    def has_write_failed(self) -> bool:
+        """See `RangeCopy.has_write_failed`."""
+        return self._copy.has_write_failed
 
     def distrust_md5(self) -> None:
         self._source.distrust_md5()
@@ -130,22 +162,24 @@ class UfsBlockReader:
 
         Raises:   UfsFileChanged: the file was changed meanwhile, which was reported to the master.
         """
-        return await self._at_least(length, self._source.read(length))
+        return await self._reporting_change(self._read(length))
 
-    async def read_some(self, length_max: int) -> bytes | memoryview:
-        """Return 1 to `length_max` of the next bytes, without copying them; raises as `read`."""
-        return await self._at_least(1, self._source.read_some(length_max))
+    async def copy(self, file: ReadFile, position: int, length: int, within_s: float = math.inf) -> Checksums:
+        """Write the next bytes to a file, see `RangeCopy.copy`; raises as `read`."""
+        return await self._reporting_change(self._copy.copy(file, position, length, within_s))
 
-    async def _at_least(self, length: int, reading: Awaitable[_Data]) -> _Data:
+    async def _read(self, length: int) -> bytes:
+        if len(data := await self._source.read(length)) < length:
+            raise too_short(self._path)
+        return data
+
+    async def _reporting_change(self, reading: Awaitable[_T]) -> _T:
         try:
-            data = await reading
-            if len(data) < length:
-                raise _too_short(self._path, "it ended before the length that it had when it was opened")
+            return await reading
         except UfsFileChanged:
             if self._checked is not None:
                 await self._files.report(self._checked)
             raise
-        return data
 
     async def confirm(self) -> None:
         """Check that the data may be kept as a copy of the block. Raises UfsFileChanged: it may not."""
@@ -162,7 +196,3 @@ class UfsBlockReader:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         await self.close()
-
-
-def _too_short(path: str, what: str) -> UfsFileChanged:
-    return UfsFileChanged(f"Under storage file {path} is shorter than on the master ({what}): it changed meanwhile.")
