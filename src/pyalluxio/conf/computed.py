@@ -33,6 +33,11 @@ def _inode_cache_size(conf: Reader, machine: Machine) -> str:
     return str(min(1_073_741_823, machine.memory_bytes // 2000 // 2))
 
 
+def worker_processes(cpus: int, memory_bytes: int) -> int:
+    """Return how many processes a worker runs. With full buffers each takes 0.5 GB, and the cache needs the rest."""
+    return min(cpus, max(4, memory_bytes // (4 * _GB)), 16)
+
+
 def _threads(
     floor: int, numerator: int = 1, denominator: int = 1, ceiling: int = 1 << 30
 ) -> Callable[[Reader, Machine], str]:
@@ -56,6 +61,6 @@ COMPUTED: dict[str, Callable[[Reader, Machine], str]] = {
     "alluxio.worker.ramdisk.size": _memory_size,
     "alluxio.worker.rpc.executor.fjp.parallelism": _threads(8, 2),
     "alluxio.proxy.processes": _threads(1, ceiling=4),
-    "alluxio.worker.serving.processes": _threads(1, ceiling=4),
+    "alluxio.worker.serving.processes": lambda _, machine: str(worker_processes(machine.cpus, machine.memory_bytes)),
     "alluxio.worker.tieredstore.level0.dirs.path": _memory_folder,
 }

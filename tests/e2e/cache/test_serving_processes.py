@@ -394,7 +394,7 @@ async def test_sigterm_lets_a_write_finish_whose_login_is_elsewhere(worker: Serv
 
 @pytest.fixture
 def largest_worker(served: Cluster) -> Iterator[ServerProcess]:
-    """With as many processes as a worker has by default on a large machine."""
+    """With as many processes as a worker has by default with 16 GB of memory."""
     yield from _worker(served, 4)
 
 

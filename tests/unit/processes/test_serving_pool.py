@@ -53,9 +53,11 @@ def pool_of_one(hits: SharedHits | None = None) -> ServingPool:
     )  # type: ignore[arg-type]
 
 
-@pytest.mark.parametrize(("cpus", "count"), [(1, 1), (2, 2), (96, 4)])
-def test_one_process_for_each_core_up_to_a_limit(cpus: int, count: int) -> None:
-    assert process_count(conf_of(role="worker", cpus=cpus)) == count
+@pytest.mark.parametrize(
+    ("cpus", "memory_gb", "count"), [(1, 64, 1), (2, 1, 2), (96, 8, 4), (96, 32, 8), (96, 999, 16)]
+)
+def test_one_process_for_each_core_up_to_a_limit(cpus: int, memory_gb: int, count: int) -> None:
+    assert process_count(conf_of(role="worker", cpus=cpus, memory_bytes=memory_gb << 30)) == count
 
 
 @pytest.mark.parametrize("count", ["0", "65"])

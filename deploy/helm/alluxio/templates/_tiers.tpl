@@ -68,7 +68,8 @@ reads, and for each process 100 and its three pools. TLS can double the pool of 
 */}}
 {{- define "alluxio.workerPeakMi" -}}
 {{- $given := include "alluxio.givenProperties" (list . "worker") | fromJson -}}
-{{- $processes := get $given "alluxio.worker.serving.processes" | int | default 4 -}}
+{{- $limit := include "alluxio.bytes" (list .Values.worker.resources.limits.memory 1000) -}}
+{{- $processes := get $given "alluxio.worker.serving.processes" | int | default (min 16 (max 4 (div $limit 4294967296))) -}}
 {{- $pool := include "alluxio.bytes" (list (get $given "alluxio.network.buffer.pool.size" | default "128MB") 1024) -}}
 {{- $pools := ternary 3 4 (empty (include "alluxio.hasTls" (list . "worker"))) -}}
 {{ add (include "alluxio.memoryTiersMi" .) 704 (mul $processes (add 100 (mul $pools (div $pool 1048576)))) }}
