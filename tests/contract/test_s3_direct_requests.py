@@ -20,7 +20,7 @@ from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import until
 
 from pyalluxio import ufs
-from pyalluxio.errors import UfsFileChanged
+from pyalluxio.errors import FINAL_IN_STORAGE, UfsFileChanged
 from pyalluxio.ufs.limits import Limiter
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.s3.direct_requests import FAILURES_MAX
@@ -114,6 +114,19 @@ async def test_any_other_reply_is_left_to_obstore(store: ObjectUfs, odd: OddServ
     odd.answer(is_direct, answer)
     assert not any([await read(store, 5, 10) for _ in range(FAILURES_MAX + 2)])
     assert len(odd.seen(is_direct)) == FAILURES_MAX
+
+
+@pytest.mark.parametrize("code", ["InvalidObjectState", "AccessDenied", "KMS.DisabledException"])
+async def test_a_final_refusal_takes_one_get(store: ObjectUfs, odd: OddService, code: str) -> None:
+    """Nor may a few archived objects pause the direct requests for all others."""
+    odd.answer(is_get, s3_error(403, code))
+    for _ in range(FAILURES_MAX + 1):
+        with pytest.raises(FINAL_IN_STORAGE):
+            await read(store)
+    with pytest.raises(FINAL_IN_STORAGE):
+        await store.open_reader("/f", 0, 9)
+    of_object = odd.seen(lambda request: request.path.endswith("/f"))
+    assert list(map(is_direct, of_object)) == [True] * (FAILURES_MAX + 1) + [False]
 
 
 async def test_a_failed_hedge_does_not_end_the_first_request(

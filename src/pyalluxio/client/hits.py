@@ -5,7 +5,8 @@ the one that the leader would give.
 
 Rule 1: the path's worker follows from a hash (`ownership.py`). A hot file is asked for at a worker that has the range,
         which saves the second round trip, and spreads its readers over its replicas.
-Rule 2: nothing here fails. After a refusal, an error or a late reply, the caller asks the leader.
+Rule 2: only a read that the bucket refuses for good fails here. After any other refusal or error, or a late reply, the
+        caller asks the leader.
 Rule 3: no read waits for a worker that has failed here, or for a newer list of workers. Both are asked in the
         background, so that readers of cached files do not notice a fail-over.
 Rule 4: a reader beside a worker gets only small ranges, and only from that worker. Otherwise it opens the file, to read
@@ -29,7 +30,7 @@ from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo, file_info
 from pyalluxio.client.ownership import owner, slot_of
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import AlluxioError, DeadlineExceeded
+from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, DeadlineExceeded
 from pyalluxio.hedging.policy import SAMPLES_MAX, STORAGE_AFTER_S
 from pyalluxio.wire.blocks.read_frames import (
     ASKS_STORAGE,
@@ -248,6 +249,8 @@ class Hits:
                 status.has_replicas = bool(link.marks & HAS_REPLICAS)
                 hit.data = await link.whole_frame()
             return hit
+        except FINAL_IN_STORAGE:
+            raise
         except AlluxioError as error:
             log.debug("The worker at %s has not answered for %s: %s", address, path, error)
             if isinstance(error, DeadlineExceeded):

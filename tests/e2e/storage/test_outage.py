@@ -311,6 +311,25 @@ def test_final_answers(
     assert s3.keys(bucket) == sorted(KEYS)
 
 
+@pytest.mark.parametrize("code", ["InvalidObjectState", "QuotaExceeded"])
+def test_a_final_answer_is_asked_for_once(setting: Setting, endpoint: Any, code: str) -> None:
+    bucket = refusing(setting, name := f"once-{code}", s3_error(403, code))
+    setting.service.answer(lambda one: (one.method, one.path) == ("GET", f"/{bucket}/unlisted/f"), s3_error(403, code))
+
+    def get_count(key: str) -> int:
+        return len(setting.service.seen(lambda one: (one.method, one.path) == ("GET", f"/{bucket}/{key}")))
+
+    with setting.cluster.file_system() as fs:
+        for key in ("listed/cold", "unlisted/f"):
+            with pytest.raises((ObjectArchived, UfsRefused)):
+                fs.read_bytes(f"/{name}/{key}")
+            assert get_count(key) == 1
+            with proxy.refused(code):
+                endpoint.get_object(Bucket=name, Key=key)
+            assert get_count(key) == 2
+            fs.open(f"/{name}/{key}", "rb").close()
+
+
 def test_a_rename_that_may_not_delete_says_so(setting: Setting, s3: S3Server) -> None:
     """A user who believes that nothing has happened would pay for both copies."""
     bucket = setting.new_outage("kept").bucket

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from pyalluxio.client.policy import NextStep, after_failure
 from pyalluxio.client.read.block_sources import NOTHING, BlockSource, UnusableFile
-from pyalluxio.errors import AlluxioError, BlockHasNoCopy, LoginRefused, Status
+from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, BlockHasNoCopy, LoginRefused, Status
 from pyalluxio.hedging.waits import Overtaken
 
 if TYPE_CHECKING:
@@ -205,7 +205,7 @@ class BlockRead:
         if source is not None and source.is_detour:
             self.may_detour = False
             return
-        if isinstance(error, LoginRefused):  # every worker asks the same master
+        if isinstance(error, (LoginRefused, *FINAL_IN_STORAGE)):  # every worker asks the same master and storage
             raise error
         if source is not None and error.status is Status.OUT_OF_RANGE:
             before, is_last = self.block, not sources.has_other_replica(self.block, source)

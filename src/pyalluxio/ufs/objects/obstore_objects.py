@@ -20,9 +20,11 @@ import obstore
 from pyalluxio.errors import (
     AlreadyExists,
     ConfigurationError,
+    PermissionDenied,
     UfsError,
     UfsFileChanged,
     UfsFileDoesNotExist,
+    UfsRefused,
 )
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.shielding import shield
@@ -222,7 +224,8 @@ class ObstoreObjects(Objects):
             problem = await self._explained(error, key)
             if isinstance(problem, UfsFileDoesNotExist):
                 return None
-            found = None if isinstance(problem, ConfigurationError) else await self.head(key)
+            is_about_range = not isinstance(problem, (ConfigurationError, PermissionDenied, UfsRefused))
+            found = await self.head(key) if is_about_range else None
             if found is not None and offset >= found.length_bytes:  # services reject empty ranges
                 return ObjectReader(self, found, None)
             raise problem from None

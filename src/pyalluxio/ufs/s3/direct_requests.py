@@ -1,8 +1,8 @@
 """The two requests that every small file needs: the GET or HEAD that brings it into the cache, and its PUT.
 
 obstore hides `Expires` and whether an object has tags, and botocore takes eight times its processor time. So these
-requests are made here, and httptools parses the reply. Each is one attempt: retries, redirects, proxies and the
-explanation of errors are left to those libraries, which get every request that does not simply succeed.
+requests are made here, and httptools parses the reply. Each is one attempt: retries, redirects and proxies
+are left to those libraries, which get every request that neither succeeds nor is refused for good.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ import weakref
 from collections.abc import AsyncIterator, Callable
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
+from types import SimpleNamespace
 from typing import Any
 from urllib.parse import quote, urlsplit
 
@@ -23,7 +24,9 @@ from pyalluxio.trust import verifying_context
 from pyalluxio.ufs.attributes import USER_PREFIX, Attributes
 from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.dead_connections import end_when_silent, idle_max_s
+from pyalluxio.ufs.objects.error_tables import Cause, cause_of
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
+from pyalluxio.ufs.objects.object_errors import ErrorReply
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.objects.obstore_objects import READ_BYTES
 from pyalluxio.ufs.objects.packed_objects import stored_length
@@ -37,6 +40,8 @@ IDLE_MAX = 128
 HEAD_BYTES_MAX = 64 << 10
 # Each failure costs a second request, so after this many in a row there is a pause.
 FAILURES_MAX, PAUSE_S = 3, 30.0
+# Refusals that do not depend on how a request is made, so a library would get them, too.
+_FINAL = (Cause.ARCHIVED, Cause.DENIED, Cause.DISABLED, Cause.ENCRYPTION_KEY, Cause.FULL)
 
 
 class DirectFailed(Exception):
@@ -68,7 +73,7 @@ class DirectRequests:
     async def send(self, key: str, span: range | None) -> Reply | None:
         """GET a range of an object, or HEAD it without one; None if it ends before the range.
 
-        Raises:   FileNotFoundError.  DirectFailed.
+        Raises:   FileNotFoundError.  ErrorReply: a GET is refused for good.  DirectFailed.
         """
         try:
             ranged = {"range": f"bytes={span.start}-{span.stop - 1}"} if span else {}
@@ -76,6 +81,8 @@ class DirectRequests:
             exchange = (await self._link()).send(request, has_body=span is not None)
             reply = Reply(exchange, self._settings.read_timeout_s)
             is_found = await reply.receive_head(key, span)
+        except ErrorReply:
+            raise
         except Exception as error:
             log.debug("%s is requested again, without its attributes: %r", key, error)
             self._note_failure()
@@ -182,6 +189,10 @@ class Reply:
         if exchange.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
             return None
         if exchange.status not in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT):
+            if exchange.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN):
+                refusal = ErrorReply(SimpleNamespace(status=exchange.status, headers=headers, data=await self._piece()))
+                if refusal.code and cause_of("S3", refusal.code, 0) in _FINAL:
+                    raise refusal
             raise ConnectionError(f"The reply has the status {exchange.status}.")
         if (length := stored_length(headers)) is None:
             raise ConnectionError("The reply may have other bytes than the stored ones.")

@@ -36,7 +36,7 @@ from pyalluxio.ufs.digest import Digest, digest_from
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.in_parallel import in_parallel
-from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, foreign_reply, listed, translated
+from pyalluxio.ufs.objects.object_errors import ErrorReply, NotOffered, code_of, foreign_reply, listed, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Page, Permissions, Stored, is_marker, is_unchanged
 from pyalluxio.ufs.objects.obstore_objects import ObjectReader, ObstoreObjects
 from pyalluxio.ufs.objects.packed_objects import stored_length
@@ -332,6 +332,10 @@ class S3Objects(ObstoreObjects):
                 return ObjectReader(self, found, None), None
         except FileNotFoundError:
             return None, None
+        except ErrorReply as refusal:
+            if isinstance(problem := await self._explained(refusal, key), UfsFileDoesNotExist):
+                return None, None
+            raise problem from None
         except DirectFailed:
             pass
         if repeated := await self._open_reader(key, offset, length, 0):

@@ -8,17 +8,18 @@
 Rule 1: a reader waits for that return unless its ticket is leased, was not recalled until the bucket's reply, and the
         reader needs no id.
 Rule 2: a ticket is returned in any case, also if its reader has left: others may wait for it.
-Rule 3: nothing here fails. After any doubt the reader asks the leader.
+Rule 3: after any doubt the reader asks the leader. Only a final refusal of the bucket is its answer, and only if it is
+        reading: an archived object can still be opened.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager
 from typing import Any, Final, NamedTuple, Protocol
 
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.attributes import as_xattr
 from pyalluxio.ufs.objects.object_store import ObjectUfs
@@ -68,6 +69,11 @@ class Wish(NamedTuple):
     begin: int
     length: int
 
+    def ends_with(self, error: Exception) -> bool:
+        """Return whether an error of the bucket is the answer, by rule 3."""
+        is_reading = self.length and (self.flags & frames.ONLY_HEADERS or not self.flags & frames.WITH_STATUS)
+        return bool(is_reading) and isinstance(error, FINAL_IN_STORAGE)
+
     def part_of(self, file_bytes: int) -> range:
         """Return what is sent of a file that has just been fetched."""
         part = range(file_bytes) if self.flags & frames.ONLY_WHOLE else range(file_bytes)[self.begin :][: self.length]
@@ -83,6 +89,9 @@ class Answer(NamedTuple):
     data: Bytes
 
 
+Found = Leased | Answer | AlluxioError | None
+
+
 class Misses:
     """The misses of one process."""
 
@@ -94,7 +103,7 @@ class Misses:
         self._tasks: set[asyncio.Task[Any]] = set()
         self._requested_bytes = 0
 
-    def begin(self, call: Call, subject: bytes, wish: Wish) -> asyncio.Task[Leased | Answer | None] | None:
+    def begin(self, call: Call, subject: bytes, wish: Wish) -> asyncio.Task[Found] | None:
         """Begin to find a file, in a task that outlives its reader; None if the leader has to be asked."""
         head = self._table.head()
         path = (key := subject.removeprefix(head.cluster_id)).decode(errors="surrogateescape")
@@ -107,7 +116,7 @@ class Misses:
         task.add_done_callback(self._tasks.discard)
         return task
 
-    async def _find(self, call: Call, path: str, wish: Wish) -> Leased | Answer | None:
+    async def _find(self, call: Call, path: str, wish: Wish) -> Found:
         is_whole = (
             wish.flags & frames.IS_AHEAD or wish.length > SMALL_BLOCK_BYTES_MAX or not wish.flags & frames.WITH_STATUS
         )
@@ -132,7 +141,7 @@ class Misses:
             return None
         return self._table.for_caller(leased_of(status, FileInfo.FromString(status.info), 0.0, 0), call.identity)
 
-    async def _by_block(self, call: Call, file: Leased, wish: Wish) -> Answer:
+    async def _by_block(self, call: Call, file: Leased, wish: Wish) -> Found:
         """Read a small file whose status is known, by the fetch that all readers of its block share."""
         data: Bytes = b""
         if file.length <= SMALL_BLOCK_BYTES_MAX and len(wish.part_of(file.length)) == file.length:
@@ -142,14 +151,24 @@ class Misses:
             options.mountId, options.ufs_path, options.block_size = file.mount_id, info.ufsPath, file.length
             options.no_cache = bool(wish.flags & frames.NO_CACHE)
             options.contentHash = (version and version.content_hash) or ""
-            with suppress(AlluxioError):  # the read of the open file reports it
+            try:
                 async with self._main.opened(call, request, finishes=False) as source:
                     data = data_and_checksum(await source.response(file.length, is_summed=False))[0]
+            except AlluxioError as error:
+                if wish.ends_with(error):  # the read of the open file reports any other
+                    return error
         return Answer(file.length, file.stamp, file.status, data if len(data) == file.length else b"")
 
-    async def _by_ticket(self, call: Call, report: Any, holder: int, wish: Wish, until_s: float) -> Answer | None:
+    async def _by_ticket(self, call: Call, report: Any, holder: int, wish: Wish, until_s: float) -> Found:
         ticket, flags = report.ticket, wish.flags
-        fetched, uri = await self._get(ticket, until_s, with_attributes=bool(flags & frames.WITH_ATTRIBUTES))
+        try:
+            fetched, uri = await self._get(ticket, until_s, with_attributes=bool(flags & frames.WITH_ATTRIBUTES))
+        except (AlluxioError, TimeoutError) as error:
+            if isinstance(error, AlluxioError) and wish.ends_with(error):
+                self._main.hand_over(Arrival(report.SerializeToString(), holder, call.identity.user, "", b"", 0, 0))
+                return error
+            log.debug("The leader has to look up %s: %r", ticket.ufsPath, error)
+            fetched, uri = None, ""
         content = (fetched and fetched.content) or b""
         part = wish.part_of(len(content))
         data = memoryview(content)[part.start : part.stop]
@@ -168,7 +187,7 @@ class Misses:
         return None if file is None else Answer(file.length, file.stamp, file.status, data)
 
     async def _get(self, ticket: Any, until_s: float, *, with_attributes: bool) -> tuple[Fetched | None, str]:
-        """Return the object of a ticket whatever its version is, and the URI of its mount; None after an error, too."""
+        """Return the object of a ticket whatever its version is, and the URI of its mount."""
         self._requested_bytes += ticket.lengthMax
         try:
             async with asyncio.timeout(until_s - boot_time_s()):
@@ -177,8 +196,6 @@ class Misses:
                     return await mount.ufs.fetch(
                         ticket.ufsPath, ticket.lengthMax, with_attributes=with_attributes
                     ), mount.uri
-        except (AlluxioError, TimeoutError) as error:
-            log.debug("The leader has to look up %s: %r", ticket.ufsPath, error)
         finally:
             self._requested_bytes -= ticket.lengthMax
         return None, ""

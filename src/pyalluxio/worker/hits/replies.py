@@ -24,7 +24,7 @@ from typing import Any, Final, Literal, NamedTuple, Protocol
 
 from google.protobuf.message import DecodeError
 
-from pyalluxio.errors import InvalidArgument, NotFound, RemoteProtocolError, Unavailable
+from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, RemoteProtocolError, Unavailable
 from pyalluxio.ids import SEQUENCE_BITS
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks import read_frames as frames
@@ -312,6 +312,8 @@ class Replies:
             await asyncio.wait((finding,), timeout=frames.STORAGE_WAIT_S)
         if finding is None or not finding.done() or (file := finding.result()) is None:
             link.send(_MISS)
+        elif isinstance(file, AlluxioError):
+            raise file
         elif isinstance(file, Answer):
             marks = LAST | frames.IS_FETCHED | (HAS_RANGE if file.data else 0)
             link.send(frames.head_for(file.data, marks, file.status, file.length, file.stamp), file.data)
