@@ -14,20 +14,20 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
+from collections.abc import Coroutine
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pyalluxio.client.read.column_pattern import Query, TableFile
 from pyalluxio.client.read.file_sources import FileSources, has_other_content
 from pyalluxio.client.read.parquet_footer import Chunk, chunks_in, footer_bytes
-from pyalluxio.client.read.read_ahead import cache_ranges
+from pyalluxio.client.read.read_ahead import ReadAhead, cache_ranges
 from pyalluxio.errors import AlluxioError
 from pyalluxio.wire.blocks.small_blocks import AHEAD_HELD_S, LOOKED_UP_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.read.prefetching import Prefetcher
 
 log = logging.getLogger(__name__)
 
@@ -39,6 +39,16 @@ QUERIES_MAX = 16
 READS_MAX = 1024  # that one file remembers until they are evaluated
 FETCHES_MAX = 16  # row groups at a time
 TIMEOUT_S = 30.0
+
+
+class Prefetcher(Protocol):
+    """What this needs of `prefetching.py`."""
+
+    def start(self, work: Coroutine[Any, Any, None]) -> object: ...
+    def is_possible(self) -> bool: ...
+    def is_wanted(self, path: str) -> bool: ...
+    def next_files(self, count_max: int, *, in_any_order: bool) -> list[str]: ...
+    async def status_of(self, path: str) -> FileInfo: ...
 
 
 class Scan:
@@ -161,10 +171,14 @@ class TableScans:
         return chunks_in(tail, status.length)
 
     async def _read_end(self, status: FileInfo, count: int) -> bytes:
-        from pyalluxio.client.read.file_reader import AsyncFileReader
-
-        async with AsyncFileReader(self._context, status, "CACHE") as file:
-            return await file.read_end(count)
+        sources, view = FileSources(self._context, status, "CACHE"), memoryview(bytearray(min(count, status.length)))
+        file = ReadAhead(self._context, sources)
+        try:
+            await file.fill(status.length - len(view), view, 0, is_part=False)
+        finally:
+            await file.close()
+            await sources.close()
+        return bytes(view)
 
     # --- guesses ------------------------------------------------------------------------------------------------------
 
