@@ -353,6 +353,8 @@ def check_unmounting(context: ReadContext, found: Lookup) -> None:
     settings = context.settings
     if settings.is_secure and not settings.users_mount_buckets and settings.mounts_need_superuser is not False:
         check_owner(context, found)
+        if context.terms.is_limited:  # it could not mount it again
+            raise limited(context.user)
 
 
 def check_superuser(context: ReadContext, path: str | None = None) -> None:
