@@ -102,6 +102,7 @@ nav:
   - Deploy:
       - Set up a cluster:
           - Sizing: operate/sizing.md
+          - Share among hosts: operate/sharing.md
           - On one machine: operate/one-machine.md
           - Install on hosts: operate/install.md
           - Containers: operate/containers.md

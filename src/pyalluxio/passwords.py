@@ -7,8 +7,8 @@ import re
 MASK = "******"
 # Users do not escape a password, so it ends at the last @ of its word. Digits before a slash or comma are a port.
 _USER_INFO = r"""://(?P<user>[^/\s:?#\["]*+)(?P<password>:(?!\d+[/,])[^\s"]*)(?=@)|://[^/\s:?#\["@]++(?=@)"""
-# The cluster's own tokens (`wire/auth/credentials.py`), and JWTs, whose first two parts are JSON objects in Base64.
-_TOKEN = r"(?<![\w-])(?:alxt_[\w-]{43}|eyJ[\w-]++\.eyJ[\w-]++\.[\w-]*)"
+# The cluster's own tokens for logins and for `join`, and JWTs, whose first two parts are JSON objects in Base64.
+_TOKEN = r"(?<![\w-])(?:alxt_[\w-]{43}|alxj_[\w-]++|eyJ[\w-]++\.eyJ[\w-]++\.[\w-]*)"
 
 
 def without_passwords(text: str) -> str:
@@ -16,7 +16,7 @@ def without_passwords(text: str) -> str:
 
     The user of a web address is masked too, since it may be a token; elsewhere it names a cluster or a container.
     """
-    if "alxt_" in text or ".eyJ" in text:
+    if "alxt_" in text or "alxj_" in text or ".eyJ" in text:
         text = re.sub(_TOKEN, MASK, text)
     return re.sub(_USER_INFO, _masked, text) if "@" in text and "://" in text else text
 

@@ -61,7 +61,7 @@ def whoami(invocation: Invocation, form: str) -> None:
 # --- tokens ----------------------------------------------------------------------------------------------------------
 
 
-def _duration_ms(context: click.Context, parameter: click.Parameter, text: str | None) -> int | None:
+def duration_ms(context: click.Context, parameter: click.Parameter, text: str | None) -> int | None:
     from pyalluxio.conf.values import parse_duration_ms
 
     if text is not None and text.isdigit():
@@ -73,7 +73,7 @@ def _duration_ms(context: click.Context, parameter: click.Parameter, text: str |
 
 
 @token.command(context_settings=HELP_NAMES)
-@click.option("--expires", "lifetime_ms", metavar="TIME", callback=_duration_ms, help="Such as 12h; default: 30d.")
+@click.option("--expires", "lifetime_ms", metavar="TIME", callback=duration_ms, help="Such as 12h; default: 30d.")
 @click.option("--read-only", is_flag=True, help="It permits no changes.")
 @click.option("--path", "paths", multiple=True, metavar="PATH", help="It permits only this folder; may be repeated.")
 @click.option("--user", default="", metavar="NAME", help="For another user; needs a superuser.")

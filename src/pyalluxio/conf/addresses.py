@@ -24,6 +24,7 @@ from pyalluxio.conf.configuration import Configuration
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 
 RPC_ADDRESSES = "alluxio.master.rpc.addresses"
+RPC_ADDRESSES_FILE = "alluxio.master.rpc.addresses.file"
 RPC_PORT = "alluxio.master.rpc.port"
 JOURNAL_ADDRESSES = "alluxio.master.embedded.journal.addresses"
 JOURNAL_PORT = "alluxio.master.embedded.journal.port"
@@ -90,7 +91,7 @@ def master_rpc_addresses(conf: Configuration, authority: str = "") -> list[str]:
             "alluxio.zookeeper.enabled=true: finding masters through ZooKeeper is not supported; unset it and set "
             f"{RPC_ADDRESSES}."
         )
-    listed = conf.items(RPC_ADDRESSES)
+    listed = masters_in(conf.text_or_none(RPC_ADDRESSES_FILE)) or conf.items(RPC_ADDRESSES)
     if listed:
         return _checked(conf, RPC_ADDRESSES, listed)
     port = conf.integer(RPC_PORT)
@@ -107,6 +108,17 @@ def master_rpc_addresses(conf: Configuration, authority: str = "") -> list[str]:
     if is_ipv6(host):
         raise ConfigurationError(f"{conf.where(HOSTNAME)}: {HOSTNAME}={host}: {NO_IPV6}.")
     return [f"{host}:{port}"]
+
+
+def masters_in(file: str | None) -> list[str]:
+    """Return the addresses in a file that follows the quorum; none if it is not set, or cannot be read."""
+    if not file:
+        return []
+    try:
+        with open(file, encoding="utf-8-sig", errors="replace") as lines:  # noqa: PTH123 - at every command
+            return _unique([word for word in lines.read(1 << 16).split() if _HOST_PORT.match(word)])
+    except OSError:
+        return []
 
 
 def shared_rpc_address(conf: Configuration) -> str:

@@ -38,6 +38,7 @@ ROLE_SCOPES = {
 _OWN_TO_A_MACHINE = frozenset(
     {
         "alluxio.home",
+        "alluxio.locality.node",
         "alluxio.network.tls.ca.path",
         "alluxio.network.tls.certificate.path",
         "alluxio.network.tls.key.path",

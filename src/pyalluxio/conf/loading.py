@@ -28,6 +28,7 @@ _NAMING_A_CLUSTER = (
     "alluxio.master.hostname",
     "alluxio.master.rpc.port",
     "alluxio.master.rpc.addresses",
+    "alluxio.master.rpc.addresses.file",
     "alluxio.master.embedded.journal.addresses",
     "alluxio.zookeeper.enabled",
 )

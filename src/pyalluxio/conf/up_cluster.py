@@ -56,7 +56,12 @@ def settings(variables: Mapping[str, str], home: str) -> dict[str, Setting]:
     """
     file = file_in(state_folder(variables, home))
     found = read(file)
-    if found is None or not _is_open(found.properties.get(HOSTNAME, ""), found.properties.get(RPC_PORT, "")):
+    if found is None:
+        return {}
+    # A shared cache names no master here, and runs without this host.
+    if "alluxio.master.rpc.addresses.file" not in found.properties and not _is_open(
+        found.properties.get(HOSTNAME, ""), found.properties.get(RPC_PORT, "")
+    ):
         return {}
     return layer((Written(*each, file, file) for each in found.properties.items()), Source.SITE_PROPERTY)[0]
 

@@ -10,6 +10,8 @@
     DIR/worker1/        tier, logs
     DIR/proxy/          logs, if `process start proxy` or `up` has added one
 
+With a `Share`, the folder is instead one host of a cluster, and may lack a master or a worker (`share/settings.py`).
+
 The ports are chosen when the folder is made. Clients remember them, so a restart changes a port only if another process
 uses it, or the user asks for another. The journal's port never changes, since it is part of the journal. The ports of
 the job service are chosen last: its standard port is the second master's web port.
@@ -42,6 +44,7 @@ from pyalluxio.processes.local.starting import Outcome, Port, Report
 from pyalluxio.processes.master import backup_source
 from pyalluxio.processes.setup import format as formatting
 from pyalluxio.processes.setup import secure_files
+from pyalluxio.processes.share.settings import Share
 from pyalluxio.wire.auth.tls import KEY, SECURE, Tls
 
 HOST = "127.0.0.1"
@@ -51,7 +54,7 @@ LOCAL_DEFAULTS = {
     "master": {"alluxio.master.worker.connect.wait.time": "1s"},
     "worker": {"alluxio.worker.ramdisk.size": "1GB"},
 }
-FORMAT_VERSION = 1
+FORMAT_VERSION, SHARED_FORMAT_VERSION = 1, 2
 PORT_MAX = 65_535
 MASTERS_MAX = 7
 STANDARD_PORTS = {
@@ -94,9 +97,10 @@ class Member:
     name: str
     role: str
     ports: dict[str, int]
+    host: str = HOST
 
     def address(self, port: str) -> str:
-        return f"{HOST}:{self.ports[port]}"
+        return f"{self.host}:{self.ports[port]}"
 
 
 @dataclass(slots=True)
@@ -108,8 +112,13 @@ class LocalCluster:
     overrides: dict[str, str] = field(default_factory=dict)
     # Whether its journals were created. Only then is a missing journal a loss.
     formatted: bool = False
+    share: Share | None = None
 
     # --- its members
+
+    @property
+    def is_shared(self) -> bool:
+        return self.share is not None
 
     @property
     def conf(self) -> Path:
@@ -132,7 +141,7 @@ class LocalCluster:
         home = self.folder / member.name
         ports = member.ports
         properties = {
-            **self._client_properties(),
+            **self.client_properties(),
             "alluxio.work.dir": str(home),
             "alluxio.logs.dir": str(home / "logs"),
         }
@@ -163,12 +172,16 @@ class LocalCluster:
             }
             if len(self.workers) > 1:  # they use several cores already
                 properties["alluxio.worker.serving.processes"] = "1"
+        if self.share is not None:
+            shared = self.share.server_properties(self.folder, member.role, ports.get("journal", 0))
+            return properties | LOCAL_DEFAULTS[member.role] | self.overrides | shared
         return properties | LOCAL_DEFAULTS[member.role] | self.overrides
 
     @property
     def web_page(self) -> str:
-        scheme = "http" if Tls.named(self.overrides.get) is None else "https"
-        return f"{scheme}://{self.masters[0].address('web')}/"
+        """The address of the first member's pages; "" on a client's host."""
+        scheme = "http" if Tls.named(self.client_properties().get) is None else "https"
+        return f"{scheme}://{self.members[0].address('web')}/" if self.members else ""
 
     @property
     def has_own_authority(self) -> bool:
@@ -192,12 +205,14 @@ class LocalCluster:
             environ=self.environment_of(),
             stopping=self._stopping,
             rpc=member.address("rpc"),
-            tls=Tls.named(self.overrides.get),
+            tls=Tls.named(self.client_properties().get),
         )
 
     def proxy(self, overrides: Mapping[str, str] = MappingProxyType({}), address: str = "") -> LocalProcess:
         """Return the proxy, which is not a member: it is started by itself, and stopped with the cluster."""
         home = self.folder / "proxy"
+        if self.share is not None:
+            overrides = {**overrides, **self.share.proxy_properties(self.folder)}
         return LocalProcess(
             "proxy",
             "proxy",
@@ -209,7 +224,12 @@ class LocalCluster:
             tls=Tls.named(self.overrides.get),
         )
 
-    def _client_properties(self) -> dict[str, str]:
+    def client_properties(self) -> dict[str, str]:
+        """Return the properties that lead a client on this host to the cluster."""
+        if self.share is not None:
+            prefixes = (PROXY_HOST, PROXY_PORT, "alluxio.user.file.writetype.default")
+            own = {key: value for key, value in self.overrides.items() if key in prefixes}
+            return own | self.share.client_properties(self.folder)
         first = self.masters[0]
         properties = {
             "alluxio.master.hostname": HOST,
@@ -239,7 +259,7 @@ class LocalCluster:
             identity = self.process_of(member).running()
             row: dict[str, Any] = {name: member.address(name) for name in member.ports}
             rows[f"{member.role}s"].append({**row, "pid": identity.pid if identity else None})
-        root = self.properties_of(self.masters[0])["alluxio.master.mount.table.root.ufs"]
+        root = self.overrides.get("alluxio.master.mount.table.root.ufs", str(self.ufs))
         return {**rows, "ufs": masked(root), "conf": str(self.conf)}
 
     # --- operations
@@ -248,6 +268,8 @@ class LocalCluster:
         """Start what does not run, masters first, and wait until all serve; see `starting.start`."""
         outcomes = []
         for members in (self.masters if is_new else self._with_free_journals(report), self.workers):
+            if self.is_shared:  # a process that runs may be waiting for other hosts
+                members = [each for each in members if self.process_of(each).running() is None]
             # Several masters find their leader among them: all have to run before the first one can serve.
             at_once = members is not self.workers and len(members) > 1
             launched = [
@@ -275,7 +297,7 @@ class LocalCluster:
 
         Raises:   StartFailed: the rest would not be a majority.
         """
-        if len(self.masters) == 1:
+        if len(self.masters) <= 1:
             return self.masters
         held = {}
         for master in self.masters:
@@ -327,9 +349,10 @@ class LocalCluster:
             for name, number in list(member.ports.items()):
                 is_asked = member.name == f"{member.role}1" and (member.role, name) in asked
                 wanted = asked[member.role, name] if is_asked else number
-                if runs[member.name] or name == "journal":
+                if runs[member.name] or name == "journal" or self.is_shared:
                     if wanted != number:
-                        why = "it is in use" if runs[member.name] else "the journal remembers it"
+                        keeper = "the journal" if name == "journal" else "the cluster"
+                        why = "it is in use" if runs[member.name] else f"{keeper} remembers it"
                         report(f"{member.name}: port {number} ({name}) does not change, {why}")
                     continue
                 if wanted == number and proc.is_free(HOST, number):
@@ -390,13 +413,16 @@ class LocalCluster:
             "overrides": worth_keeping(self.overrides if overrides is None else overrides),
             "formatted": self.formatted,
         }
+        if self.share is not None:
+            # Older versions find no "members", and so cannot start this host without its security.
+            content |= {"version": SHARED_FORMAT_VERSION, "share": asdict(self.share), "own": content.pop("members")}
         # Written first: the next start can then create everything that is missing.
         write_private(self.folder / CLUSTER_FILE, json.dumps(content, indent=2) + "\n")
         for folder in (self.conf, self.ufs, self.folder / "run"):
             make_folder(folder)
-        lines = properties_file.write(self._client_properties().items())
+        lines = properties_file.write(self.client_properties().items())
         header = f"# Written by `alluxio process start local`: any client finds the cluster of {self.folder} with it.\n"
-        (self.conf / "alluxio-site.properties").write_text(header + lines)
+        secure_files.write_file(self.conf / "alluxio-site.properties", (header + lines).encode())
         for name in ("masters", "workers"):
             (self.conf / name).write_text(f"{HOST}\n")
 
@@ -437,7 +463,7 @@ def create_or_start(
             _check_properties(cluster, warn)
             _check_same_security(cluster, remembered)
             _check_backup(cluster, overrides, report)
-            if ports != [member.ports for member in cluster.members] or not cluster.formatted:
+            if ports != [member.ports for member in cluster.members] or not cluster.formatted or cluster.is_shared:
                 cluster.write(remembered)
             format_journals(cluster, remembered)
             outcomes = start_members(cluster, wait_s, report)
@@ -491,6 +517,10 @@ def start_members(cluster: LocalCluster, wait_s: float, report: Report, *, is_ne
         from pyalluxio.processes.setup import node_certificate
 
         node_certificate.provide_for_loopback(Path(cluster.overrides[KEY]).parent)
+    if cluster.is_shared:
+        from pyalluxio.processes.share import host_certificate
+
+        host_certificate.renew_own(cluster.conf / "tls")
     with starting.undone_when_interrupted(report) as started:
         return cluster.start(started, wait_s, report, is_new=is_new)
 
@@ -519,7 +549,7 @@ def _check_properties(cluster: LocalCluster, warn: Warn) -> None:
 
     Raises:  ConfigurationError: a process would not start with one.
     """
-    for members in (cluster.masters, cluster.workers):
+    for members in filter(None, (cluster.masters, cluster.workers)):
         properties = cluster.properties_of(members[0])
         # Without a folder `conf` the cluster is new: configurations elsewhere do not apply to it.
         folder = cluster.conf if cluster.conf.is_dir() else cluster.folder
@@ -546,7 +576,7 @@ def format_journals(cluster: LocalCluster, overrides: Mapping[str, str]) -> None
     Raises:  FailedPrecondition: the only journal of a formatted cluster is missing, and with it all file names.
     """
     # If one of several journals is missing, its master rejoins the quorum.
-    if cluster.formatted and len(cluster.masters) > 1:
+    if cluster.formatted and (len(cluster.masters) > 1 or cluster.is_shared):
         return
     for member in cluster.masters:
         process = cluster.process_of(member)
@@ -588,13 +618,16 @@ def open_existing(folder: Path) -> LocalCluster | None:
         raise _no_place(folder, error) from None
     try:
         content = json.loads(path.read_text())
-        members = [Member(**member) for member in content["members"]]
+        share = Share(**content["share"]) if "share" in content else None
+        members = [
+            Member(**member, host=share.host if share else HOST) for member in content["own" if share else "members"]
+        ]
         job_ports = dict(content.get("job_ports", {}))
         for member in members:
             if member.name in job_ports:
                 member.ports[JOB] = int(job_ports[member.name])
         # Clusters without this entry are from older versions, and count as formatted.
-        return LocalCluster(folder, members, dict(content["overrides"]), bool(content.get("formatted", True)))
+        return LocalCluster(folder, members, dict(content["overrides"]), bool(content.get("formatted", True)), share)
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise ConfigurationError(f"{path} cannot be read ({error}): restore it, or start in another folder.") from error
 
@@ -633,7 +666,8 @@ def make(folder: Path, masters: int, workers: int, overrides: Mapping[str, str],
 
 
 def _without_job_port(member: Member) -> dict[str, Any]:
-    return {**asdict(member), "ports": {name: port for name, port in member.ports.items() if name != JOB}}
+    ports = {name: port for name, port in member.ports.items() if name != JOB}
+    return {"name": member.name, "role": member.role, "ports": ports}
 
 
 def _members(masters: int, workers: int, overrides: Mapping[str, str], report: Report) -> list[Member]:

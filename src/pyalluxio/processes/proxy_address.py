@@ -12,11 +12,14 @@ if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
 
 BIND_HOST, PORT = "alluxio.proxy.web.bind.host", "alluxio.proxy.web.port"
+PERSONAL = "alluxio.proxy.personal.enabled"
 LOOPBACK = "127.0.0.1"
 
 
 def bind_host(conf: Configuration) -> str:
     """Return the address to listen on."""
+    if conf.boolean(PERSONAL):
+        return LOOPBACK
     return conf.text(BIND_HOST) if conf.text_or_none(KEYS_FILE) or conf.boolean(SECURE) else LOOPBACK
 
 

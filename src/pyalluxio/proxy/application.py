@@ -88,7 +88,8 @@ class Application:
                 await self._report_health(exchange)
             elif (guard := self._guard) is None:
                 user, chain = self._caller(exchange, is_own_host)
-                await self._route(exchange, path, Account.stated(user) if user else self._users.own, chain)
+                account = Account.stated(user) if user and not self._users.is_personal else self._users.own
+                await self._route(exchange, path, account, chain)
             else:
                 account, chain = await _guarded(exchange, guard.identify(exchange))
                 with credentials.WhileValid(partial(guard.confirm, exchange, account), guard.interval_s):

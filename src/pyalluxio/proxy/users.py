@@ -73,7 +73,9 @@ class _Client:
 class Users:
     """The clients of one process; those that were not used for longest are closed."""
 
-    def __init__(self, conf: Configuration) -> None:
+    def __init__(self, conf: Configuration, *, is_personal: bool = False) -> None:
+        """is_personal  every caller is the proxy's own user, whichever access key it names"""
+        self.is_personal = is_personal
         self.own = Account.stated(login_user(conf))
         self._conf = conf
         # A cluster that verifies its users might refuse any of them.

@@ -9,10 +9,13 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.portable import IS_LINUX
+from pyalluxio.ufs import nowhere
 from pyalluxio.ufs.interface import Ufs
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
+
+OPENS_FOLDERS = "alluxio.underfs.local.enabled"
 
 Factory = Callable[[str, Mapping[str, str], "Configuration | None"], Ufs]
 
@@ -68,6 +71,8 @@ def open(uri: str, options: Mapping[str, str] | None = None, conf: Configuration
               ConfigurationError: this installation cannot open it, see `why_unusable`.
     """
     scheme = scheme_of(uri)
+    if scheme == nowhere.SCHEME:
+        return nowhere.NowhereUfs(uri)
     factory = _factories.get(scheme)
     if factory is None:
         known = ", ".join(f"{name}://" for name in sorted(_factories) if name)
@@ -76,6 +81,21 @@ def open(uri: str, options: Mapping[str, str] | None = None, conf: Configuration
     if why := why_unusable(uri):
         raise ConfigurationError(why)
     return factory(uri, options or {}, conf)
+
+
+def require_allowed(uri: str, conf: Configuration | None) -> None:
+    """Raise InvalidArgument for a mounted folder that this host keeps closed, also to superusers and other masters."""
+    if conf is None or conf.boolean(OPENS_FOLDERS) or not is_folder(uri):
+        return
+    if conf.role != "master" or uri != conf.text("alluxio.master.mount.table.root.ufs").rstrip("/"):
+        raise InvalidArgument(
+            f"This server does not open its folder {uri}, since {OPENS_FOLDERS} is false, as in a shared cache. Mount "
+            "a bucket or HDFS."
+        )
+
+
+def is_folder(uri: str) -> bool:
+    return _factories.get(scheme_of(uri)) is _open_local
 
 
 def why_unusable(uri: str) -> str:

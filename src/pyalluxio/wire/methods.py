@@ -43,6 +43,7 @@ SERVICES: dict[str, str] = {
     "pyalluxio.session.SessionService": "session",
     "pyalluxio.block.SmallBlockService": "small_block",
     "pyalluxio.copy.CopyService": "copy",
+    "pyalluxio.join.JoinService": "join",
     "pyalluxio.lease.LeaseService": "lease",
     "pyalluxio.process.ProcessService": "process",
     "pyalluxio.storage.FetchedObjectService": "fetched_object",

@@ -22,7 +22,7 @@ from pyalluxio.cli.fs.support import bytes_of
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.storage.opening import option_option, options_for_other_cluster
-from pyalluxio.cli.up import environment, host_cache, lines, settings, sizes
+from pyalluxio.cli.up import environment, host_cache, lines, settings, shared_cluster, sharing, sizes
 from pyalluxio.cli.up import storage as storages
 from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.cli.up.storage import Storage
@@ -91,7 +91,7 @@ folder_option = click.option(
 @click.option("--endpoint-url", metavar="URL", help="This bucket's S3 service.  [default: that of this shell]")
 @option_option
 @folder_option
-@click.pass_obj
+@sharing.with_sharing
 def up(
     invocation: Invocation,
     url: str | None,
@@ -116,7 +116,7 @@ def up(
     STORAGE is s3://bucket, gs://bucket, az://container or hdfs://namenode, each with or without a folder, or a local
     folder. The credentials are those of this shell. A further STORAGE is added to the running cache; without one, the
     cache starts as it was. Every setting stays until an option changes it. The cache serves only your own programs on
-    this host.
+    this host, until --share lets others join.
 
     \b
     Examples:
@@ -125,6 +125,7 @@ def up(
       alluxio up s3://my-bucket/runs --mount ~/runs --write-type ASYNC_THROUGH
       alluxio up s3://my-bucket/data --mount ~/data -o ro --max-age immutable
       alluxio up s3://other-bucket --profile lab --endpoint-url https://s3.lab.example
+      alluxio up s3://my-bucket --share
       alluxio up --demo
     """
     click.get_current_context().with_resource(starting.interrupted_by_signals())
@@ -155,7 +156,12 @@ def up(
     if url is None and not demo:
         if not before.storages:
             raise InvalidArgument(f"Name a storage, as in `{_program()} up s3://my-bucket`, or try --demo.")
-        if name or is_read_only is not None or properties or (mount_at and len(before.storages) > 1):
+        if (
+            name
+            or is_read_only is not None
+            or properties
+            or (mount_at and len(before.storages) > 1 and not before.share)
+        ):
             raise click.UsageError(
                 "--mount, --name, --readonly, --anonymous, --max-age and --option need their STORAGE."
             )
@@ -189,6 +195,11 @@ def up(
         _require_ready(cache, port, mount_at, storage)
         was_running = bool(cache.running())
         _start(cache, invocation, wanted, storage, for_checks)
+        if cache.no_leader:
+            cache.is_up = True
+            cache.save()
+            cache.announce()
+            raise shared_cluster.Leaderless(cache.no_leader)
         if demo:
             slow_storage.write_sample(folder / DEMO)
         cache.call(cache.read_storages)
@@ -201,7 +212,8 @@ def up(
         cache.save()
         if storage is None:
             raise InvalidArgument(f"All storages were unmounted: name one, as in `{_program()} up s3://my-bucket`.")
-        for each, path in (cache.folders | ({mount_at: storage.path} if mount_at else {})).items():
+        shown = storage.path if plan or len(cache.storages) == 1 else cache.folders.get(mount_at or "", "/")
+        for each, path in (cache.folders | ({mount_at: shown} if mount_at else {})).items():
             cache.mount_folder(each, path, mount_options if each == mount_at else ())
         cache.is_up = True
         cache.save()
@@ -312,7 +324,7 @@ def _start(
     has_servers = bool(running - {"proxy"})
     is_renewed = credentials != cache.credentials
     failures, endangered = [], []
-    if is_renewed or not has_servers:
+    if (is_renewed or not has_servers) and (cache.cluster is None or cache.cluster.workers):
         for each in cache.storages.values():
             try:
                 if new is None or new.uri != each.uri:
@@ -352,12 +364,16 @@ def _start(
 def _is_found(cache: HostCache, of_user: Mapping[str, str]) -> bool:
     """Return whether clients in the user's shell find this cluster; their own configuration takes precedence."""
     with contextlib.suppress(AlluxioError):
-        return master_rpc_addresses(conf.load("client", environ=of_user)) == [cache.existing.masters[0].address("rpc")]
+        return master_rpc_addresses(conf.load("client", environ=of_user)) == _masters(cache)
     return False
 
 
+def _masters(cache: HostCache) -> list[str]:
+    return master_rpc_addresses(cache.client_configuration())
+
+
 def _summary(cache: HostCache, storage: Storage, *, is_found: bool) -> str:
-    endpoint, master = f"http://{HOST}:{cache.port}", "" if is_found else cache.existing.masters[0].address("rpc")
+    endpoint, master = f"http://{HOST}:{cache.port}", "" if is_found else ",".join(_masters(cache))
     mounted = [each for each, path in cache.folders.items() if path == storage.path]
     named = f"alluxio://{master}{storage.path}"
     shell = ["ls", "-l", mounted[-1]] if mounted else [_program(), "fs", "ls", storage.path if is_found else named]
@@ -377,8 +393,11 @@ def _summary(cache: HostCache, storage: Storage, *, is_found: bool) -> str:
         ("status", cache.existing.web_page),
         ("stop", _command("down", cache)),
     ]
+    if not cache.existing.workers:  # a client of a shared cache
+        rows = [row for row in rows if row[0] not in ("cache", "status")]
+    where = "by the shared cache" if cache.share else "on this host"
     table = (printable(f"{label:<10}{text}".rstrip()) for label, text in rows)
-    return "\n".join([f"{what} is cached on this host. Paste one of these lines:", "", *table])
+    return "\n".join([f"{what} is cached {where}. Paste one of these lines:", "", *table])
 
 
 def _program() -> str:
@@ -424,6 +443,9 @@ def down(folder: Path | None, wait_s: float, force: bool) -> None:
             except FailedPrecondition as error:
                 raise FailedPrecondition(f"{error} The cache keeps running.") from None
         doubt = "The cache was not stopped in order, so it may have files that are not stored yet" * cache.is_up
+        if cache.share is not None:
+            sharing.go_down(cache, wait_s, _command("up", cache), force=force)
+            return
         if "master" in running:
             doubt = _wait_until_stored(cache, wait_s if "worker" in running else 0.0, force=force)
         cache.refresh_storages()

@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from pyalluxio import conf
 from pyalluxio import path as paths
 from pyalluxio.cli.fsadmin_path_conf import SERVICE
-from pyalluxio.cli.up import supervisor
+from pyalluxio.cli.up import shared_cluster, supervisor
 from pyalluxio.cli.up.settings import Plan, mount_options
 from pyalluxio.cli.up.storage import AGES, Storage
 from pyalluxio.conf import up_cluster
@@ -58,7 +58,9 @@ from pyalluxio.processes.local.local_process import (
 )
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import HOST, PROXY_HOST, PROXY_PORT, UP_FILE, LocalCluster
+from pyalluxio.processes.share.settings import Share
 from pyalluxio.proxy.s3.names import BOOKKEEPING
+from pyalluxio.ufs import nowhere
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_system import AsyncFileSystem
@@ -125,6 +127,7 @@ class HostCache:
     settings     of these folders, and of some that were mounted earlier
     credentials  `environment.digest` at the servers' start, with `salt`
     is_up        whether it was started and not stopped; also after a crash
+    no_leader    why `start` has found no leader of a shared cache
     """
 
     folder: Path
@@ -136,6 +139,7 @@ class HostCache:
     credentials: str = ""
     is_up: bool = False
     cluster: LocalCluster | None = None
+    no_leader: str = ""
 
     @classmethod
     def at(cls, folder: Path, report: Report) -> HostCache:
@@ -193,6 +197,11 @@ class HostCache:
     def properties(self) -> dict[str, str]:
         """Those that the cluster remembers."""
         return {} if self.cluster is None else self.cluster.overrides
+
+    @property
+    def share(self) -> Share | None:
+        """This host's part in a shared cache; None in a private one."""
+        return None if self.cluster is None else self.cluster.share
 
     @property
     def port(self) -> int:
@@ -254,7 +263,11 @@ class HostCache:
         processes = self.processes()
         try:
             starting.start(processes[-1], [starting.Port(HOST, self.port, "--port")], [], 0.0)
-            for process in processes:
+            if self.share is not None:  # its worker serves only once a master leads, which may need other hosts
+                for master in self.cluster.masters:
+                    starting.start(self.cluster.process_of(master), [], [], START_TIMEOUT_S)
+                self.no_leader = shared_cluster.why_no_leader(self.cluster)
+            for process in () if self.no_leader else processes:
                 starting.start(process, [], [], START_TIMEOUT_S)
         except StartFailed:
             self.cluster.write(remembered)  # an unusable property must not break later starts
@@ -286,15 +299,23 @@ class HostCache:
         except BaseException:
             with starting.without_interruptions():
                 self.cluster = local_cluster.open_existing(self.folder)
-                self.stop(tuple({"master", "worker", "proxy"} - ran))
+                if self.share is None:  # other hosts may already depend on those of a shared cache
+                    self.stop(tuple({"master", "worker", "proxy"} - ran))
             raise
+
+    def drain(self, wait_s: float) -> None:
+        """Wait until a shared cache no longer needs this host's worker. Raises FailedPrecondition."""
+        host = self.existing.workers[0].host
+        self.call(lambda fs: shared_cluster.drain(fs, host, wait_s, self.report), wait_s + CALLS_TIMEOUT_S)
 
     # --- clients on this host
 
     def announce(self) -> None:
         """Let this user's clients find the cluster; see `conf/up_cluster.py`."""
-        known = self.existing.properties_of(self.existing.masters[0])
-        text = up_cluster.Announcement(str(self.folder), {key: known[key] for key in ANNOUNCED}).text()
+        known = self.existing.client_properties()
+        text = up_cluster.Announcement(
+            str(self.folder), known if self.share else {key: known[key] for key in ANNOUNCED}
+        ).text()
         try:
             make_folder(Path(state_folder()))
             local_cluster.write_private(Path(up_cluster.file_in(state_folder())), text)
@@ -351,6 +372,8 @@ class HostCache:
         """Call `read_storages` if the master runs and answers."""
         if any(process.role == "master" for process in self.running()):
             with contextlib.suppress(AlluxioError):
+                if self.share is not None:
+                    shared_cluster.masters(self.existing, 0.0)
                 self.call(self.read_storages, ANSWER_TIMEOUT_S)
 
     def reaches(self, storage: Storage) -> bool:
@@ -367,12 +390,16 @@ class HostCache:
 
         Raises:   FailedPrecondition: another storage has that name.
         """
-        if f"/{BOOKKEEPING}" not in await fs.mount_table(check_ufs=False):
+        if self.existing.masters and f"/{BOOKKEEPING}" not in await fs.mount_table(check_ufs=False):
             make_folder(self.folder / "uploads")
-            await fs.mount(f"/{BOOKKEEPING}", str(self.folder / "uploads"))
+            # The hosts of a shared cache have no common folder, so parts stay in its workers.
+            uploads = f"{nowhere.SCHEME}://uploads/" if self.share else str(self.folder / "uploads")
+            await fs.mount(f"/{BOOKKEEPING}", uploads)
         if plan is None:
             return
         storage, before = plan.storage, self.storages.get(plan.storage.path)
+        if self.share is not None and not self.share.shares_keys:
+            shared_cluster.refuse_keys(storage, storage.options)
         if before is None or (before.uri, before.place) != (storage.uri, storage.place):
             await self._mount(fs, storage)
         elif not before.has_options_of(storage):
@@ -408,6 +435,10 @@ class HostCache:
 
     async def _prepare_parents(self, fs: AsyncFileSystem, path: str) -> None:
         """Create the directories above a mount point, and free its name; in the root's storage, which is read-only."""
+        if self.share is not None:  # each master has a root storage of its own
+            await shared_cluster.lead_here(fs, self.existing)
+            for other in self.storages:
+                (self.existing.ufs / other[1:]).parent.mkdir(parents=True, exist_ok=True)
         local = self.existing.ufs / path[1:]
         for folder, _, _ in os.walk(local, topdown=False):  # they were above earlier mount points
             Path(folder).rmdir()  # noqa: ASYNC240 - nothing else runs
@@ -422,7 +453,8 @@ class HostCache:
         from pyalluxio.wire.methods import method
 
         with contextlib.suppress(NotFound, FileIncomplete):  # parts of unfinished uploads would wait for minutes
-            await fs.persist(f"/{BOOKKEEPING}")
+            if self.share is None:
+                await fs.persist(f"/{BOOKKEEPING}")
         rpc = method("alluxio.grpc.metric.MetricsMasterClientService", "GetMetrics")
         ends_s, is_reported = time.monotonic() + wait_s, False
         while True:
@@ -442,7 +474,7 @@ class HostCache:
     def forget_unmounted_folders(self, *, was_running: bool) -> None:
         """Forget those that the user has unmounted from the running cache, and those whose storage is gone."""
         for folder, path in list(self.folders.items()):
-            has_storage = any(paths.has_prefix(path, top) for top in self.storages)
+            has_storage = path == paths.ROOT or any(paths.has_prefix(path, top) for top in self.storages)
             if mount_table.at(folder) is None and (was_running or not has_storage):
                 del self.folders[folder]
 
@@ -453,7 +485,7 @@ class HostCache:
         async def end(fs: AsyncFileSystem, folder: str) -> None:
             await fs.context.session.end_dead(client_name(folder))
 
-        for folder in self.folders:
+        for folder in self.folders if self.existing.masters else ():  # other hosts may not, and let them expire
             found = mount_table.at(folder)
             if found is None or mount_table.state_of(found)[0] == mount_table.CRASHED:
                 self.call(partial(end, folder=folder))
@@ -487,6 +519,12 @@ class HostCache:
             self.settings[folder] = before
             self.save()
             raise FailedPrecondition(failure or f"Mounting {folder} has failed.")
+
+    def unmount_folders(self, *, force: bool = False) -> None:
+        """Unmount the folders until the next `up`. Raises FailedPrecondition: one is in use."""
+        for folder in filter(mount_table.at, self.folders):
+            if (failure := self._fuse("unmount", *["--force"] * force, folder)) is not None and mount_table.at(folder):
+                raise FailedPrecondition(failure)
 
     def _fuse(self, verb: str, *words: str) -> str | None:
         """Run `alluxio fuse`, and return its error, if any. In another process: mounting forks, which gRPC forbids."""

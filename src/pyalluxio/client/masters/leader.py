@@ -21,6 +21,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, masters_in
 from pyalluxio.errors import AlluxioError, NoLeader, NotLeader, Status, TlsRefused, Unavailable
 from pyalluxio.retry import JITTER
 from pyalluxio.shielding import shield
@@ -97,7 +98,7 @@ class LeaderFinder:
 
     `probe(address)` returns when the address leads and raises an AlluxioError when it does not, `StandsBy` when it
     knows who does. `rest()` is called when no more probes are expected for a while. Concurrent callers share
-    one round.
+    one round. `list_file` has the current addresses of a quorum that may change, and is read before each round.
     """
 
     def __init__(
@@ -109,6 +110,7 @@ class LeaderFinder:
         concurrent: bool = True,
         shuffle: bool = False,
         chance: random.Random | None = None,
+        list_file: str | None = None,
     ) -> None:
         if not addresses:
             raise ValueError("A cluster has at least one master address.")
@@ -119,7 +121,8 @@ class LeaderFinder:
         self._concurrent = concurrent
         self._shuffle = shuffle
         self._chance = chance or JITTER
-        self.is_only_one = len(self.addresses) == 1  # as far as is known
+        self._list_file = list_file
+        self.is_only_one = len(self.addresses) == 1 and not list_file  # as far as is known
         self._leader: str | None = self.addresses[0] if self.is_only_one else None
         self.refusal: AlluxioError | None = None  # why the only master, which is called anyway, does not lead
         self._round: asyncio.Future[str] | None = None
@@ -137,12 +140,14 @@ class LeaderFinder:
         """Return a finder over `addresses` that asks real masters, with the deadlines of the configuration."""
         timeout_s = configuration.duration_ms("alluxio.user.master.polling.timeout") / 1000
         probe = version_probe(options, timeout_s, service)
+        file = configuration.text_or_none(RPC_ADDRESSES_FILE)
         return cls(
             addresses,
             probe,
             rest=probe.rest,
             concurrent=configuration.boolean("alluxio.user.master.polling.concurrent"),
             shuffle=configuration.boolean("alluxio.user.rpc.shuffle.masters.enabled"),
+            list_file=None if set(addresses).isdisjoint(masters_in(file)) else file,
         )
 
     async def leader(self) -> str:
@@ -191,6 +196,8 @@ class LeaderFinder:
         await self._settle()
 
     async def _ask_all(self) -> str:
+        if listed := masters_in(self._list_file):
+            self.addresses = self._known.listed = tuple(listed[:MASTERS_MAX])
         order = list(self.addresses)
         if self._shuffle:
             self._chance.shuffle(order)

@@ -193,18 +193,37 @@ def force(plan: Plan, state: State = NO_STATE, witnesses: Witnesses = ASKING_JOU
         meta.write_hard_state(HardState(plan.new_term, NO_PEER, is_recovering=is_recovering))
         if plan.salvage is not None:
             carry_out(journal.current, plan.salvage, plan.aside)
-        alone = Configuration((Peer.at(plan.own_address),))
-        entry = Entry(plan.new_term, Index(plan.last.index + 1), EntryKind.CONFIGURATION, configuration=alone)
-        store = LogStore.open(journal.current)
-        try:
-            assert store.last_index == plan.last.index, (store.last_index, plan.last)
-            store.append([entry])
-            store.sync()
-        finally:
-            store.close()
-        meta.write_configuration(entry)
+        _make_only_member(journal, plan.own_address, plan.new_term, plan.last)
         if is_recovering:
             meta.write_hard_state(HardState(plan.new_term, NO_PEER))
+
+
+def rename_only_member(folder: Path, address: str, state: State) -> None:
+    """Give the stopped master of a quorum of one another address, by the same entry. Nothing is lost.
+
+    Raises:  FailedPrecondition: the journal is in use or damaged, or has several members.
+    """
+    with _locked(folder, state) as journal:
+        meta, found = MetaFiles(journal.current), _read(journal, state.position())
+        if found.damage or any(len(_peers(each)) > 1 for each in (*found.configurations, *_stored(meta))):
+            why = found.damage or "it has several members."
+            raise errors.FailedPrecondition(f"The journal in {folder} cannot get another address: {why}")
+        term = Term(max(meta.read_hard_state().term, found.last.term) + 1)
+        meta.write_hard_state(HardState(term, NO_PEER))
+        _make_only_member(journal, address, term, found.last)
+
+
+def _make_only_member(journal: JournalFolder, address: str, term: Term, last: LogPosition) -> None:
+    alone = Configuration((Peer.at(address),))
+    entry = Entry(term, Index(last.index + 1), EntryKind.CONFIGURATION, configuration=alone)
+    store = LogStore.open(journal.current)
+    try:
+        assert store.last_index == last.index, (store.last_index, last)
+        store.append([entry])
+        store.sync()
+    finally:
+        store.close()
+    MetaFiles(journal.current).write_configuration(entry)
 
 
 @contextmanager

@@ -22,6 +22,7 @@ import grpc
 
 from pyalluxio.wire.auth.callers import (
     NODE_UNIT,
+    WORKER_NAME,
     Caller,
     Hosts,
     KnownAddresses,
@@ -148,6 +149,8 @@ class Admission:
         by_address  for other ports than the journal's, where callers have no certificates
         former_s    for how long former members are allowed as well
         """
+        if self._is_secure and WORKER_NAME in names_of(caller):
+            return self._refused(caller, "its certificate is that of a worker.")
         is_stranger = self._is_secure and not is_node(caller)
         if self.revoked and not is_stranger and (serial := self.serial_of(caller)) in self.revoked:
             return self._refused(caller, f"its certificate {serial} was revoked. Give that master a new one.")

@@ -44,7 +44,10 @@ _YEAR_10000_MS: Final = 253_402_300_800_000
 
 
 class TokenRequest(NamedTuple):
-    """user "": the caller.  lifetime_ms None: the default, or as much of it as the caller can give."""
+    """user "": the caller.  lifetime_ms None: the default, or as much of it as the caller can give.
+
+    groups, parent  in place of the caller's; only the master itself sets these
+    """
 
     secret_hash: str
     user: str = ""
@@ -52,6 +55,8 @@ class TokenRequest(NamedTuple):
     is_read_only: bool = False
     paths: tuple[str, ...] = ()
     comment: str = ""
+    groups: tuple[str, ...] = ()
+    parent: str = ""
 
 
 def find(tx: ReadTx, token_id: str) -> TokenEntry | None:
@@ -77,8 +82,9 @@ def create(context: OpContext, caller: Identity, request: TokenRequest, lifetime
         checks.check_superuser(context)
     if not re.fullmatch(r"[0-9a-f]{64}", request.secret_hash):
         raise InvalidArgument("The hash of a token must be a SHA-256 in 64 hexadecimal digits, in lower case.")
+    parent = request.parent or _as_parent(caller)
     if (known := find(context.tx, id_of(request.secret_hash))) is not None:
-        if (known.secret_hash, known.user, known.parent) != (request.secret_hash, user, _as_parent(caller)):
+        if (known.secret_hash, known.user, known.parent) != (request.secret_hash, user, parent):
             raise AlreadyExists(f"Token {id_of(request.secret_hash)} exists already: draw another secret.")
         return known
     token = TokenEntry(
@@ -88,10 +94,10 @@ def create(context: OpContext, caller: Identity, request: TokenRequest, lifetime
         expires_ms=_expiry_ms(context.now_ms, caller, request.lifetime_ms, lifetime_max_ms),
         is_read_only=request.is_read_only or caller.is_read_only,
         paths=_paths(caller, request.paths),
-        groups=caller.groups if user == caller.user else (),
+        groups=caller.groups if user == caller.user else request.groups,
         comment=_checked_text("comment", request.comment),
         creator=caller.user,
-        parent=_as_parent(caller),
+        parent=parent,
     )
     _check_room(remove_expired(context), user)
     context.emit(token)
@@ -205,6 +211,11 @@ def revoke_certificate(context: OpContext, caller: Identity, serial: str) -> lis
         raise FailedPrecondition(
             f"You are logged in with certificate {serial}, and would lock yourself out: use another one to revoke it."
         )
+    return add_revoked(context, serial)
+
+
+def add_revoked(context: OpContext, serial: str) -> list[TokenEntry]:
+    """Like `revoke_certificate`, for a caller whose right has been checked."""
     if context.tx.get(REVOKED_CERTIFICATES, serial) is None:
         if sum(1 for _ in context.tx.scan(REVOKED_CERTIFICATES)) >= REVOKED_CERTIFICATES_MAX:
             raise ResourceExhausted(

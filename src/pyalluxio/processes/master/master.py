@@ -78,6 +78,7 @@ from pyalluxio.processes.master.official_leader import OfficialLeader
 from pyalluxio.processes.master.root_storage import check_root_storage
 from pyalluxio.processes.process_service import ProcessService
 from pyalluxio.processes.setup.master_addresses import rpc_address_of, rpc_addresses
+from pyalluxio.processes.share import settings as share
 from pyalluxio.raft.messages import Peer
 from pyalluxio.web.auth.access import Guard
 from pyalluxio.web.server import WebServer, bind
@@ -146,7 +147,7 @@ class MasterProcess:
             Path(conf.text("alluxio.master.metastore.dir")),
             conf.size_bytes("alluxio.master.embedded.journal.snapshot.bandwidth"),
         )
-        if len(members) > 1:
+        if len(members) > 1 or conf.is_set(share.FOLDER):  # others may join a shared cache at any time
             sys.setswitchinterval(SWITCH_INTERVAL_S)
             self._admission = Admission(
                 ListedJournals(conf),
@@ -399,7 +400,7 @@ class MasterProcess:
         serving = asyncio.create_task(master.wait_until_serving())
         others = asyncio.create_task(self._knows_leader.wait())
         try:
-            if len(journal_addresses(self._conf)) == 1:
+            if self._ratis is None:
                 await serving
             else:
                 while not (await asyncio.wait([others], timeout=ANNOUNCE_AFTER_S))[0]:

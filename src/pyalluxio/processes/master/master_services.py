@@ -61,6 +61,7 @@ from pyalluxio.obs.exposition import Numbers
 from pyalluxio.processes.master.file_handlers import file_handlers
 from pyalluxio.processes.master.master_gauges import clear_counters
 from pyalluxio.processes.master.official_leader import OfficialLeader
+from pyalluxio.processes.share import settings as share
 from pyalluxio.wire.auth import auth_messages
 from pyalluxio.wire.gen.version_pb2 import GetServiceVersionPResponse
 from pyalluxio.wire.server import version_service
@@ -194,6 +195,11 @@ def handlers(parts: Parts) -> list[Handler]:
         *of_workers(quota_service.WORKER_SERVICE, ShareService(master.shares)),
         *handlers_of(auth_messages.SERVICE, auth),
     ]
+    if is_secure and conf.is_set(share.FOLDER):
+        from pyalluxio.processes.master.join_service import JoinService  # late: its libraries slow every start
+
+        joining = JoinService(master, parts.members, parts.credentials.is_revoked)
+        of_the_leader += handlers_of(share.SERVICE, joining, open_rpcs=("DescribeCluster", "Enroll"))
     return [
         *version_handlers(master, parts.members, parts.refusal),
         *file_handlers(master, of_workers),

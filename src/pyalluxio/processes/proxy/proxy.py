@@ -54,6 +54,7 @@ def run(conf: Configuration) -> int:
 
     def announce() -> None:
         who = "all local users" if plan.keys is None else f"{len(plan.keys)} access keys"
+        who = "its own user" if conf.boolean(proxy_address.PERSONAL) else who
         who = "verified users" if plan.is_secure else who
         log.info("The proxy serves %s on %s:%d, with %d processes", who, host, port, len(places))
         if plan.keys is None and conf.is_set_by_user(BIND_HOST) and conf.text(BIND_HOST) != host:

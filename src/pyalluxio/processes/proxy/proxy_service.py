@@ -15,6 +15,7 @@ from typing import NamedTuple
 from pyalluxio import __version__
 from pyalluxio.client.masters.verification import verifier_of
 from pyalluxio.conf import Configuration
+from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE
 from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.processes import proxy_address
 from pyalluxio.proxy import connections
@@ -31,6 +32,7 @@ from pyalluxio.wire.auth.tls import ENABLED, SECURE, Tls
 from pyalluxio.wire.auth.verifier import check_interval_s
 from pyalluxio.wire.gen import common_pb2, meta_master_pb2
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.server import own_user
 
 log = logging.getLogger(__name__)
 
@@ -66,6 +68,12 @@ class Plan(NamedTuple):
                 "of ACCESS_KEY SECRET_KEY USER."
             )
         keys = AccessKeys(file, time.monotonic, is_strict=is_secure) if file else None
+        if conf.boolean(proxy_address.PERSONAL):
+            if not conf.boolean(own_user.PROPERTY):
+                raise ConfigurationError(
+                    f"{proxy_address.PERSONAL} would give every user of this host your rights: set {own_user.PROPERTY}."
+                )
+            return cls(conf, count, Settings.of(conf), keys, None)
         tls = Tls.of_server(conf, proxy_address.own_name(conf))
         if tls is not None and (keys is not None or is_secure):
             tls = tls._replace(is_mutual=False)  # S3 clients prove who they are by signatures or tokens
@@ -93,7 +101,7 @@ async def serve_until(stop: asyncio.Event, plan: Plan, place: Place, on_serving:
     """Answer requests until `stop` is set; those in progress get some seconds more."""
     conf = plan.conf
     async with AsyncExitStack() as on_exit:
-        users = Users(conf)
+        users = Users(conf, is_personal=conf.boolean(proxy_address.PERSONAL))
         on_exit.push_async_callback(users.close)
         streams = Streams(users, place.number, conf.duration_ms("alluxio.proxy.stream.cache.timeout") / 1000)
         on_exit.push_async_callback(streams.close_all)
@@ -111,7 +119,11 @@ async def serve_until(stop: asyncio.Event, plan: Plan, place: Place, on_serving:
             users, OutageCheck(users, conf), plan.keys, plan.settings, file_calls, info, names, guard
         )
         on_exit.callback(asyncio.create_task(users.stay_connected(), name="own-client").cancel)
-        if place.number == 0:
+        if place.number == 0 and users.is_personal and conf.is_set(RPC_ADDRESSES_FILE):
+            from pyalluxio.processes.share import upkeep  # late: its libraries slow every start
+
+            on_exit.callback(asyncio.create_task(upkeep.run(conf), name="upkeep").cancel)
+        elif place.number == 0:
             on_exit.callback(asyncio.create_task(_send_heartbeats(conf, users, place), name="heartbeats").cancel)
         on_exit.push_async_callback(connections.Server(application.answer, place.listener, plan.tls).close)
         on_serving()

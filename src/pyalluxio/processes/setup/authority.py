@@ -86,8 +86,19 @@ class Authority:
     def pem(self) -> str:
         return self._certificate.public_bytes(_PEM).decode()
 
+    @property
+    def key_pem(self) -> str:
+        return key_pem(self._key).decode()
+
     def sign(
-        self, public_pem: str, name: str, days: int, hosts: Sequence[str] = (), *, is_node: bool = False
+        self,
+        public_pem: str,
+        name: str,
+        days: int,
+        hosts: Sequence[str] = (),
+        *,
+        is_node: bool = False,
+        serial: int = 0,
     ) -> x509.Certificate:
         """Return the certificate of a public key. It is valid for `hosts`, and ends with the authority at the latest.
 
@@ -102,7 +113,7 @@ class Authority:
         end = min(datetime.now(UTC) + timedelta(days=days), self._certificate.not_valid_after_utc)
         purposes = [ExtendedKeyUsageOID.CLIENT_AUTH, *([ExtendedKeyUsageOID.SERVER_AUTH] if hosts else [])]
         builder = (
-            _builder(subject, self._certificate.subject, public, end)
+            _builder(subject, self._certificate.subject, public, end, serial)
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
             .add_extension(_key_usage("digital_signature"), critical=True)
             .add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
@@ -182,10 +193,10 @@ def hosts_of(certificate: x509.Certificate) -> list[str]:
 
 
 def _builder(
-    subject: x509.Name, issuer: x509.Name, public: ec.EllipticCurvePublicKey, end: datetime
+    subject: x509.Name, issuer: x509.Name, public: ec.EllipticCurvePublicKey, end: datetime, serial: int = 0
 ) -> x509.CertificateBuilder:
     start = datetime.now(UTC) - BACKDATED
-    builder = x509.CertificateBuilder(issuer, subject, public, x509.random_serial_number())
+    builder = x509.CertificateBuilder(issuer, subject, public, serial or x509.random_serial_number())
     builder = builder.not_valid_before(start).not_valid_after(end)
     return builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
 

@@ -37,6 +37,11 @@ def force(conf: Configuration, agreed: Plan) -> None:
     forced_recovery.force(agreed, _state(conf), witnesses(conf))
 
 
+def rename_only_member(conf: Configuration, address: str) -> None:
+    """Give a single, stopped master another journal address. Raises as `forced_recovery.rename_only_member`."""
+    forced_recovery.rename_only_member(Path(conf.text("alluxio.master.journal.folder")), address, _state(conf))
+
+
 def _state(conf: Configuration) -> StateAtRest:
     return StateAtRest(Path(conf.text("alluxio.master.metastore.dir")))
 

@@ -26,7 +26,7 @@ from pyalluxio.client.copy_process import CopyProcess
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.conf import Configuration
-from pyalluxio.conf.addresses import master_rpc_addresses, split, worker_host
+from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, master_rpc_addresses, split, worker_host
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status, Unavailable
 from pyalluxio.obs.exposition import text_of
 from pyalluxio.processes import blocks_after_logout, process_service
@@ -220,6 +220,7 @@ async def _serve(conf: Configuration) -> None:
             lambda: properties_of(conf, "WORKER"),
             identity=identity,
             masters=_reported_masters(conf),
+            may_grow=conf.is_set(RPC_ADDRESSES_FILE),
             options=to_masters,
             same_master=lambda one, other: _same_master(conf, one, other),
         )

@@ -20,6 +20,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo, WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
@@ -28,6 +29,7 @@ from pyalluxio.client.write.block_links import HeadStart
 from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3.names import BOOKKEEPING, Address
+from pyalluxio.ufs import nowhere
 from pyalluxio.ufs.attributes import as_written, of_object
 from pyalluxio.wire.auth.users import terms_of
 
@@ -65,10 +67,12 @@ class Upload(NamedTuple):
     xattr: Mapping[str, bytes]
     is_uncached: bool = False
     head_start: HeadStart | None = None
+    parent: str = FOLDER
+    has_storage: bool = True  # for its parts
 
     @property
     def folder(self) -> str:
-        return f"{FOLDER}/{self.id}"
+        return f"{self.parent}/{self.id}"
 
     def is_of(self, user: str) -> bool:
         """Return whether a user has begun the upload, and has a credential for its key; the cluster sees neither."""
@@ -94,6 +98,7 @@ class Uploads:
 
     def __init__(self, fs: AsyncFileSystem) -> None:
         self.fs = fs
+        self._folder = fs.configuration.text_or_none("alluxio.proxy.s3.uploads.folder") or FOLDER
 
     async def begin(
         self, address: Address, user: str, xattr: Mapping[str, bytes], target: Target | None, ttl_ms: int, now_ms: int
@@ -106,20 +111,20 @@ class Uploads:
         async def create() -> None:
             own = {**xattr, RECORD: record} | ({} if target is None else {TARGET: json.dumps(target).encode()})
             await self.fs.create_directory(
-                f"{FOLDER}/{upload_id}", ttl_ms=ttl_ms, ttl_action="DELETE", xattr=own, **options
+                f"{self._folder}/{upload_id}", ttl_ms=ttl_ms, ttl_action="DELETE", xattr=own, **options
             )
 
         try:
             try:
                 await create()
             except NotFound:
-                await self.fs.create_directory(FOLDER, recursive=True, allow_exists=True, ttl_ms=-1, **options)
+                await self.fs.create_directory(self._folder, recursive=True, allow_exists=True, ttl_ms=-1, **options)
                 await create()
         except PermissionDenied as error:
             raise Refusal(
                 "AccessDenied",
-                f"The proxy cannot keep uploads in {FOLDER}: create that directory, and give it to the user who runs "
-                f"the proxy. {error}",
+                f"The proxy cannot keep uploads in {self._folder}: create that directory, and give it to the user "
+                f"who runs the proxy. {error}",
             ) from None
         return upload_id
 
@@ -127,7 +132,7 @@ class Uploads:
         """Return an upload of this user for this key. Raises Refusal."""
         with suppress(NotFound):
             if _ID.fullmatch(upload_id):
-                found = _upload_of(await self.fs.get_status(f"{FOLDER}/{upload_id}", **_KNOWN))
+                found = _upload_of(await self.fs.get_status(f"{self._folder}/{upload_id}", **_KNOWN))
                 if found is not None and found.address == address and found.is_of(user):
                     return found
         raise missing(upload_id)
@@ -135,7 +140,7 @@ class Uploads:
     async def all(self) -> AsyncIterator[Upload]:
         """Yield every upload."""
         with suppress(NotFound):
-            async for status in self.fs.iterate_status(FOLDER, exclude_mount_info=True, **_KNOWN):
+            async for status in self.fs.iterate_status(self._folder, exclude_mount_info=True, **_KNOWN):
                 if (found := _upload_of(status)) is not None:
                     yield found
 
@@ -152,6 +157,12 @@ class Uploads:
         policy, workers = SameWorker(upload.id), await self.fs.context.workers()
         room = policy.pick(workers, Locality(frozenset())).capacity_bytes * SHARE_OF_WORKER_MAX if workers else 0
         options: dict[str, Any] = {"overwrite": True, "length_bytes": length, "ttl_ms": -1, "mode": 0o600}
+        if not upload.has_storage:
+            options |= {"write_type": "MUST_CACHE", "replication_min": 1}  # which pins it
+            if length is not None:
+                options["block_size_bytes"] = min(length + 1, BLOCK_BYTES_MAX)
+            is_spread = upload.is_uncached or number * (length or 0) > room
+            return options | {"policy": SameWorker(upload.path_of(number)) if is_spread else policy}
         if upload.is_uncached or length is None or number * length > room:
             return options | {"write_type": "THROUGH"}
         # With one byte to spare, the master adds the block when it creates the file.
@@ -214,4 +225,5 @@ def _upload_of(status: FileInfo) -> Upload | None:
         mount_id, ufs_path, is_taken = json.loads(status.xattr[TARGET])
         start = HeadStart(status.file_id, mount_id, ufs_path, is_taken, of_object(xattr))
     is_uncached = UNCACHED in status.xattr
-    return Upload(status.name, Address(bucket, key), user, status.creation_time_ms, xattr, is_uncached, start)
+    place = paths.parent(status.path), not status.ufs_path.startswith(f"{nowhere.SCHEME}://")
+    return Upload(status.name, Address(bucket, key), user, status.creation_time_ms, xattr, is_uncached, start, *place)

@@ -30,6 +30,8 @@ ALL_HOSTS: Final = "*"
 NODE_UNIT: Final = "alluxio-node"
 # Or one with this among its host names, for tools that cannot set a unit, such as Helm. No real host has that name.
 NODE_NAME: Final = "alluxio-node.invalid"
+# A node with this among its host names is only a worker: it can neither administer the cluster nor enter its quorum.
+WORKER_NAME: Final = "alluxio-worker.invalid"
 KEPT_S: Final = 600.0
 # A name may have moved, although its old address is still used by callers.
 FRESH_S: Final = 60.0

@@ -94,6 +94,10 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
         READER: "VerifyCredentials WhoAmI CreateToken ListTokens RevokeToken",
         SUPERUSER: "ListRevokedCertificates RevokeCertificate RestoreCertificate",
     },
+    "pyalluxio.join.JoinService": {
+        OPEN: "DescribeCluster Enroll",  # they check the secret in their request
+        NODE: "Invite RenewCertificate DrainHost RevokeHost",
+    },
     "pyalluxio.storage.FetchedObjectService": {NODE: "ReportAttributes"},
     "pyalluxio.storage.StorageLimitService": {NODE: "TakeAllowance"},
     "pyalluxio.block.GrantService": {NODE: "Authorize"},

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, Protocol
 from pyalluxio.errors import AlluxioError, Unauthenticated, Unavailable
 from pyalluxio.shielding import shield
 from pyalluxio.wire.auth import tls, users
-from pyalluxio.wire.auth.callers import Caller, certificate_of, common_name_of, is_node
+from pyalluxio.wire.auth.callers import WORKER_NAME, Caller, certificate_of, common_name_of, is_node, names_of
 from pyalluxio.wire.auth.credentials import Credential
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.sasl import CERTIFICATE, NODE, PASSWORD, ChannelRegistry, Identity, Impersonation, parse_plain
@@ -108,6 +108,9 @@ def identity_of_certificate(caller: Caller | None, stated_user: str) -> Identity
     """
     if caller is not None and is_node(caller):
         user, method = users.from_text(stated_user), NODE
+        if WORKER_NAME in names_of(caller):  # a credential with any limit cannot administer the cluster
+            terms = users.terms_of(user)
+            user = users.with_terms(user, terms._replace(paths=terms.paths or ("/",)))
     elif caller is not None and (name := common_name_of(caller)):
         user, method = name, CERTIFICATE
     else:

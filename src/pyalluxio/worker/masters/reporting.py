@@ -60,12 +60,14 @@ class Reporting:
         *,
         identity: Identity | None = None,
         masters: Sequence[str] = (),
+        may_grow: bool = False,
         options: ChannelOptions | None = None,
         same_master: Callable[[str, str], bool] = str.__eq__,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """identity     what the disks store about this worker
         masters      the addresses to report to; none or one: the current leader
+        may_grow     further masters may join a single one
         same_master  whether two different spellings are the same address; may block for the name service
         """
         self._link = link
@@ -98,7 +100,7 @@ class Reporting:
         )
         self._reporters: dict[str, MasterReporter] = {}
         blocks.report_soon = self._report_soon
-        self._to_all = len(masters) > 1
+        self._to_all = len(masters) > (0 if may_grow else 1)
         if self._to_all:
             link.on_leader = self._leader_found
             for master in masters:

@@ -14,6 +14,7 @@ from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.limited import limited
 from pyalluxio.ufs.limits import UNLIMITED, Limiter, limits_of
 from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.registry import require_allowed
 from pyalluxio.ufs.reserved_paths import overflow_path
 from pyalluxio.worker.ufs.allowances import AskLeader, LeadersAllowance
 from pyalluxio.worker.ufs.shared_folder import UNKNOWN_FOLDER, MastersFolder, SharedFolder
@@ -136,6 +137,7 @@ class UfsMounts:
         async def ask() -> MastersFolder:
             return (await self.ask_master(mount_id)).folder
 
+        require_allowed(info.uri, self._conf)
         storage = ufs.open(info.uri, dict(info.properties), self._conf)
         if isinstance(storage, LocalUfs):
             return SharedFolder(info.uri, info.folder, ask)

@@ -49,6 +49,7 @@ from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.registry import open as open_ufs
+from pyalluxio.ufs.registry import require_allowed
 
 log = logging.getLogger(__name__)
 
@@ -147,6 +148,7 @@ class UnderStorages:
     def open(self, uri: str, properties: Mapping[str, str]) -> Ufs:
         """Open the under storage at a URI that is not mounted, or not yet; the caller closes it."""
         limits_of(properties, self._conf)  # so that a mount with an invalid limit is refused
+        require_allowed(uri, self._conf)
         return open_ufs(uri, properties, self._conf)
 
     async def forget(self, mount_id: int) -> None:

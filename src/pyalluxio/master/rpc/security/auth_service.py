@@ -61,8 +61,10 @@ class AuthService:
             tuple(map(_text, request.paths)),
             _text(request.comment),
         )
-        token = await self._write(
-            call, lambda context: credentials.create(context, caller, token_request, self._lifetime_max_ms)
+        token = await write_credentials(
+            self._file_system,
+            call,
+            lambda context: credentials.create(context, caller, token_request, self._lifetime_max_ms),
         )
         token_id = id_of(token.secret_hash)
         log.info("%r created token %s for %r, until %s.", caller.user, token_id, token.user, utc(token.expires_ms))
@@ -75,7 +77,9 @@ class AuthService:
 
     async def revoke_token(self, request: Any, call: Call) -> pb.Tokens:
         caller = _verified(call)
-        tokens = await self._write(call, lambda context: credentials.revoke(context, caller, request.id))
+        tokens = await write_credentials(
+            self._file_system, call, lambda context: credentials.revoke(context, caller, request.id)
+        )
         log.info("%r revoked token %s, and %d created with it.", caller.user, request.id, len(tokens) - 1)
         return _messages(tokens)
 
@@ -86,24 +90,29 @@ class AuthService:
 
     async def revoke_certificate(self, request: Any, call: Call) -> pb.Tokens:
         caller, serial = _verified(call), parse_serial(_text(request.serial))
-        tokens = await self._write(call, lambda context: credentials.revoke_certificate(context, caller, serial))
+        tokens = await write_credentials(
+            self._file_system, call, lambda context: credentials.revoke_certificate(context, caller, serial)
+        )
         self._on_revoked(serial)
         log.info("%r revoked certificate %s, and %d tokens created with it.", caller.user, serial, len(tokens))
         return _messages(tokens)
 
     async def restore_certificate(self, request: Any, call: Call) -> pb.RestoreCertificateResponse:
         caller, serial = _verified(call), parse_serial(_text(request.serial))
-        was_revoked = await self._write(call, lambda context: credentials.restore_certificate(context, caller, serial))
+        was_revoked = await write_credentials(
+            self._file_system, call, lambda context: credentials.restore_certificate(context, caller, serial)
+        )
         log.info("%r restored certificate %s.", caller.user, serial)
         return pb.RestoreCertificateResponse(was_revoked=was_revoked)
 
-    async def _write(self, call: Call, operation: Callable[[OpContext], T]) -> T:
-        """Run an operation. A new cluster reaches the feature level for it a second after it begins to serve."""
-        async for _ in Retry(LEVEL_WAIT):
-            with self._file_system.view(call.user) as context:
-                if is_on(context.tx, Feature.CREDENTIALS):
-                    break
-        return await self._file_system.write(call.user, operation)
+
+async def write_credentials(file_system: FileSystemMaster, call: Call, operation: Callable[[OpContext], T]) -> T:
+    """Run an operation. A new cluster reaches the feature level for it a second after it begins to serve."""
+    async for _ in Retry(LEVEL_WAIT):
+        with file_system.view(call.user) as context:
+            if is_on(context.tx, Feature.CREDENTIALS):
+                break
+    return await file_system.write(call.user, operation)
 
 
 def _verified(call: Call) -> Identity:

@@ -1,0 +1,258 @@
+"""`alluxio join`: checks this host, prepares the folder of `up` for it, and then runs `up`.
+
+The checks change nothing in the cluster, and the folder counts as joined only after them. If the start then fails, the
+host leaves again. After a kill, the same command continues.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import io
+import os
+import shutil
+import sys
+import time
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import click
+
+from pyalluxio import conf
+from pyalluxio.cli.cluster.process import report
+from pyalluxio.cli.invocation import Invocation
+from pyalluxio.cli.lazy import HELP_NAMES
+from pyalluxio.cli.up import (
+    commands,
+    enrollment,
+    environment,
+    host_cache,
+    invite,
+    leave,
+    shared_cluster,
+    sharing,
+    systemd,
+)
+from pyalluxio.cli.up import storage as storages
+from pyalluxio.cli.up.host_cache import HostCache
+from pyalluxio.cli.up.storage import Storage
+from pyalluxio.client.admin.workers import IN_SERVICE, WorkerAdministration
+from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.conf import text_file
+from pyalluxio.conf.addresses import split
+from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, InvalidArgument
+from pyalluxio.processes import local_cluster
+from pyalluxio.processes.local import starting
+from pyalluxio.processes.local_cluster import LocalCluster
+from pyalluxio.processes.setup import node_certificate
+from pyalluxio.processes.setup.secure_files import AUTHORITY, CA_FILE, CA_KEY_FILE, write_file
+from pyalluxio.processes.share import join_token, settings
+from pyalluxio.processes.share.join_token import JoinToken
+from pyalluxio.processes.share.settings import CLIENT, MASTER, WORKER, Share
+from pyalluxio.wire.gen.join_pb2 import ClusterDescription
+
+VARIABLE = "ALLUXIO_JOIN_TOKEN"
+TOKEN_FILE_BYTES_MAX = 16_384
+VOTE_TIMEOUT_S = 1800.0  # a large namespace is copied first
+HEARD_WITHIN_S = 5
+
+
+@click.command(context_settings=HELP_NAMES)
+@click.argument("source", metavar="[TOKEN]", required=False)
+@click.option("--master", "is_master", is_flag=True, help="Also run a master; it needs a master's token.")
+@click.option("--mount", "mount_at", metavar="DIR", help="Also show the storage, or all of several, in this folder.")
+@click.option("-o", "mount_options", multiple=True, metavar="OPTIONS", help="For the folder of --mount.")
+@click.option("--cache-size", metavar="SIZE", help="Such as 20GB.  [default: half of the free disk space]")
+@click.option("--port", type=click.IntRange(1, 65535), help="Of this host's S3 endpoint, as for `up`.")
+@sharing.host_option
+@click.option("--via", metavar="HOST", help="A running master, if those in the token are gone.")
+@sharing.systemd_option
+@commands.folder_option
+@click.pass_obj
+def join(
+    invocation: Invocation,
+    /,
+    source: str | None,
+    is_master: bool,
+    host: str | None,
+    via: str | None,
+    has_unit: bool,
+    folder: Path | None,
+    **for_up: Any,
+) -> None:
+    """Add this host to a cache that `up --share` has started.
+
+    TOKEN is a token, a file with one, or - for standard input; by default it is in ALLUXIO_JOIN_TOKEN. It decides
+    whether this host becomes a master, a worker or only a client. Masters and workers use the storage's credentials of
+    this shell. Afterwards, `down` and `up` stop and start this host, and `leave` removes it.
+
+    \b
+    Examples:
+      alluxio join alxj_master_... --master
+      alluxio join ~/worker.token --mount ~/lake --systemd
+    """
+    context, token = click.get_current_context(), read_token(source)
+    context.with_resource(starting.interrupted_by_signals())
+    if is_master != (token.role == MASTER):
+        advice = (
+            "leave out --master, or run `alluxio invite master`"
+            if is_master
+            else "add --master, or run `alluxio invite worker`"
+        )
+        raise InvalidArgument(f"This is a {token.role}'s token: {advice} on a master.")
+    if via is not None:
+        token = replace(token, masters=(via if ":" in via else f"{via}:{split(token.masters[0])[1]}",))
+    folder, of_user = folder.expanduser().resolve() if folder else host_cache.default_folder(), dict(os.environ)
+    environment.prepare_for_servers()
+    with HostCache.locked(folder, report) as cache:
+        is_new = cache.cluster is None
+        if is_new:
+            _enter(cache, invocation, token, host)
+        else:
+            _resume(cache, token)
+    os.environ.update(of_user)
+    try:
+        with contextlib.redirect_stdout(io.StringIO()) as summary:
+            context.invoke(commands.up, folder=folder, **for_up)
+        members = _members_with(HostCache.at(folder, report).existing)
+    except BaseException:
+        if is_new:
+            with starting.without_interruptions(), HostCache.locked(folder, report) as cache:
+                leave.undo_join(cache)
+        raise
+    click.echo(f"{summary.getvalue()}\nThis host has joined as a {token.role}. {shared_cluster.what_survives(members)}")
+    if has_unit:
+        systemd.install(folder, report)
+
+
+def read_token(source: str | None) -> JoinToken:
+    """Return the token of the command line. Raises InvalidArgument, which never shows what was given."""
+    text = os.environ.get(VARIABLE, "") if source is None else source
+    if not text.strip():
+        raise InvalidArgument(f"Give the token that `up --share` or `invite` has printed, or set {VARIABLE}.")
+    if not text.lstrip().startswith(join_token.PREFIX):
+        try:
+            with contextlib.nullcontext(sys.stdin.buffer) if text == "-" else Path(text).open("rb") as file:
+                text = text_file.decode(file.read(TOKEN_FILE_BYTES_MAX), "The token's file").content
+        except OSError as error:
+            raise InvalidArgument(
+                f"TOKEN neither begins with {join_token.PREFIX}, nor is it a file with a token ({error.strerror})."
+            ) from None
+    return JoinToken.parse(text)
+
+
+def _resume(cache: HostCache, token: JoinToken) -> None:
+    """Accept a folder that has joined before in this role; a client gets its new token."""
+    if cache.share is None or cache.share.role != token.role or invite.pin_in(cache.folder) != token.pin:
+        what = "a private cache" if cache.share is None else f"a {cache.share.role} of a shared cache"
+        how = "run `alluxio down` and remove it" if cache.share is None else "run `alluxio leave`"
+        raise FailedPrecondition(f"{cache.folder} is {what} already: first {how}, or name another folder with --dir.")
+    description = asyncio.run(enrollment.describe(token, cache.folder / settings.TLS_FOLDER / CA_FILE))
+    settings.write_masters(cache.folder / settings.MASTERS_FILE, description.masters)
+    if token.role == CLIENT:
+        write_file(cache.folder / settings.TOKEN_FILE, token.secret.encode(), mode=0o600)
+        if cache.share.user != description.user:
+            cache.share.user = description.user
+            cache.existing.write()
+        cache.stop()  # so that the endpoint logs in with it
+
+
+def _enter(cache: HostCache, invocation: Invocation, token: JoinToken, host: str | None) -> None:
+    """Make all checks, and write the folder; after a failure it is gone."""
+    names = {each.name for each in cache.folder.iterdir()}
+    if names - local_cluster.LEFTOVERS - ({"conf"} if local_cluster.UP_FILE in names else set()):
+        raise FailedPrecondition(f"{cache.folder} contains other files: name a new or an empty folder with --dir.")
+    try:
+        shutil.rmtree(cache.folder / "conf", ignore_errors=True)  # of a `join` that was killed
+        cache.folder.chmod(0o700)
+        cache.save()
+        cluster = _checked_host(cache, invocation, token, host)
+        cache.save()
+        cluster.write()
+    except BaseException:
+        with starting.without_interruptions():
+            leave.remove_folder(cache.folder)
+        raise
+
+
+def _checked_host(cache: HostCache, invocation: Invocation, token: JoinToken, host: str | None) -> LocalCluster:
+    """Get this host's credential, and return its part of the cluster."""
+    sharing.require_own_user()
+    cluster, tls = (
+        local_cluster.make(cache.folder, 1, 1, invocation.overrides, lambda moved: None),
+        cache.folder / settings.TLS_FOLDER,
+    )
+    contact = asyncio.run(enrollment.find(token))
+    node_certificate.trust(tls, contact.authority_pem)
+    description = asyncio.run(enrollment.describe(token, tls / CA_FILE))
+    settings.write_masters(cache.folder / settings.MASTERS_FILE, description.masters)
+    rpc_port = split(description.masters[0])[1]
+    cluster.masters[0].ports.update(rpc=rpc_port, journal=description.journal_port)
+    cluster.members = {MASTER: cluster.members, WORKER: cluster.workers, CLIENT: []}[token.role]
+    cluster.overrides = dict(description.properties) | cluster.overrides
+    cluster.formatted = True  # an empty journal is filled by the leader, and never founds a cluster
+    cluster.share = share = Share(token.role, contact.own_address, description.user, description.shares_keys)
+    if token.role == CLIENT:
+        write_file(cache.folder / settings.TOKEN_FILE, token.secret.encode(), mode=0o600)
+    else:
+        share.host = sharing.own_address(host, contact.own_address)
+        checks = invocation.configuration("master")
+        hadoop = environment.hadoop_files(checks.text(environment.HADOOP_FILES))
+        cache.storages = _checked_storages(description, checks.with_overrides(hadoop | cluster.overrides))
+        ports, key = sharing.ports_of(cluster.members), node_certificate.request(tls)
+        reply = asyncio.run(enrollment.enroll(token, tls / CA_FILE, share.host, ports, key))
+        node_certificate.install(tls, reply.certificate)
+        if token.role == MASTER:
+            write_file(tls / AUTHORITY / CA_FILE, contact.authority_pem.encode(), folder_mode=0o700)
+            write_file(tls / AUTHORITY / CA_KEY_FILE, reply.authority_key.encode(), mode=0o600)
+    asyncio.run(_check_others(cache, conf.Configuration().with_overrides(cluster.client_properties()), share, rpc_port))
+    return cluster
+
+
+def _checked_storages(description: ClusterDescription, checks: conf.Configuration) -> dict[str, Storage]:
+    checked = {}
+    for each in description.storages:
+        storage = Storage(each.uri, each.path, dict(each.options), each.is_read_only)
+        if keys := shared_cluster.keys_among(storage.options):
+            report(f"This host gets {', '.join(keys)} of {storage} from the cache's owner.")
+        try:
+            checked[storage.path] = storages.checked(storage, checks)
+        except AlluxioError as error:
+            raise FailedPrecondition(f"This host needs its own access to {storage}. {error}") from None
+    return checked
+
+
+async def _check_others(cache: HostCache, configuration: conf.Configuration, share: Share, rpc_port: int) -> None:
+    """Check that this host can log in, and reaches the running masters and workers."""
+    others = [each for each in await shared_cluster.masters_of(configuration) if each.host != share.host]
+    addresses = [f"{each.host}:{rpc_port}" for each in others if each.answers]
+    if share.role == MASTER:
+        for each in others:
+            if not each.answers:
+                raise FailedPrecondition(
+                    f"The master {each.host} does not answer. Start it; or, if it is lost, run `alluxio leave "
+                    f"{each.host}` on another master. Then repeat this command."
+                )
+            addresses += [f"{each.host}:{port}" for port in (each.journal_port, settings.link_port(each.journal_port))]
+    async with await AsyncFileSystem.connect(configuration=configuration, may_fall_back=False) as fs:
+        workers = await WorkerAdministration(fs.context.master).workers()
+        await cache.read_storages(fs)
+    addresses += [each.rpc_address for each in workers if each.state == IN_SERVICE and each.silent_s < HEARD_WITHIN_S]
+    await enrollment.require_reachable(addresses)
+
+
+def _members_with(cluster: LocalCluster) -> list[shared_cluster.MasterState]:
+    """Return the quorum, once this host's master votes in it, if there is one."""
+    ends_s = time.monotonic() + VOTE_TIMEOUT_S
+    while True:
+        members = shared_cluster.masters(cluster)
+        if not cluster.masters or any(each.host == cluster.masters[0].host and each.votes for each in members):
+            return members
+        process = cluster.process_of(cluster.masters[0])
+        identity = process.running()
+        if why := "it has ended" if identity is None else process.why_unhealthy(identity):
+            raise FailedPrecondition(f"This master has not entered the quorum: {why}")
+        if time.monotonic() > ends_s:
+            raise DeadlineExceeded(f"This master has not caught up within {VOTE_TIMEOUT_S:.0f} s: see its log.")
+        time.sleep(5 * shared_cluster.POLL_S)

@@ -1,0 +1,149 @@
+"""What the commands on one host of a shared cache ask of the others: who leads, and taking a worker out of service."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from pyalluxio import conf
+from pyalluxio.client.admin import quorum
+from pyalluxio.client.admin.quorum import QuorumAdministration
+from pyalluxio.client.admin.workers import KnownWorker, WorkerAdministration, what_keeps
+from pyalluxio.client.masters.connection import channel_options
+from pyalluxio.conf.addresses import master_rpc_addresses
+from pyalluxio.conf.masked import shown_option
+from pyalluxio.errors import AlluxioError, FailedPrecondition, LoginRefused, TlsRefused, Unavailable
+from pyalluxio.passwords import MASK
+from pyalluxio.processes.local.starting import Report
+from pyalluxio.processes.local_cluster import LocalCluster
+from pyalluxio.processes.share import settings
+from pyalluxio.wire.gen.journal_master_pb2 import AVAILABLE
+from pyalluxio.wire.methods import method
+
+if TYPE_CHECKING:
+    from pyalluxio.client.file_system import AsyncFileSystem
+
+LEADER_WAIT_S, ELECT_TIMEOUT_S, POLL_S = 8.0, 60.0, 0.2
+
+
+class Leaderless(Unavailable):
+    """No master leads; the processes of this host keep running, since the others may be waiting for them."""
+
+
+class MasterState(NamedTuple):
+    """A member of the quorum, as the leader sees it."""
+
+    host: str
+    journal_port: int
+    answers: bool
+    votes: bool
+
+
+def configuration_of(cluster: LocalCluster) -> conf.Configuration:
+    return conf.load("client", environ=cluster.environment_of())
+
+
+@contextlib.asynccontextmanager
+async def quorum_of(configuration: conf.Configuration) -> AsyncIterator[QuorumAdministration]:
+    masters = QuorumAdministration(master_rpc_addresses(configuration), channel_options(configuration))
+    async with contextlib.AsyncExitStack() as on_exit:
+        on_exit.push_async_callback(masters.close)
+        yield masters
+
+
+async def masters_of(configuration: conf.Configuration, wait_s: float = LEADER_WAIT_S) -> list[MasterState]:
+    """Return the members of the quorum, once one serves. Raises Leaderless, or the refusal of this host's login."""
+    ends_s = time.monotonic() + wait_s
+    async with quorum_of(configuration) as masters:
+        while (leader := (view := await masters.view()).of_leader) is None or not quorum.serves(leader):
+            refusals = [each for each in view.errors.values() if isinstance(each, LoginRefused | TlsRefused)]
+            if refusals and not view.answers:
+                raise refusals[0]
+            if time.monotonic() > ends_s:
+                raise Leaderless(quorum.why_no_master_serves(view).removesuffix(".") + ".")
+            await asyncio.sleep(POLL_S)
+    return [
+        MasterState(row.serverAddress.host, row.serverAddress.rpcPort, row.serverState == AVAILABLE, row.votes)
+        for row in leader.serverInfo
+    ]
+
+
+def masters(cluster: LocalCluster, wait_s: float = LEADER_WAIT_S) -> list[MasterState]:
+    """`masters_of` for blocking callers."""
+    return asyncio.run(masters_of(configuration_of(cluster), wait_s))
+
+
+def why_no_leader(cluster: LocalCluster, wait_s: float = LEADER_WAIT_S) -> str:
+    """Return "" as soon as a master serves this host, else the reason."""
+    try:
+        masters(cluster, wait_s)
+    except Leaderless as error:
+        return str(error)
+    return ""
+
+
+def what_survives(members: Sequence[MasterState]) -> str:
+    """Return a sentence on the failures that these masters survive."""
+    count = len(members)
+    spare = sum(each.answers and each.votes for each in members) - (count // 2 + 1)
+    if count == 2:
+        return "Warning: Two masters are less available than one, since both must run. Join a third one now."
+    if count == 1:
+        return "The cache has one master, and stops without it. With three, any one host may fail."
+    return f"The cache has {count} masters, and now survives the failure of {max(spare, 0)}."
+
+
+async def lead_here(fs: AsyncFileSystem, cluster: LocalCluster) -> None:
+    """Make this host's master the leader."""
+    own = cluster.masters[0]
+    async with quorum_of(fs.configuration) as members:
+        leader = (await members.view()).of_leader
+        if leader is None or leader.answeredBy != own.address("journal"):
+            await members.elect(own.host, own.ports["journal"], ELECT_TIMEOUT_S)
+
+
+async def ask(fs: AsyncFileSystem, name: str, **fields: object) -> Any:
+    """Return the leader's answer to a call of `JoinService`."""
+    rpc = method(settings.SERVICE, name)
+    return await fs.context.master.call(rpc, rpc.request_class(**fields))
+
+
+async def workers_at(fs: AsyncFileSystem, host: str) -> list[KnownWorker]:
+    return [each for each in await WorkerAdministration(fs.context.master).workers() if each.host == host]
+
+
+async def drain(fs: AsyncFileSystem, host: str, wait_s: float, report: Report) -> None:
+    """Take a host's worker out of service, and wait until others have what only it had.
+
+    Raises:   FailedPrecondition: it is still needed, and back in service.
+    """
+    report("Moving the data that only this host has ...")
+    refresh_s = fs.configuration.duration_ms("alluxio.user.worker.list.refresh.interval") / 1000
+    await ask(fs, "DrainHost", host=host)
+    try:
+        needed = await WorkerAdministration(fs.context.master).until_idle(
+            await workers_at(fs, host), clients_ask_every_s=refresh_s, timeout_s=refresh_s + wait_s
+        )
+        if needed:
+            raise FailedPrecondition(f"{what_keeps(needed[0])}, so it stays. Give it more time with --wait.")
+    except BaseException:
+        with contextlib.suppress(AlluxioError, TimeoutError):
+            await asyncio.wait_for(ask(fs, "DrainHost", host=host, is_cancelled=True), LEADER_WAIT_S)
+        raise
+
+
+def keys_among(options: Mapping[str, str]) -> list[str]:
+    """Return the options of a storage that may be credentials."""
+    return [key for key, value in options.items() if shown_option(key, value) != value or MASK in value]
+
+
+def refuse_keys(storage: object, options: Mapping[str, str]) -> None:
+    """Raise FailedPrecondition if sharing a storage would copy credentials to other hosts."""
+    if keys := keys_among(options):
+        raise FailedPrecondition(
+            f"Every master and worker would get {', '.join(keys)} of {storage}. Add --share-keys to allow that, or "
+            f"remove each with `--option {keys[0]}=`, so that every host uses the credentials of its own shell."
+        )

@@ -1,0 +1,253 @@
+"""`alluxio up --share`, and what differs for `up` on a host of a shared cache.
+
+A cache is always started as a private one first. It is then stopped, gets an authority and its public address, and is
+started again. So new and old caches take the same path, and no port is ever open without secure mode.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import io
+import os
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from pyalluxio import conf
+from pyalluxio import path as paths
+from pyalluxio.cli.cluster.process import report
+from pyalluxio.cli.invocation import Invocation
+from pyalluxio.cli.up import host_cache, invite, shared_cluster, systemd
+from pyalluxio.cli.up.host_cache import HostCache
+from pyalluxio.cli.up.shared_cluster import Leaderless
+from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
+from pyalluxio.fuse.kernel import mount_table
+from pyalluxio.processes.local import proc
+from pyalluxio.processes.local_cluster import TLS_PREFIX, Member
+from pyalluxio.processes.share import settings
+from pyalluxio.processes.share.settings import ALL_ADDRESSES, MASTER, WORKER, Share
+from pyalluxio.proxy.s3.names import BOOKKEEPING
+from pyalluxio.ufs import registry
+from pyalluxio.wire.server import own_user
+
+if TYPE_CHECKING:
+    from pyalluxio.client.file_system import AsyncFileSystem
+
+DOWN_WAIT_S = 3.0  # for an election, or for uploads that are about to end
+# The arguments of `up` that concern only this host.
+_OF_THE_HOST = ("mount_at", "mount_options", "write_type", "fallback", "cache_size", "port", "folder")
+_LINES = """
+The cache is shared. Run one of these lines on each further host, and keep them secret:
+
+  alluxio join {master[0]} --master
+  alluxio join {worker[0]}
+
+master    reads and writes all storages, and administers the cache ({master[1]})
+worker    reads and writes all storages ({worker[1]})
+client    `alluxio invite client NAME` lets a colleague read; --path narrows that, --writable allows changes
+others    have no access, and the cache opens no folder of your local disks
+ports     {ports} must be open between the hosts
+
+{survives}"""
+
+host_option = click.option(
+    "--host", metavar="ADDRESS", help="The name or address at which other hosts reach this one.  [default: its address]"
+)
+systemd_option = click.option("--systemd", "has_unit", is_flag=True, help="Also start the cache when the host boots.")
+
+
+def with_sharing(up: Callable[..., None]) -> Callable[..., None]:
+    """Give `up` the options for sharing."""
+
+    @click.option("--share", is_flag=True, help="Let other hosts join, and print the lines for them.")
+    @host_option
+    @click.option("--share-keys", is_flag=True, help="Let masters and workers have the keys given with --option.")
+    @systemd_option
+    @click.pass_obj
+    @functools.wraps(up)
+    def command(
+        invocation: Invocation, /, share: bool, host: str | None, share_keys: bool, has_unit: bool, **given: Any
+    ) -> None:
+        folder = given["folder"].expanduser().resolve() if given["folder"] else host_cache.default_folder()
+        cache, of_user = HostCache.at(folder, report), dict(os.environ)
+        if (share or cache.share is not None) and (given["demo"] or given["url"]):
+            _refuse_folder("The sample of --demo" if given["demo"] else given["url"])
+        if cache.share is not None:
+            _prepare_shared(cache, given, host, share=share, share_keys=share_keys)
+        elif share:
+            address = own_address(host)
+            with contextlib.redirect_stdout(io.StringIO()):
+                up(invocation, **given)
+            os.environ.update(of_user)  # which `up` has changed for its servers
+            with HostCache.locked(folder, report) as cache:
+                if cache.share is None:
+                    _make_shared(cache, address, share_keys=share_keys)
+            given |= dict.fromkeys(("url", "mount_at", *_storage_options(given))) | {
+                "mount_options": (),
+                "properties": (),
+            }
+        elif host or share_keys:
+            raise click.UsageError("--host and --share-keys need --share.")
+        try:
+            up(invocation, **given)
+        except Leaderless as error:
+            text = f"This host is up, and waits for a majority of the masters: run `alluxio up` on them. {error}"
+            if share or given["url"] or given["mount_at"] or any(not mount_table.at(each) for each in cache.folders):
+                raise Leaderless(f"{text} Then repeat this command, which has not added or mounted anything.") from None
+            click.echo(text)
+        if share:
+            _print_lines(HostCache.at(folder, report))
+        if has_unit:
+            systemd.install(folder, report)
+
+    return command
+
+
+def _storage_options(given: dict[str, Any]) -> list[str]:
+    """Return the names of the given arguments that would change a storage."""
+    named = [name for name, value in given.items() if value not in (None, ()) and name not in (*_OF_THE_HOST, "url")]
+    return [name for name in named if name != "demo" or given[name]]
+
+
+def _prepare_shared(
+    cache: HostCache, given: dict[str, Any], host: str | None, *, share: bool, share_keys: bool
+) -> None:
+    """Check the arguments on a host that is shared already."""
+    assert cache.share is not None
+    if host is not None and host.lower() != cache.share.host:
+        raise FailedPrecondition(
+            f"This host has joined as {cache.share.host}: to change that, `leave` and `join` again."
+        )
+    if share or share_keys or given["url"] or _storage_options(given):
+        invite.require_master(cache)
+    if share_keys:
+        with HostCache.locked(cache.folder, report) as locked:
+            assert locked.share is not None
+            locked.share.shares_keys = True
+            locked.existing.write()
+
+
+def own_address(given: str | None, default: str = "") -> str:
+    """Return the address of this host for the others. Raises InvalidArgument, FailedPrecondition."""
+    from pyalluxio.processes.share.host_certificate import check_host
+
+    require_own_user()
+    machine = conf.Machine()
+    host = (
+        given or default or (machine.host_name if machine.ip_address.startswith("127.") else machine.ip_address)
+    ).lower()
+    check_host(host)
+    if not machine.is_local(host):
+        raise InvalidArgument(f"{host} is not this host: give one of its names or addresses with --host.")
+    return host
+
+
+def require_own_user() -> None:
+    if not own_user.is_available():
+        raise FailedPrecondition(
+            "This kernel does not say who opens a connection, so every user of this host would get your rights in a "
+            "shared cache. Set up a cluster with `init secure` instead."
+        )
+
+
+def _refuse_folder(uri: str) -> None:
+    """Also one on a network file system: a symbolic link in it could lead to any file of this host."""
+    if registry.is_folder(uri):
+        raise FailedPrecondition(
+            f"{uri} is a folder, and a shared cache never opens local files. Share only buckets and HDFS; "
+            "`alluxio fs unmount` removes a storage."
+        )
+
+
+def ports_of(members: Iterable[Member]) -> list[int]:
+    """Return the ports of a host that the others must reach."""
+    ports = []
+    for member in members:
+        ports.append(member.ports["rpc"])
+        if member.role == MASTER:
+            ports += [member.ports["journal"], settings.link_port(member.ports["journal"])]
+    return ports
+
+
+def _make_shared(cache: HostCache, host: str, *, share_keys: bool) -> None:
+    """Stop a running private cache, and make it the first master. It stays private until the last step."""
+    from pyalluxio.processes.setup import force_quorum, node_certificate
+    from pyalluxio.processes.setup.authority import Authority
+    from pyalluxio.processes.setup.secure_files import AUTHORITY
+    from pyalluxio.processes.share import host_certificate
+
+    cluster, master = cache.existing, cache.existing.masters[0]
+    for key in cache.properties:
+        if key.startswith((TLS_PREFIX, "alluxio.master.mount.table.root.ufs")):
+            raise FailedPrecondition(f"A cache with its own {key} cannot be shared: start another one with --dir.")
+    for each in cache.storages.values():
+        _refuse_folder(each.uri)
+    for port in ports_of([master])[1:]:
+        if not proc.is_free(ALL_ADDRESSES, port):
+            raise FailedPrecondition(f"Sharing needs port {port}, which {proc.holder_of(port)} has: stop that process.")
+    owner = cache.call(functools.partial(_checked_owner, share_keys=share_keys))
+    cache.unmount_folders()
+    report("Restarting the cache in secure mode ...")
+    cache.stop(("proxy",))
+    cache.call(_drop_uploads)
+    cache.stop()
+
+    signer, tls = Authority.new(), cache.folder / settings.TLS_FOLDER
+    signer.save(tls / AUTHORITY)
+    node_certificate.trust(tls, signer.pem)
+    serial = host_certificate.serial_of(MASTER, host, lambda serial: False)
+    node_certificate.install(tls, host_certificate.issue(signer, node_certificate.request(tls), MASTER, host, serial))
+    settings.write_masters(cache.folder / settings.MASTERS_FILE, [f"{host}:{master.ports['rpc']}"])
+    force_quorum.rename_only_member(cluster.configuration_of(master), f"{host}:{master.ports['journal']}")
+    cluster.share = Share(MASTER, host, owner, share_keys)
+    cluster.write()
+
+
+async def _checked_owner(fs: AsyncFileSystem, *, share_keys: bool) -> str:
+    """Return the cache's superuser. Raises FailedPrecondition: sharing would copy credentials."""
+    if not share_keys:
+        for point in (await fs.mount_table(check_ufs=False)).values():
+            shared_cluster.refuse_keys(point.ufs_uri, point.properties)
+    return (await fs.get_status(paths.ROOT)).owner
+
+
+async def _drop_uploads(fs: AsyncFileSystem) -> None:
+    """Abort unfinished multipart uploads, and unmount their storage, which is a local folder."""
+    for each in await fs.list_status(f"/{BOOKKEEPING}"):
+        await fs.delete(each.path, recursive=True, unchecked=True)
+    await fs.unmount(f"/{BOOKKEEPING}")
+
+
+def _print_lines(cache: HostCache) -> None:
+    click.echo(
+        _LINES.format(
+            master=invite.create(cache, MASTER),
+            worker=invite.create(cache, WORKER),
+            ports=", ".join(map(str, ports_of(cache.existing.members))),
+            survives=shared_cluster.what_survives(shared_cluster.masters(cache.existing)),
+        )
+    )
+
+
+def go_down(cache: HostCache, wait_s: float, again: str, *, force: bool) -> None:
+    """Stop one host of a shared cache. Other hosts may keep writing, so it waits only for its own worker's files."""
+    notes = []
+    if any(process.role == WORKER for process in cache.running()):
+        try:
+            members = shared_cluster.masters(cache.existing, DOWN_WAIT_S)
+            others = [each for each in members if each.answers and each.host != cache.existing.workers[0].host]
+            if 2 * len(others) <= len(members):
+                notes.append("Until then the masters have no majority, and the other hosts cannot use the cache.")
+            if cache.call(functools.partial(cache.unstored_count, wait_s=min(wait_s, DOWN_WAIT_S))):
+                cache.drain(wait_s)
+        except AlluxioError as error:
+            if isinstance(error, FailedPrecondition) and not force:
+                raise FailedPrecondition(f"{error} With --force it stops anyway.") from None
+            notes.append(f"Keep {cache.folder}: it may have files that are not stored yet.")
+    cache.stop()
+    cache.withdraw()
+    cache.is_up = False
+    cache.save()
+    click.echo(" ".join([f"Stopped this host of the shared cache. `{again}` starts it with its content.", *notes]))

@@ -1,0 +1,1 @@
+"""A cache of `alluxio up` that several hosts share: their settings, tokens and certificates."""

@@ -1,0 +1,125 @@
+"""Test hosts whose ordinary user has this checkout as `alluxio`, and keys for an S3 server, behind firewalls."""
+
+from __future__ import annotations
+
+import compileall
+import contextlib
+import ctypes
+import re
+import shlex
+import socket
+import sys
+import sysconfig
+import threading
+import time
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pyalluxio
+from tests.support.hosts.network import Host, Network
+from tests.support.storage.s3_server import KEY_ID, SECRET
+
+S3_ADDRESS = ("10.77.0.250", 8333)
+SOURCE = Path(pyalluxio.__file__).parents[1]
+_CLONE_NEWNET = 0x40000000
+_SHELL = (
+    f"export PATH=/opt/env/bin:$PATH AWS_ACCESS_KEY_ID={KEY_ID} AWS_SECRET_ACCESS_KEY={SECRET} "
+    f"AWS_EC2_METADATA_DISABLED=true AWS_ENDPOINT_URL=http://{S3_ADDRESS[0]}:{S3_ADDRESS[1]}\n"
+)
+_INSTALL = """set -e
+mkdir -p /opt/env/bin {packages}
+echo 'home = /mnt/python/bin' > /opt/env/pyvenv.cfg
+ln -s /mnt/python/bin/python{version} /opt/env/bin/python
+printf '/mnt/source\\n/mnt/libraries\\n' > {packages}/checkout.pth
+printf '#!/bin/sh\\nexec /opt/env/bin/python -P -m pyalluxio "$@"\\n' > /opt/env/bin/alluxio
+chmod -R a+rX /opt/env && chmod 755 /opt/env/bin/alluxio
+mknod -m 666 /run/fuse c 10 229 && mount --bind /run/fuse /dev/fuse  # with the mode that distributions give it
+"""
+
+
+class Site:
+    """`gets` has the path of each GET of an object that a host has sent to the S3 server."""
+
+    def __init__(self, network: Network, ports: Iterable[int]) -> None:
+        self.network = network
+        self.ports = sorted(ports)
+        self.gets: list[str] = []
+
+    def host(self, name: str) -> Host:
+        """Return a host, which is booted and installed at its first use."""
+        if name not in self.network.hosts:
+            version = sysconfig.get_python_version()
+            packages = f"/opt/env/lib/python{version}/site-packages"
+            self.network.add(name).run_as_root(_INSTALL.format(version=version, packages=packages))
+            self.open_only(name, self.ports)
+        return self.network[name]
+
+    def open_only(self, name: str, ports: Iterable[int]) -> None:
+        rule = f"iifname eth0 tcp flags & (syn|ack) == syn tcp dport != {{ {', '.join(map(str, ports))} }} drop"
+        table = f"table inet firewall {{\nchain input {{\ntype filter hook input priority 0;\n{rule}\n}}\n}}"
+        self.host(name).run_as_root(f"nft flush ruleset && nft -f - <<'END'\n{table}\nEND")
+
+    def run(self, name: str, line: str, code: int = 0) -> str:
+        """Return the output of a line of shell, which must have this exit code."""
+        began_s = time.monotonic()
+        done = self.host(name).run(_SHELL + line, 300.0)
+        print(f"{time.monotonic() - began_s:5.1f} s  {name}$ {line[:70]!r}")
+        assert done.returncode == code, f"{name}$ {line}\n{done.stdout}"
+        return str(done.stdout)
+
+    def python(self, name: str, program: str) -> str:
+        """Run a program that has no keys for the storage."""
+        return self.run(name, f"AWS_SECRET_ACCESS_KEY=none python -c {shlex.quote(program)}")
+
+    def print_logs(self) -> None:
+        for name, host in self.network.hosts.items():
+            if host.process is not None:
+                logs = "find .local/state -name '*.log' -o -name '*.out'"
+                print(name, host.run(f"{logs} | xargs -r tail -n 15 | cut -c1-300").stdout)
+
+
+@contextlib.contextmanager
+def site_before(endpoint: str, ports: Iterable[int]) -> Iterator[Site]:
+    """Provide a network without hosts, in which an S3 server on this machine's loopback is at `S3_ADDRESS`."""
+    compileall.compile_dir(SOURCE / "pyalluxio", quiet=2)  # the hosts cannot write there
+    exposed = {"python": Path(sys.base_prefix), "source": SOURCE, "libraries": Path(sysconfig.get_path("purelib"))}
+    with Network([], exposed) as network:
+        network.ip("link set switch address 02:00:00:00:00:fa")  # or it would change with the hosts
+        network.ip(f"address add {S3_ADDRESS[0]}/24 dev switch")
+        site = Site(network, ports)
+        with ThreadPoolExecutor(1) as own_thread:
+            listener = own_thread.submit(_listener_in, network).result()
+        threading.Thread(target=_relay, args=(listener, urlsplit(endpoint).port, site.gets), daemon=True).start()
+        try:
+            yield site
+        except BaseException:
+            site.print_logs()
+            raise
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)
+            listener.close()
+
+
+def _listener_in(network: Network) -> socket.socket:
+    """Move this thread into the switch's network, and listen there."""
+    with (network.root.parent / "ns/net").open() as namespace:
+        assert ctypes.CDLL(None).setns(namespace.fileno(), _CLONE_NEWNET) == 0
+    return socket.create_server(S3_ADDRESS)
+
+
+def _relay(listener: socket.socket, port: int, gets: list[str]) -> None:
+    def carry(source: socket.socket, target: socket.socket) -> None:
+        with source, contextlib.suppress(OSError):
+            while data := source.recv(1 << 18):
+                gets.extend(path.decode() for path in re.findall(rb"\AGET (/[^/? ]+/[^? ]+)", data))
+                target.sendall(data)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_RDWR)
+
+    with contextlib.suppress(OSError):
+        while True:
+            ends = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
+            for pair in (ends, ends[::-1]):
+                threading.Thread(target=carry, args=pair, daemon=True).start()

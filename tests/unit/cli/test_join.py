@@ -1,0 +1,105 @@
+"""The tokens, checks and units of a shared cache; `tests/e2e/install/test_sharing.py` runs whole hosts."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from pyalluxio import __version__
+from pyalluxio.cli.up import enrollment, join, leave, systemd
+from pyalluxio.cli.up.shared_cluster import MasterState
+from pyalluxio.errors import FailedPrecondition, InvalidArgument
+from pyalluxio.journal.transport.admission import Admission
+from pyalluxio.passwords import MASK, without_passwords
+from pyalluxio.processes.master.join_service import passed_on
+from pyalluxio.processes.share import host_certificate
+from pyalluxio.processes.share.join_token import JoinToken
+from pyalluxio.wire.auth.callers import NODE_NAME, WORKER_NAME
+from pyalluxio.wire.gen.join_pb2 import ClusterDescription
+from tests.support.journal.callers import Caller
+
+TOKEN = JoinToken("worker", bytes(range(20)), "alxt_" + "Q" * 43, ("h1:19998", "10.0.0.2:19998"))
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_token_is_read_as_mail_and_editors_leave_it(encoding: str, tmp_path: Path) -> None:
+    (tmp_path / "token").write_text(f"{TOKEN.text()[:70]}\r\n{TOKEN.text()[70:]}\r\n", encoding)
+    assert join.read_token(str(tmp_path / "token")) == TOKEN
+
+
+def test_a_part_of_a_token_is_refused_and_never_shown() -> None:
+    """A cut address would lead to another host, and errors end up in tickets."""
+    text = TOKEN.text()
+    for part in (text[1:], *(text[:length] for length in range(len(text)))):
+        with pytest.raises(InvalidArgument) as refusal:
+            join.read_token(part)
+        assert text[40:60] not in str(refusal.value)
+    assert without_passwords(f"join {text} --master") == f"join {MASK} --master"
+
+
+@pytest.mark.parametrize(
+    "host", [host_certificate.MASTER_NAME, "alluxio-master.invalid.", "*.lan", "127.0.0.1", "h:1", ""]
+)
+def test_no_certificate_is_for_a_role_or_for_many_hosts(host: str) -> None:
+    with pytest.raises(InvalidArgument, match="--host"):
+        host_certificate.check_host(host)
+
+
+def test_a_worker_at_the_address_of_a_master_cannot_use_the_journal() -> None:
+    """It may have got its certificate before that host became a master."""
+    admission = Admission(lambda: ["h1:19200"], has_certificates=True, is_secure=True)
+    assert admission.refusal(Caller("10.0.0.1", ["h1", NODE_NAME])) is None
+    assert "that of a worker" in str(admission.refusal(Caller("10.0.0.1", ["h1", NODE_NAME, WORKER_NAME])))
+
+
+def test_new_hosts_get_settings_but_no_keys_and_sizes() -> None:
+    for_all, for_nodes = {"alluxio.user.block.size.bytes.default": "8MB"}, {"alluxio.master.worker.timeout": "9s"}
+    own = {
+        "s3a.secretKey": "secret",
+        "alluxio.master.mount.table.root.option.s3a.secretKey": "secret",
+        "alluxio.underfs.s3.endpoint": "https://ann:secret@s3.example",
+        "alluxio.worker.tieredstore.level0.dirs.quota": "1TB",
+        "alluxio.tmp.dirs": "/scratch",
+    }
+    assert passed_on(for_all | for_nodes | own, "worker") == for_all | for_nodes
+    assert passed_on(for_all | for_nodes | own, "client") == for_all
+
+
+@pytest.mark.parametrize(
+    ("version", "ahead_s", "reason"), [("9.9.0", 0, "install the same"), (__version__, 600, "clock")]
+)
+async def test_another_version_or_time_is_refused(version: str, ahead_s: int, reason: str, monkeypatch) -> None:
+    async def leader(*_: object) -> ClusterDescription:
+        return ClusterDescription(version=version, now_ms=int((time.time() + ahead_s) * 1000))
+
+    monkeypatch.setattr(enrollment, "_call", leader)
+    with pytest.raises(FailedPrecondition, match=reason):
+        await enrollment.describe(TOKEN, Path("ca.pem"))
+
+
+def test_leaving_keeps_a_majority() -> None:
+    members = [MasterState(host, 19200, answers=host != "lost", votes=True) for host in ("a", "b", "lost")]
+    assert leave.without(members, "lost") == members[:2]
+    assert leave.without(members, "a-worker") == members
+    for quorum in (members, members[:1]):
+        with pytest.raises(FailedPrecondition):
+            leave.without(quorum, "a")
+
+
+@pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="needs systemd-analyze")
+def test_systemd_accepts_the_unit(tmp_path: Path, monkeypatch) -> None:
+    """A mistake would only show at the next boot."""
+    commands, folder = [], tmp_path / 'my "50%" $cache'
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    monkeypatch.setattr(systemd, "_run", lambda *words: commands.append(words))
+    systemd.install(folder, print)
+    unit = systemd.unit_of(folder)
+    verified = subprocess.run(["systemd-analyze", "verify", unit], capture_output=True, text=True, check=True)
+    assert unit.name not in verified.stderr
+    assert commands[0][-1] == unit.name
+    systemd.remove(folder)
+    assert not unit.exists()
