@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -87,21 +88,21 @@ async def test_a_load_uses_all_its_connections_and_no_more(tmp_path: Path, monke
     """One after the other would waste a fast network; a connection for each block would exhaust the storage service."""
     is_open = most_open = 0
     may_read = asyncio.Event()
-    read, close = UfsBlockReader.read, UfsBlockReader.close
+    copy, close = UfsBlockReader.copy, UfsBlockReader.close
 
-    async def counted(source: UfsBlockReader, length: int) -> bytes:
+    async def counted(source: UfsBlockReader, *where: Any) -> Any:
         nonlocal is_open, most_open
         is_open += 1
         most_open = max(most_open, is_open)
         await may_read.wait()
-        return await read(source, length)
+        return await copy(source, *where)
 
     async def ended(source: UfsBlockReader) -> None:
         nonlocal is_open
         is_open -= 1
         await close(source)
 
-    monkeypatch.setattr(UfsBlockReader, "read", counted)
+    monkeypatch.setattr(UfsBlockReader, "copy", counted)
     monkeypatch.setattr(UfsBlockReader, "close", ended)
     async with running_worker(tmp_path) as worker:
         loads = [asyncio.create_task(worker.unary("Load", load(worker, block_id(file, 0)))) for file in range(1, 13)]

@@ -27,6 +27,7 @@ from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.blocks import read_frames as frames
 from pyalluxio.wire.blocks.checksums import ATTRIBUTE, PIECE_BYTES, SPAN_BYTES
 from pyalluxio.wire.blocks.read_frames import CACHED_ONLY, CHECKED, HAS_RANGE, LAST, MISS
+from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import sasl_pb2
 from pyalluxio.wire.links import call_frames
 from pyalluxio.wire.server import direct_port, read_port
@@ -196,6 +197,15 @@ async def test_a_large_miss_is_neither_read_back_nor_relayed(
     assert sum(read_back) <= PIECE_BYTES and sum(copied) < len(LONG) // 100
     assert (sum(hosted) >= len(LONG) - 7, A in site.worker.committed) == (is_lent, is_admitted)
     assert not files_of_uncached_ranges()
+
+
+async def test_a_load_is_fetched_by_a_serving_process(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+    site, serve, hosted = await start(), HostedRanges._serve, []
+    monkeypatch.setattr(HostedRanges, "_serve", lambda *order: hosted.append(order[3].length) or serve(*order))
+    block = pb.Block(block_id=A, length=len(LONG), ufs_path=site.stored(LONG)["ufs_path"], mountId=MOUNT_ID)
+    request = pb.LoadRequest(blocks=[block], options=pb.UfsReadOptions(tag="", position_short=False))
+    assert (await site.worker.unary("Load", request)).status == pb.SUCCESS
+    assert hosted == [len(LONG)] and await site.link.read(A, 0, len(LONG), CACHED_ONLY) == LONG
 
 
 async def test_a_reader_that_leaves_frees_its_uncached_ranges(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -114,14 +114,14 @@ async def test_the_last_replica_does_not_stay_spare(holder: WorkerUnderTest, wor
 
 
 async def test_a_reader_shares_the_fetch_of_a_load(worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch) -> None:
-    is_reading, may_read, read = asyncio.Event(), asyncio.Event(), UfsBlockReader.read
+    is_reading, may_read, copy = asyncio.Event(), asyncio.Event(), UfsBlockReader.copy
 
-    async def held(source: UfsBlockReader, length: int) -> bytes:
+    async def held(source: UfsBlockReader, *where: Any) -> Any:
         is_reading.set()
         await may_read.wait()
-        return await read(source, length)
+        return await copy(source, *where)
 
-    monkeypatch.setattr(UfsBlockReader, "read", held)
+    monkeypatch.setattr(UfsBlockReader, "copy", held)
     loading = asyncio.create_task(load(worker, A))
     await until(is_reading.is_set)
     reading = asyncio.create_task(worker.read_block(A, 0, len(DATA), **stored(worker)))

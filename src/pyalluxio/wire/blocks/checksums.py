@@ -107,6 +107,12 @@ class Checksums:
     def append(self, data: Bytes) -> None:
         self.put(self.length_bytes, data)
 
+    def join(self, later: Checksums) -> None:
+        """Append the checksums of further bytes."""
+        assert not self.length_bytes % SPAN_BYTES, "they begin a span"
+        self._values += later._values
+        self.length_bytes += later.length_bytes
+
     def put(self, offset: int, data: Bytes) -> None:
         """Compute the checksums of bytes that begin a span, or continue where an earlier call has ended."""
         view, values = memoryview(data), self._values

@@ -81,6 +81,13 @@ class BlockWriter:
         self.checksums.append(data)
         self.position += len(data)
 
+    async def write_by(self, copy: Callable[[ReadFile, int, int], Awaitable[Checksums]], length: int) -> None:
+        """Have `copy` append bytes that begin a span, as `RangeCopy.copy` does; raises as `write`."""
+        await self.reserve(self.position + length)
+        write = partial(copy, ReadFile(self.disk, await self.descriptor(), self.path), self.position, length)
+        self.checksums.join(await despite_full_disk(write, partial(self.clear_disk, length), self.path))
+        self.position += length
+
     async def clear_disk(self, refused_bytes: int) -> None:
         """Evict blocks because the disk has refused a write. Raises OutOfSpace."""
         await self._blocks.clear_disk(self.session_id, self.block_id, refused_bytes)

@@ -15,8 +15,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Sequence
+from contextlib import aclosing, closing, suppress
 from typing import Any
 
 from msgspec import Struct, field
@@ -44,11 +44,13 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import new_session
+from pyalluxio.worker.disk.open_blocks import BlockWriter
 from pyalluxio.worker.disk.scrub import scrub, sum_of
 from pyalluxio.worker.parallel_tasks import ParallelTasks
 from pyalluxio.worker.rpc.owner_relay import OwnerRelay
 from pyalluxio.worker.rpc.stream_calls import check_block_id
 from pyalluxio.worker.store import CommittedBlock, Role
+from pyalluxio.worker.ufs import stored_ranges
 from pyalluxio.worker.ufs.fetches import Fetches
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
@@ -444,33 +446,30 @@ class CacheRequests:
             self._blocks.end_session(session)
 
     async def _fill(self, session: SessionId, block_id: BlockId, source: CacheOrigin) -> Checksums:
-        writer = self._blocks.open_writer(session, block_id)
-        pieces = self._from_worker(block_id, source) if source.worker else self._from_ufs(block_id, source)
-        try:
-            async for piece in pieces:
-                await writer.write(piece)
-        finally:
-            writer.close()
-            await pieces.aclose()  # type: ignore[attr-defined]
+        with closing(self._blocks.open_writer(session, block_id)) as writer:
+            if source.worker:
+                async with aclosing(self._from_worker(block_id, source)) as pieces:
+                    async for piece in pieces:
+                        await writer.write(piece)
+            else:
+                await self._fill_from_ufs(writer, source)
         if writer.position != source.block.length_bytes:
             raise Unavailable(
                 f"Block {block_id} should have {source.block.length_bytes} bytes; its source sent {writer.position}."
             )
         return writer.checksums
 
-    async def _from_ufs(self, block_id: BlockId, source: CacheOrigin) -> AsyncIterator[bytes]:
-        rest = source.block.length_bytes
-        opened = await self._fetches.ufs_blocks.open(*source.block, describes=not source.block.offset_in_file)
+    async def _fill_from_ufs(self, writer: BlockWriter, source: CacheOrigin) -> None:
+        block = source.block
+        opened = await self._fetches.ufs_blocks.open(*block, describes=not block.offset_in_file, may_host=True)
         async with opened:
-            while rest > 0:
-                piece = await opened.read(min(PIECE_BYTES, rest))
-                self._metrics.count_fetch(block_id, len(piece), opened.mount_uri, source.user)
-                rest -= len(piece)
-                yield piece
+            while (length := min(stored_ranges.RANGE_BYTES, block.length_bytes - writer.position)) > 0:
+                await writer.write_by(opened.copy, length)
+                self._metrics.count_fetch(writer.block_id, length, opened.mount_uri, source.user)
             await opened.confirm()
         self._fetches.whole_objects.add(source.block, opened)
 
-    async def _from_worker(self, block_id: BlockId, source: CacheOrigin) -> AsyncIterator[bytes]:
+    async def _from_worker(self, block_id: BlockId, source: CacheOrigin) -> AsyncGenerator[bytes, None]:
         request = pb.ReadRequest(block_id=block_id, offset=0, length=source.block.length_bytes, chunk_size=CHUNK_BYTES)
         request.wantsChecksum = True
         if source.ufs_options is not None:
