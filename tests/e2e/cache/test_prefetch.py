@@ -440,14 +440,14 @@ def test_one_failing_file_does_not_fail_the_others(site: Site) -> None:
 
 
 def test_workers_without_these_calls_are_asked_once(site: Site) -> None:
-    site.refused |= {"FetchAhead", "GetBlocks"}
+    site.refused |= {"FetchAhead"}
     with site.client() as fs:
         paths = by_walk(fs, f"{site.top}/small/d000")
         for _ in range(2):
             site.calls.clear()
             site.read(lambda path: fs.read_bytes(path), paths)
             assert list(fs.read_many(paths)) == list(map(site.content, paths))
-        assert not site.calls["FetchAhead"] + site.calls["GetBlocks"]
+        assert not site.calls["FetchAhead"]
     assert site.fetches == len(paths)
 
 

@@ -27,7 +27,7 @@ from pyalluxio.client.ownership import owner
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write import block_links
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
-from pyalluxio.errors import NotFound, PermissionDenied, Status, Unauthenticated
+from pyalluxio.errors import NotFound, PermissionDenied, Unauthenticated
 from pyalluxio.wire import holds
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, SMALL_BLOCKS, WORKER
@@ -191,9 +191,10 @@ async def test_no_call_reaches_another_users_file(either: SecureCluster) -> None
             with pytest.raises(PermissionDenied):
                 await call(channel, service, name, request)
                 pytest.fail(f"{name} has accepted {request}")
-        both = await call(channel, SMALL_BLOCKS, "GetBlocks", small.BlockRanges(blocks=[reading(hers), reading(his)]))
-        assert both.results[0].status == Status.PERMISSION_DENIED and hers.path not in both.results[0].error
-        assert both.results[1].response.chunk.data == OWN
+        with pytest.raises(PermissionDenied) as refusal:
+            await call(channel, SMALL_BLOCKS, "GetBlock", reading(hers))
+        assert hers.path not in str(refusal.value)
+        assert (await call(channel, SMALL_BLOCKS, "GetBlock", reading(his))).chunk.data == OWN
         assert await alice.read_bytes(hers.path) == SECRET == Path(hers.ufs_path).read_bytes()
 
 

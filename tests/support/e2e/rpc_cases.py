@@ -232,7 +232,6 @@ def _of_workers(it: Private) -> dict[str, dict[str, list[Case]]]:
         },
         "SmallBlockService": {
             "GetBlock": reads(**read),
-            "GetBlocks": reads(OK, blocks=[read]),  # each block has its own status
             "FetchAhead": reads(blocks=[read | {"open_ufs_block_options": stored}]),
             "PutBlock": refused(id=unfinished, data=b"forged"),
             "PutFile": refused(command=store, data=b"forged"),

@@ -1,4 +1,4 @@
-"""GetBlocks and FetchAhead: many small blocks in one call, and blocks that wait in memory for their reader."""
+"""FetchAhead: blocks that wait in memory for their reader."""
 
 from __future__ import annotations
 
@@ -11,14 +11,12 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.read.block_reader import ReadRange, UfsBlock, get_block
-from pyalluxio.errors import InvalidArgument, NotFound, Status
+from pyalluxio.errors import InvalidArgument, NotFound
 from pyalluxio.ids import BlockId
-from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, BATCH_BLOCKS_MAX, BATCH_BYTES_MAX, SMALL_BLOCKS
+from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, BATCH_BLOCKS_MAX, SMALL_BLOCKS
 from pyalluxio.wire.gen import small_block_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.rpc import fetched_ahead
-from pyalluxio.worker.rpc.batched_reads import small_ranges
 from pyalluxio.worker.rpc.sending import small_range
 from pyalluxio.worker.store.passes import Passes
 from pyalluxio.worker.store.policy import Policy
@@ -43,44 +41,17 @@ async def call(worker: WorkerUnderTest, name: str, *wanted: ReadRange) -> Any:
     return await worker.channel.unary(method(SMALL_BLOCKS, name), ranges(*wanted), 30)
 
 
-@pytest.mark.parametrize("is_lent", [False, True])
-async def test_a_missing_block_fails_alone(tmp_path: Path, is_lent: bool) -> None:
-    async with running_worker(tmp_path, is_lent=is_lent) as worker:
-        await worker.write_block(1, b"cached")
-        (worker.ufs / "file").write_bytes(b"stored")
-        reply = await call(
-            worker, "GetBlocks", ReadRange(1, 1, 3), ReadRange(2, 0, 1), whole(3, f"{worker.ufs}/file", 6)
-        )
-        assert [one.response.chunk.data for one in reply.results] == [b"ach", b"", b"stored"]
-        assert [one.status for one in reply.results] == [0, Status.NOT_FOUND, 0]
-
-
 async def test_calls_beyond_the_limits_are_refused(tmp_path: Path) -> None:
-    """The reply, and what is fetched ahead, is in the worker's memory."""
+    """What is fetched ahead is in the worker's memory."""
     many = [whole(number + 1) for number in range(BATCH_BLOCKS_MAX + 1)]
     async with running_worker(tmp_path) as worker:
         for name, wanted in (
-            ("GetBlocks", many),
-            ("GetBlocks", [ReadRange(1, 0, BATCH_BYTES_MAX // 16)] * 17),
             ("FetchAhead", many),
             ("FetchAhead", [whole(1, size=AHEAD_BLOCK_BYTES_MAX + 1)]),
             ("FetchAhead", [ReadRange(1, 0, SIZE)]),
         ):
             with pytest.raises(InvalidArgument, match=name):
                 await call(worker, name, *wanted)
-
-
-async def test_the_blocks_of_a_call_are_read_side_by_side() -> None:
-    """Twenty cold files would take twenty times the bucket's latency."""
-    all_begun = asyncio.Barrier(20)
-
-    async def read(request: Any) -> bytes:
-        await all_begun.wait()
-        return response_with(bytes([request.block_id]), is_summed=False)
-
-    reply = await asyncio.wait_for(small_ranges(ranges(*map(whole, range(20))).blocks, read), 10)
-    results = small_block_pb2.GetBlocksResponse.FromString(reply).results
-    assert b"".join(one.response.chunk.data for one in results) == bytes(range(20))
 
 
 @pytest.mark.parametrize("is_lent", [False, True])

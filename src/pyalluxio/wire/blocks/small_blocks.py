@@ -12,9 +12,8 @@ SMALL_BLOCK_BYTES_MAX = 256 << 10
 LOOKED_UP_BYTES_MAX = 1 << 20
 # A read or write of a local file this small is done on the event loop: a thread costs more than the copy.
 INLINE_BYTES_MAX = 128 << 10
-# The limits of one GetBlocks or FetchAhead. The bytes are those of a reply, which is in memory all at once.
+# The limit of one FetchAhead.
 BATCH_BLOCKS_MAX = 64
-BATCH_BYTES_MAX = 2 << 20
 # A block that is fetched ahead waits in the worker's memory. For larger ones, the first byte's latency matters little.
 AHEAD_BLOCK_BYTES_MAX = 8 << 20
 AHEAD_HELD_S = 60.0

@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from pyalluxio.wire.gen import block_worker_pb2 as pyalluxio_dot_wire_dot_gen_dot_block__worker__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$pyalluxio/wire/gen/small_block.proto\x12\x0fpyalluxio.block\x1a%pyalluxio/wire/gen/block_worker.proto\"\x97\x01\n\x0fPutBlockRequest\x12\n\n\x02id\x18\x01 \x01(\x03\x12\x0c\n\x04tier\x18\x02 \x01(\x05\x12\x12\n\nmediumType\x18\x03 \x01(\t\x12\x0c\n\x04\x64\x61ta\x18\x04 \x01(\x0c\x12\x0f\n\x07isLocal\x18\x05 \x01(\x08\x12\x18\n\x10isWrittenThrough\x18\x06 \x01(\x08\x12\x0e\n\x06\x63rc32c\x18\x07 \x01(\x07\x12\r\n\x05grant\x18\x08 \x01(\x0c\"\x12\n\x10PutBlockResponse\"\x99\x01\n\x0ePutFileRequest\x12\x38\n\x07\x63ommand\x18\x01 \x01(\x0b\x32\'.alluxio.grpc.block.WriteRequestCommand\x12\x0c\n\x04\x64\x61ta\x18\x02 \x01(\x0c\x12\x0e\n\x06\x63rc32c\x18\n \x01(\x07\x12/\n\x05\x62lock\x18\x0b \x01(\x0b\x32 .pyalluxio.block.PutBlockRequest\"Q\n\x0b\x42lockRanges\x12/\n\x06\x62locks\x18\x01 \x03(\x0b\x32\x1f.alluxio.grpc.block.ReadRequest\x12\x11\n\tintoCache\x18\x02 \x01(\x08\"B\n\x11GetBlocksResponse\x12-\n\x07results\x18\x01 \x03(\x0b\x32\x1c.pyalluxio.block.BlockResult\"`\n\x0b\x42lockResult\x12\x32\n\x08response\x18\x01 \x01(\x0b\x32 .alluxio.grpc.block.ReadResponse\x12\x0e\n\x06status\x18\x02 \x01(\x05\x12\r\n\x05\x65rror\x18\x03 \x01(\t\"\x14\n\x12\x46\x65tchAheadResponse2\xa2\x03\n\x11SmallBlockService\x12O\n\x08PutBlock\x12 .pyalluxio.block.PutBlockRequest\x1a!.pyalluxio.block.PutBlockResponse\x12M\n\x07PutFile\x12\x1f.pyalluxio.block.PutFileRequest\x1a!.alluxio.grpc.block.WriteResponse\x12M\n\x08GetBlock\x12\x1f.alluxio.grpc.block.ReadRequest\x1a .alluxio.grpc.block.ReadResponse\x12M\n\tGetBlocks\x12\x1c.pyalluxio.block.BlockRanges\x1a\".pyalluxio.block.GetBlocksResponse\x12O\n\nFetchAhead\x12\x1c.pyalluxio.block.BlockRanges\x1a#.pyalluxio.block.FetchAheadResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$pyalluxio/wire/gen/small_block.proto\x12\x0fpyalluxio.block\x1a%pyalluxio/wire/gen/block_worker.proto\"\x97\x01\n\x0fPutBlockRequest\x12\n\n\x02id\x18\x01 \x01(\x03\x12\x0c\n\x04tier\x18\x02 \x01(\x05\x12\x12\n\nmediumType\x18\x03 \x01(\t\x12\x0c\n\x04\x64\x61ta\x18\x04 \x01(\x0c\x12\x0f\n\x07isLocal\x18\x05 \x01(\x08\x12\x18\n\x10isWrittenThrough\x18\x06 \x01(\x08\x12\x0e\n\x06\x63rc32c\x18\x07 \x01(\x07\x12\r\n\x05grant\x18\x08 \x01(\x0c\"\x12\n\x10PutBlockResponse\"\x99\x01\n\x0ePutFileRequest\x12\x38\n\x07\x63ommand\x18\x01 \x01(\x0b\x32\'.alluxio.grpc.block.WriteRequestCommand\x12\x0c\n\x04\x64\x61ta\x18\x02 \x01(\x0c\x12\x0e\n\x06\x63rc32c\x18\n \x01(\x07\x12/\n\x05\x62lock\x18\x0b \x01(\x0b\x32 .pyalluxio.block.PutBlockRequest\"Q\n\x0b\x42lockRanges\x12/\n\x06\x62locks\x18\x01 \x03(\x0b\x32\x1f.alluxio.grpc.block.ReadRequest\x12\x11\n\tintoCache\x18\x02 \x01(\x08\"\x14\n\x12\x46\x65tchAheadResponse2\xd3\x02\n\x11SmallBlockService\x12O\n\x08PutBlock\x12 .pyalluxio.block.PutBlockRequest\x1a!.pyalluxio.block.PutBlockResponse\x12M\n\x07PutFile\x12\x1f.pyalluxio.block.PutFileRequest\x1a!.alluxio.grpc.block.WriteResponse\x12M\n\x08GetBlock\x12\x1f.alluxio.grpc.block.ReadRequest\x1a .alluxio.grpc.block.ReadResponse\x12O\n\nFetchAhead\x12\x1c.pyalluxio.block.BlockRanges\x1a#.pyalluxio.block.FetchAheadResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -31,12 +31,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PUTFILEREQUEST']._serialized_end=424
   _globals['_BLOCKRANGES']._serialized_start=426
   _globals['_BLOCKRANGES']._serialized_end=507
-  _globals['_GETBLOCKSRESPONSE']._serialized_start=509
-  _globals['_GETBLOCKSRESPONSE']._serialized_end=575
-  _globals['_BLOCKRESULT']._serialized_start=577
-  _globals['_BLOCKRESULT']._serialized_end=673
-  _globals['_FETCHAHEADRESPONSE']._serialized_start=675
-  _globals['_FETCHAHEADRESPONSE']._serialized_end=695
-  _globals['_SMALLBLOCKSERVICE']._serialized_start=698
-  _globals['_SMALLBLOCKSERVICE']._serialized_end=1116
+  _globals['_FETCHAHEADRESPONSE']._serialized_start=509
+  _globals['_FETCHAHEADRESPONSE']._serialized_end=529
+  _globals['_SMALLBLOCKSERVICE']._serialized_start=532
+  _globals['_SMALLBLOCKSERVICE']._serialized_end=871
 # @@protoc_insertion_point(module_scope)

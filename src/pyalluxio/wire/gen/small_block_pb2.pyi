@@ -51,22 +51,6 @@ class BlockRanges(_message.Message):
     intoCache: bool
     def __init__(self, blocks: _Optional[_Iterable[_Union[_block_worker_pb2.ReadRequest, _Mapping]]] = ..., intoCache: _Optional[bool] = ...) -> None: ...
 
-class GetBlocksResponse(_message.Message):
-    __slots__ = ("results",)
-    RESULTS_FIELD_NUMBER: _ClassVar[int]
-    results: _containers.RepeatedCompositeFieldContainer[BlockResult]
-    def __init__(self, results: _Optional[_Iterable[_Union[BlockResult, _Mapping]]] = ...) -> None: ...
-
-class BlockResult(_message.Message):
-    __slots__ = ("response", "status", "error")
-    RESPONSE_FIELD_NUMBER: _ClassVar[int]
-    STATUS_FIELD_NUMBER: _ClassVar[int]
-    ERROR_FIELD_NUMBER: _ClassVar[int]
-    response: _block_worker_pb2.ReadResponse
-    status: int
-    error: str
-    def __init__(self, response: _Optional[_Union[_block_worker_pb2.ReadResponse, _Mapping]] = ..., status: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
-
 class FetchAheadResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...

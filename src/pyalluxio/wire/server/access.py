@@ -115,7 +115,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     },
     "pyalluxio.block.BlockLinkService": {WRITER: "LinkBlock ExtendBlocks StoreBlocks StoreAhead DropHeadStart"},
     "pyalluxio.block.FirstReadService": {READER: "AwaitCached"},
-    "pyalluxio.block.SmallBlockService": {READER: "GetBlock GetBlocks FetchAhead", WRITER: "PutBlock PutFile"},
+    "pyalluxio.block.SmallBlockService": {READER: "GetBlock FetchAhead", WRITER: "PutBlock PutFile"},
     "pyalluxio.copy.CopyService": {NODE: "Copy"},
 }
 

@@ -38,7 +38,6 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.grant_pb2 import Question as Kinds
 from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.access.rights import Question, Rights
-from pyalluxio.worker.rpc.batched_reads import small_ranges
 from pyalluxio.worker.rpc.receiving import first_command, parse_request
 from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
 
@@ -63,7 +62,6 @@ class Guard:
 
     def guarded(self, handlers: Sequence[Handler]) -> list[Handler]:
         """Return the handlers of a worker's block services with their checks."""
-        get_block = next(handler.function for handler in handlers if handler.method.name == "GetBlock")
         unary: dict[str, Check] = {
             "AsyncCache": self._cache,
             "Cache": self._cache,
@@ -81,7 +79,6 @@ class Guard:
             **{name: partial(_checked, check) for name, check in unary.items()},
             "CreateLocalBlock": self._create_local_block,
             "GetBlock": self._get_block,
-            "GetBlocks": partial(self._get_blocks, get_block),
             "OpenLocalBlock": self._open_local_block,
             "ReadBlock": self._read_block,
             "WriteBlock": self._write_block,
@@ -147,9 +144,6 @@ class Guard:
         if self._passes_at_once(request, call.identity):
             return function(request, call)
         return _after(self.check_read, function, request, call)
-
-    def _get_blocks(self, get_block: Function, function: Function, request: Any, call: Call) -> Any:
-        return small_ranges(request.blocks, lambda block: self._get_block(get_block, block, call))
 
     def _read_block(self, function: Function, requests: AsyncIterator[Any], call: Call) -> Any:
         async def check_first(request: Any) -> Any:

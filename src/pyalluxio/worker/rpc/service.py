@@ -12,7 +12,6 @@ from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import BlockCounts, LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc import stream_calls
-from pyalluxio.worker.rpc.batched_reads import small_ranges
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
 from pyalluxio.worker.rpc.extending import Extending
 from pyalluxio.worker.rpc.freeing import free_all
@@ -79,9 +78,6 @@ class BlockWorkerService:
         self.cache = cache_requests.cache
         self.async_cache = cache_requests.async_cache
         self.load = cache_requests.load
-
-    async def get_blocks(self, request: Any, call: Any) -> bytes:
-        return await small_ranges(request.blocks, lambda block: self.get_block(block, call))
 
     async def remove_block(self, request: Any, call: Any) -> Any:
         """Delete a block; one that is not here counts as deleted."""
