@@ -23,7 +23,7 @@ import pickle
 import time
 from collections.abc import Callable
 from contextlib import closing
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.obs.request_id import count_for, current_user
@@ -112,9 +112,8 @@ class _RemoteReader(HostedReader):
 
     async def open(self) -> Fetched | None:
         self._post(_OPEN, current_user(), self._wanted)
-        described: Fetched | None
         self.file_bytes, self.content_hash, self.is_own_hash, self._md5, described = await self._result()
-        return described
+        return cast("Fetched | None", described)
 
     async def copy(self, file: ReadFile, position: int, length: int, within_s: float) -> Checksums:
         lent = packed(LentFile(file.path, file.disk.path, file.disk.is_in_memory, position + length))
