@@ -98,6 +98,7 @@ async def _write_part(
     is_repeatable: bool,
 ) -> None:
     options = await store.part_options(upload, number, length)
+    writer: AsyncFileWriter
 
     async def fill_latest(latest: AsyncFileWriter) -> None:
         nonlocal writer
