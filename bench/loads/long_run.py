@@ -19,7 +19,7 @@ from pyalluxio.master.forgetting.forgetting import BUDGET, GRACE
 
 from bench.bucket import BUCKET, FOLDER_KEYS, PAGE_KEYS, computed_key
 from bench.interfaces import pids_of
-from bench.loads.many_files import FILE_BYTES, needed_bytes, path_of
+from bench.loads.many_files import FILE_BYTES, needed_bytes, path_of, shared_bytes
 from bench.meters import cost_of, memory_bytes
 from bench.runner import Cell, Way, benchmark
 from bench.site import Site
@@ -94,3 +94,5 @@ def long_run(site: Site, way: Way) -> Iterator[Cell]:
         yield cell("state", disk_bytes(master.home / "metastore" / "store") / 1e6)
         yield cell("journal", disk_bytes(master.home / "journal") / 1e6)
         yield cell("the worker's memory", needed_bytes(site.cluster.worker.pid) / 1e6)
+        for name in ("block-index", "leases"):
+            yield cell(f"of that, {name}", shared_bytes(site.cluster.worker.pid, name) / 1e6, form="{:,.1f} MB")

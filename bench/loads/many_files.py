@@ -35,7 +35,7 @@ from bench.site import START_TIMEOUT_S, TIMEOUT_S, Site
 FILE_BYTES, SAMPLE_FILES, PASSES, PROBE_FILES = 4096, 2000, 5, 20
 FIRST_CONTAINER = 1 << 22  # the masters' own ids stay below it
 DEFAULT_AGE_S = 60
-DROP_BLOCK_S = 20e-6
+AWAY_S = 3  # the masters' periodic work has begun by then
 
 
 def path_of(number: int) -> str:
@@ -82,14 +82,18 @@ def add_blocks(tier: Path, numbers: range) -> None:
         os.close(descriptor)
 
 
-def needed_bytes(pid: int) -> int:
-    """Return the anonymous memory of a worker, and all of its shared tables, also the pages that it has not mapped."""
+def shared_bytes(pid: int, name: str = "") -> int:
+    """Return the size of a worker's shared tables with a name, also the pages that it has not mapped."""
     tables = {}
     for link in Path(f"/proc/{pid}/fd").iterdir():
         with suppress(FileNotFoundError):
-            if str(link.readlink()).startswith("/memfd:"):
+            if str(link.readlink()).startswith(f"/memfd:{name}"):
                 tables[link.stat().st_ino] = link.stat().st_blocks * 512
-    return memory_bytes(pid, "RssAnon") + sum(tables.values())
+    return sum(tables.values())
+
+
+def needed_bytes(pid: int) -> int:
+    return memory_bytes(pid, "RssAnon") + shared_bytes(pid)
 
 
 class FullCache(Site):
@@ -152,12 +156,11 @@ class FullCache(Site):
         return self.fs._core.context.master.answer_count
 
     def until_leased(self) -> None:
-        """Read a few files each second, until the worker answers for all of a sample."""
+        """Ask for a few files each second, until the worker answers for all of a sample."""
 
         def is_answered(count: int) -> bool:
-            before = self.leader_calls()
-            self.read(self.sample(count))
-            return self.leader_calls() - before <= count // 1000  # the list of workers
+            look_up = self.fs._core.context.hits.look_up  # without a flag, it is answered only from the table
+            return None not in [self.fs._run(look_up(path, 0)) for path in self.sample(count)]
 
         def is_complete() -> bool:
             time.sleep(1)
@@ -176,20 +179,17 @@ class FullCache(Site):
         yield cell("requests to the bucket", self.bucket.counts()["requests"] / len(paths), "{:.3f}")
 
     def slowest_call_s(self) -> float:
-        slowest_s, end_s = 0.0, time.monotonic() + 1 + len(self.numbers) * DROP_BLOCK_S
+        slowest_s, end_s = 0.0, time.monotonic() + AWAY_S
         while time.monotonic() < end_s:
             slowest_s = max(slowest_s, seconds(self.fs.get_status, "/"))
             time.sleep(0.1)
         return slowest_s
 
     def restart(self, load: str) -> Iterator[Cell]:
-        """Set the maximum age, start the worker, and wait until all masters know its blocks."""
+        """Set the maximum age, which recalls all statuses, and start the worker. Wait until all masters know it."""
         worker, cell = self.cluster.worker, partial(Cell, column=self.title, form="{:,.1f} s", table=f"{load}: start")
         if worker.is_running:
-            yield cell("the worker stops", value=seconds(worker.stop))
-            yield cell(
-                "the slowest call while the leader drops its blocks", value=self.slowest_call_s(), form="{:.2f} s"
-            )
+            worker.stop()
         self.start_masters()
         self.set_age(load)
         expected = worker.log_text().count("Registered with") + len(self.quorum.masters)
@@ -199,6 +199,27 @@ class FullCache(Site):
         yield cell("its peak memory until then", value=memory_bytes(worker.pid, "VmHWM") / 1e6, form="{:,.0f} MB")
         yield cell("the leader's CPU time", value=cost.cpu_s["leader"])
         wait_until(lambda: worker.log_text().count("Registered with") >= expected, TIMEOUT_S, "all registrations")
+
+    def restart_after(self, event: str, load: str) -> Iterator[Cell]:
+        """Restart the worker. Except after a crash, count until it answers for all files of a sample."""
+        worker, masters = self.cluster.worker, self.quorum.masters
+        cell = partial(Cell, column=self.title, form="{:,.2f} s", table=f"{load}: a start after {event}")
+        before_s = {self.cluster.master.pid: cpu_s_of(self.cluster.master.pid)}
+        yield cell("the worker ends", value=seconds(worker.kill if event == "a crash" else worker.stop))
+        yield cell("the slowest call while it is away", value=self.slowest_call_s())
+        for master in masters if event == "a stop of the cluster" else ():
+            master.stop()
+        self.start_masters()
+        expected, leader = worker.log_text().count("Registered with") + len(masters), self.cluster.master.pid
+        yield cell("until it serves", value=seconds(worker.start))
+        yield cell("its CPU time until then", value=cpu_s_of(worker.pid))
+        wait_until(lambda: worker.log_text().count("Registered with") >= expected, TIMEOUT_S, "all registrations")
+        self.bucket.counts()
+        self.read(self.sample(PROBE_FILES))
+        if event != "a crash":
+            self.until_leased()
+        yield cell("the leader's CPU time since the end", value=cpu_s_of(leader) - before_s.get(leader, 0))
+        yield cell("requests to the bucket", value=self.bucket.counts()["requests"], form="{:,.0f}")
 
     def lease(self, load: str) -> Iterator[Cell]:
         cell, pid = partial(Cell, column=self.title, table=f"{load}: start"), self.cluster.worker.pid
@@ -255,4 +276,8 @@ def many_files(site: Site, way: Way, load: str) -> Iterator[Cell]:
         yield from cache.restart(load)
         yield from cache.reads(cache.sample(), "a hit before the files are leased", load)
         yield from cache.lease(load)
+        yield from cache.restart_after("a stop", load)
+        yield from cache.restart_after("a stop of the cluster", load)
     yield from hits(caches, load)
+    for cache in caches:
+        yield from cache.restart_after("a crash", load)

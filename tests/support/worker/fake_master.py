@@ -30,6 +30,7 @@ class FakeMaster:
         self.heartbeats: list[Any] = []
         self.failing_heartbeats = 0
         self.worker_count = 1
+        self.pace_ms = 0
         self.commands: list[Any] = []
         self.commits: list[Any] = []
         self.lengths: dict[int, int] = {}
@@ -72,7 +73,7 @@ class FakeMaster:
         answer = blocks_pb.BlockHeartbeatPResponse(command=command)
         if self.is_ours:
             answer.term, answer.leads, answer.acknowledgedReport = 1, True, request.reportNumber
-            answer.workerCount = self.worker_count
+            answer.workerCount, answer.paceMs = self.worker_count, self.pace_ms
             if self.only_there is not None:
                 answer.onlyHere = self.only_there
         return answer

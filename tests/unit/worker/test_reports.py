@@ -536,3 +536,22 @@ async def test_a_persisting_task_that_ends_is_noticed(tmp_path: Path, monkeypatc
         async with in_background(persister.run()), asyncio.timeout(10):
             with pytest.raises(InvariantViolated, match="a mistake"):
                 await persister.watch()
+
+
+@pytest.mark.parametrize(("follows_pace", "pause_s"), [(True, 5.0), (False, 0.01)])
+async def test_the_master_sets_the_pace(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, follows_pace: bool, pause_s: float
+) -> None:
+    """A thousand workers would overload the leader, or an operator's interval would be ignored."""
+    pauses: list[float] = []
+
+    async def pause(_: object, pause_s: float, *, is_busy: bool) -> None:
+        pauses.append(pause_s)
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(heartbeat_module.MasterReporter, "_pause", pause)
+    async with reporting(tmp_path, ReportSettings(0.01, follows_pace=follows_pace)) as (master, _, _, reporter):
+        master.is_ours, master.pace_ms = True, 5000
+        async with in_background(reporter.run()):
+            await until(lambda: pauses)
+    assert pauses == [pause_s]

@@ -129,6 +129,7 @@ class FileSources(Sources):
         self._cache_requested: set[int] = set()  # block ids
         self._received_bytes: dict[int, int] = {}  # by block id: from the storage, through a worker on another host
         self._turn = 0  # among replicas; drawn when a block first has several
+        self._has_listed_workers = False  # anew, for this file
         # For `prefetching.py`; see `AsyncFileReader.expect_fetch`.
         self.fetching_workers: Mapping[int, WorkerAddress] = {}
         self.is_closed = False
@@ -192,6 +193,9 @@ class FileSources(Sources):
             await self._refresh()
         workers = await context.answering_workers(self.failed, settings.ufs_read_policy)
         block = self.block_at(read.block.offset)  # with the latest locations
+        if not self._has_listed_workers and self._is_on_unlisted_worker(block):
+            self._has_listed_workers = True
+            workers = await context.answering_workers(self.failed, settings.ufs_read_policy, fresh=True)
         if read.is_window and not read.is_positioned and not self._has_workers_with_pages():
             read.end, read.is_window = block.length, False  # they were not known yet
         fetching = self.fetching_workers.get(block.block_id) if self.fetching_workers else None
@@ -208,6 +212,13 @@ class FileSources(Sources):
             what, self.fetching_workers = what._replace(fetches_whole=True), {block.block_id: place.address}
             watch = partial(watch, size_bytes_min=block.length)  # its first byte comes after all of them
         return WorkerSource(context, place, what, settings.read_timeout_s, watch)
+
+    def _is_on_unlisted_worker(self, block: BlockInfo) -> bool:
+        """Return whether only an old list of workers would send a read to the storage, as just after a restart."""
+        holders, context = {location.address for location in block.locations} - self.failed, self._context
+        if not holders or context.only_workers or not is_in_ufs(self.status):
+            return False
+        return holders.isdisjoint(worker.address for worker in context.workers_known)
 
     def _best_place(self, block: BlockInfo, workers: list[WorkerInfo], *, may_open_file: bool) -> Source:
         settings, may_open = self._settings, self._may_short_circuit if may_open_file else None

@@ -12,7 +12,7 @@ from pyalluxio.ids import block_mark
 from pyalluxio.master.blocks.block_master import FRESH_MS, NEW_LEADER_MS, SLICE_COUNT
 from pyalluxio.master.blocks.report_order import Numbering, ReportOrder
 from pyalluxio.master.blocks.unknown_blocks import PATIENCE_MS
-from pyalluxio.master.blocks.workers import REGISTRATION_PAUSE_MS, WorkerState
+from pyalluxio.master.blocks.workers import REGISTRATION_PAUSE_MS, WorkerAddress, WorkerState
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import CommandType, Metric, MetricType
 from tests.support.master.block_master_fakes import CALL, Fixture, block_list, first_message, net_address, stream_of
@@ -333,3 +333,23 @@ async def test_no_safe_mode_for_a_worker_that_went_by_itself() -> None:
     master.clock.ms += master.blocks.options.worker_connect_wait_ms
     master.blocks.gained_leadership()
     master.blocks.safe_mode.check(master.clock.ms)
+
+
+@pytest.mark.parametrize(
+    ("worker_count", "options", "pace_ms"),
+    [
+        (200, {}, 0),
+        (500, {}, 2500),
+        (2000, {}, 5000),
+        (2000, {"worker_timeout_ms": 20_000}, 2000),
+        (500, {"sets_pace": False}, 0),
+    ],
+)
+async def test_heartbeats_slow_down_in_a_large_cluster(
+    worker_count: int, options: dict[str, int], pace_ms: int
+) -> None:
+    """They would take all of the leader's time, or come so seldom that workers are lost."""
+    await register(master := Fixture(**options), [])
+    for port in range(1, worker_count):
+        master.blocks.registry.worker_id_for(WorkerAddress("other", port, port), master.clock.ms)
+    assert (await sent(master, report(2, 1, []))).paceMs == pace_ms
