@@ -350,7 +350,7 @@ class LocalBlocks:
             return await self._attempt(reserve, may_unpin=False)
 
         async def attempt() -> _T:
-            result = await self._attempt(reserve, may_unpin=True)
+            result = await self._attempt(reserve, may_unpin=True, may_wait=may_wait)
             self.waiting_writers.note_write()
             return result
 
@@ -363,7 +363,7 @@ class LocalBlocks:
                 return await attempt()
         return await self.waiting_writers.until_room(file_id, attempt)
 
-    async def _attempt(self, reserve: Callable[[], Awaitable[_T]], *, may_unpin: bool) -> _T:
+    async def _attempt(self, reserve: Callable[[], Awaitable[_T]], *, may_unpin: bool, may_wait: bool = True) -> _T:
         """Call `reserve`, and again after unneeded pins have ended."""
         until_s = time.monotonic() + ROOM_TIMEOUT_S
         while True:
@@ -371,7 +371,7 @@ class LocalBlocks:
                 self.count_hits()
                 return await reserve()
             except OutOfSpace:
-                if may_unpin and not self.store.knows_pins:
+                if may_unpin and may_wait and not self.store.knows_pins:
                     with suppress(TimeoutError):
                         await asyncio.wait_for(self.examined.wait(), EXAMINED_TIMEOUT_S)
                         continue
