@@ -227,8 +227,8 @@ class LocalCluster:
     def client_properties(self) -> dict[str, str]:
         """Return the properties that lead a client on this host to the cluster."""
         if self.share is not None:
-            prefixes = (PROXY_HOST, PROXY_PORT, "alluxio.user.file.writetype.default")
-            own = {key: value for key, value in self.overrides.items() if key in prefixes}
+            prefixes = (PROXY_HOST, PROXY_PORT, "alluxio.user.")
+            own = {key: value for key, value in self.overrides.items() if key.startswith(prefixes)}
             return own | self.share.client_properties(self.folder)
         first = self.masters[0]
         properties = {

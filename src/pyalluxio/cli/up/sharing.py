@@ -240,7 +240,8 @@ def go_down(cache: HostCache, wait_s: float, again: str, *, force: bool) -> None
             others = [each for each in members if each.answers and each.host != cache.existing.workers[0].host]
             if 2 * len(others) <= len(members):
                 notes.append("Until then the masters have no majority, and the other hosts cannot use the cache.")
-            if cache.call(functools.partial(cache.unstored_count, wait_s=min(wait_s, DOWN_WAIT_S))):
+            # The leader may be about to step down, since hosts are often stopped together.
+            if cache.call(functools.partial(cache.unstored_count, wait_s=min(wait_s, DOWN_WAIT_S)), 3 * DOWN_WAIT_S):
                 cache.drain(wait_s)
         except AlluxioError as error:
             if isinstance(error, FailedPrecondition) and not force:
