@@ -207,6 +207,7 @@ def test_any_order_of_reads_returns_the_right_bytes(site: Site, read_type: str) 
                 is_right = data == expected
                 assert is_right, at
                 at += len(data)
+    site.fetched_by(lambda: None)  # a close does not wait until the worker has seen its cancellations
     assert site.fetched_by(lambda: None) == 0, "closed files have no requests left"
 
 
