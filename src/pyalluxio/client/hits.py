@@ -233,10 +233,10 @@ class Hits:
             silent.hit_count += 1
             if link.marks & ASKS_STORAGE:
                 link.timeout_s, link.when_late = STORAGE_WAIT_S + TIMEOUT_S, partial(self._watch_cold, path, address)
-                if link.marks & MOVES:
-                    link.idle = None
                 link.late_s, began_s = STORAGE_AFTER_S, self._context.clock()
                 is_hit = await link.next_frame()
+                if link.marks & MOVES:
+                    link.idle = None
                 if (waited_s := self._context.clock() - began_s) < STORAGE_AFTER_S:
                     self._unwatched_s.append(waited_s)
             if not is_hit:

@@ -84,7 +84,7 @@ HAS_RANGE: Final = 2  # of the first frame for a PATH: the range follows, even i
 HAS_REPLICAS: Final = 4  # of the same: other workers have that block, too, and the status is sent as for WITH_STATUS
 ASKS_STORAGE: Final = 8  # of an empty frame before that: the reply waits for others, at most STORAGE_WAIT_S
 IS_FETCHED: Final = 16  # of the frame after it: the file was not cached
-MOVES: Final = 32  # with ASKS_STORAGE: close the link after this reply, since a new one may get a less busy process
+MOVES: Final = 32  # with IS_FETCHED: close the link after this reply, since a new one may get a less busy process
 
 STORAGE_WAIT_S: Final = 3.0
 

@@ -50,7 +50,6 @@ LINGER_S: Final = 0.01
 
 _MISS: Final = frames.refusal(frames.MISS)
 _ASKS_STORAGE: Final = frames.head(frames.ASKS_STORAGE)
-_ASKS_AND_MOVES: Final = frames.head(frames.ASKS_STORAGE | frames.MOVES)
 _EMPTY: Final = frames.head(LAST)
 
 # What the first frame for a path has besides its data: marks, status, length of the file, stamp.
@@ -308,7 +307,7 @@ class Replies:
 
     async def _answer_miss(self, link: ReadLink, stamp: int, path: bytes, wish: Wish) -> None:
         if (finding := self._misses.begin(link.call, path, wish)) is not None:
-            link.send(_ASKS_AND_MOVES if self._main.leaves_misses() else _ASKS_STORAGE)
+            link.send(_ASKS_STORAGE)
             await asyncio.wait((finding,), timeout=frames.STORAGE_WAIT_S)
         if finding is None or not finding.done() or (file := finding.result()) is None:
             link.send(_MISS)
@@ -316,6 +315,7 @@ class Replies:
             raise file
         elif isinstance(file, Answer):
             marks = LAST | frames.IS_FETCHED | (HAS_RANGE if file.data else 0)
+            marks |= frames.MOVES if file.data and self._main.leaves_misses() else 0
             link.send(frames.head_for(file.data, marks, file.status, file.length, file.stamp), file.data)
         elif rest := self._send_file(link, file, wish.flags, stamp, wish.begin, wish.length):
             await rest
