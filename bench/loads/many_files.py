@@ -219,7 +219,7 @@ class FullCache(Site):
         if event != "a crash":
             self.until_leased()
         yield cell("the leader's CPU time since the end", value=cpu_s_of(leader) - before_s.get(leader, 0))
-        yield cell("requests to the bucket", value=self.bucket.counts()["requests"], form="{:,.0f}")
+        yield cell("objects fetched again", value=self.bucket.counts()["reads"], form="{:,.0f}")
 
     def lease(self, load: str) -> Iterator[Cell]:
         cell, pid = partial(Cell, column=self.title, table=f"{load}: start"), self.cluster.worker.pid

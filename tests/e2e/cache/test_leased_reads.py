@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import os
-import random
 import signal
-from collections import Counter
 from collections.abc import Iterator
 
 import pytest
@@ -15,13 +13,12 @@ from pyalluxio.client.ownership import score, slot_of
 from pyalluxio.errors import NotFound, PermissionDenied
 from tests.support.e2e import secure
 from tests.support.e2e.cluster import HOST
+from tests.support.e2e.epochs import epoch, reader, stored
 from tests.support.e2e.secure import SecureCluster
 from tests.support.e2e.worker_processes import calls, metric, port_of, until_serving
 from tests.support.waiting import wait_until
 
-REMOTE = {"alluxio.user.short.circuit.enabled": "false", "alluxio.user.hostname": "client.invalid"}
 # The calls that reads cause; the others follow the time.
-OF_READS = ("GetStatus", "GetBlockInfo", "GetFileInfo", "Authorize", "ReportReads")
 
 
 @pytest.fixture(scope="module")
@@ -31,28 +28,6 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureCluster]:
         for worker in it.cluster.workers:
             until_serving(worker, 1)
         yield it
-
-
-def reader(site: SecureCluster, user: str) -> FileSystem:
-    return FileSystem(properties=site.certified(user) | REMOTE)
-
-
-def stored(site: SecureCluster, top: str, count: int) -> list[str]:
-    """Store files whose content is their name, and return their paths in a shuffled order."""
-    paths = [f"{top}/{number % 10}/{number}" for number in range(count)]
-    for path in paths:
-        file = site.cluster.ufs / path[1:]
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(file.name)
-    return random.Random(1).sample(paths, count)
-
-
-def epoch(site: SecureCluster, fs: FileSystem, paths: list[str]) -> Counter[str]:
-    """Read files, and return the calls to the master for that."""
-    before = calls(site.cluster.master)
-    for path in paths:
-        assert fs.read_bytes(path).decode() == path.rpartition("/")[2]
-    return Counter({rpc: count for rpc, count in (calls(site.cluster.master) - before).items() if rpc in OF_READS})
 
 
 def until_leased(site: SecureCluster, fs: FileSystem, paths: list[str]) -> None:

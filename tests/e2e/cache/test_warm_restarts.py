@@ -11,9 +11,9 @@ from pyalluxio.client import FileSystem
 from pyalluxio.client.file_info import WorkerAddress
 from pyalluxio.errors import NotFound, PermissionDenied, Unavailable
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
-from tests.e2e.cache.test_leased_reads import epoch, reader, stored
 from tests.support.e2e import secure
 from tests.support.e2e.cluster import ServerProcess
+from tests.support.e2e.epochs import epoch, reader, stored
 from tests.support.e2e.secure import SecureCluster
 from tests.support.e2e.worker_processes import metric
 from tests.support.waiting import wait_until

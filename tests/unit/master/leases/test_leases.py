@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
@@ -12,7 +11,6 @@ import pytest
 from pyalluxio.errors import NotLeader
 from pyalluxio.journal.entries import ForgetEntry, UpdateInodeEntry
 from pyalluxio.master import master
-from pyalluxio.master.jobs.job import JobKind, JobRequest
 from pyalluxio.master.leases import demand, supply
 from pyalluxio.master.leases.ledger import BUSY_COUNT
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
@@ -21,43 +19,16 @@ from pyalluxio.master.ops import object_attributes
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.rpc.files import lease_service
 from pyalluxio.master.state.features import Feature
-from pyalluxio.master.state.tx import INODES, LEASES
+from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.attributes import AS_OF
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks.read_frames import FOLDERS, KEEPS_ACCESS_TIME, OPENS
-from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.worker.leases import table_writer
-from tests.support.master.leasing import Holder, leasing
-from tests.support.master.master_harness import DAY_MS, GROUPS, OWNER, Disk, Harness, eventually, settle
+from tests.support.master.leased_files import CHANGES, FILE, cached, journaled, undeclared_chmod
+from tests.support.master.leasing import leasing
+from tests.support.master.master_harness import DAY_MS, GROUPS, Disk, Harness, eventually, settle
 from tests.support.master.memory_bucket import MemoryBucket
 from tests.support.waiting import until
-
-FILE = "/m/set/0"
-
-
-async def cached(cluster: Harness, holder: Holder, count: int = 6, **properties: str) -> list[str]:
-    """Mount a storage at /m, whose files in /m/set the worker has cached."""
-    storage = await cluster.new_mount("/m", properties=properties)
-    await storage.make_directory("/top/set")
-    for number in range(count):
-        await storage.put(f"/top/set/{number}", b"12345")
-    infos = await cluster.infos("/m/set")
-    for info in infos:
-        cluster.master.block_master.registry.commit_block(
-            holder.id, info.blockIds[0], "MEM", "MEM", 0, cluster.clock.ms
-        )
-    return [info.path for info in infos]
-
-
-async def undeclared_chmod(cluster: Harness) -> None:
-    entry = UpdateInodeEntry(id=(await cluster.status(FILE)).fileId, mode=0o600)
-    await cluster.master.pipeline.submit(lambda batch: batch.emit(entry))
-
-
-async def free_by_job(cluster: Harness) -> None:
-    jobs = cluster.master.jobs
-    number = await jobs.submit_job(OWNER, JobRequest(kind=JobKind.FREE, path="/m"))
-    await jobs.job_ended(OWNER, number, timeout_s=30)
 
 
 async def renewed(cluster: Harness) -> None:
@@ -72,32 +43,6 @@ async def renewed(cluster: Harness) -> None:
     for _ in range(5):
         cluster.clock.ms += 1
         await until(have_called)
-
-
-def journaled(cluster: Harness) -> list[str]:
-    with cluster.store.read() as tx:
-        return [tree for (_, tree), _ in tx.scan(LEASES)]
-
-
-CHANGES: dict[str, Callable[[Harness], Awaitable[Any]]] = {
-    "delete": lambda it: it.delete(FILE),
-    "overwrite": lambda it: it.create(FILE, overwrite=True),
-    "rename": lambda it: it.rename(FILE, "/m/other"),
-    "chmod": lambda it: it.set(FILE, mode=0o600),
-    "attribute": lambda it: it.set(FILE, xattr={"user.a": b"b"}),
-    "rename of the folder": lambda it: it.rename("/m/set", "/m/moved"),
-    "deletion of the folder": lambda it: it.delete("/m/set", recursive=True),
-    "chmod of the root": lambda it: it.set("/", mode=0o700),
-    "unmount": lambda it: it.unmount("/m"),
-    "options of the mount": lambda it: it.call(
-        "update_mount", messages.UpdateMountPRequest(alluxioPath="/m", options={"properties": {MAX_AGE: "0"}})
-    ),
-    "path property": lambda it: it.master.path_configuration.add_path_properties("/m", {MAX_AGE: "0"}),
-    "needs sync": lambda it: it.call("needs_sync", messages.NeedsSyncRequest(path="/m")),
-    "free": lambda it: it.call("free", messages.FreePRequest(path="/m/set", options={"recursive": True})),
-    "free job": free_by_job,
-    "an operation that names no path": undeclared_chmod,
-}
 
 
 @pytest.mark.parametrize("change", CHANGES)

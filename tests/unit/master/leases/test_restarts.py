@@ -12,10 +12,10 @@ from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
 from pyalluxio.wire.gen import lease_pb2
 from pyalluxio.worker.disk.saved_folder import SavedFolder
 from pyalluxio.worker.leases import saved_table
+from tests.support.master.leased_files import CHANGES, FILE, cached, journaled
 from tests.support.master.leasing import leasing
 from tests.support.master.master_harness import Disk, Harness
 from tests.support.waiting import until
-from tests.unit.master.leases.test_leases import CHANGES, FILE, cached, journaled
 
 
 @pytest.fixture

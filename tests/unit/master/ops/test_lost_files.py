@@ -9,6 +9,8 @@ import pytest
 
 from pyalluxio.errors import AccessDenied, FailedPrecondition, SafeMode, Unavailable
 from pyalluxio.master.blocks import lost_file_watch
+from pyalluxio.master.blocks.report_order import Numbering
+from pyalluxio.master.blocks.workers import Heartbeat
 from pyalluxio.master.ops import block_records
 from pyalluxio.path import beside
 from pyalluxio.processes.master.master_gauges import own_counters
@@ -288,3 +290,15 @@ async def test_without_a_stored_version_it_stays_lost_and_can_be_deleted() -> No
         await cluster.delete("/d/f")
         assert not await cluster.exists("/d/f")
     disk.check()
+
+
+async def test_the_only_copy_on_a_stopped_worker_is_missing_at_once() -> None:
+    """Its locations are only parked, so no report would name the file for five minutes."""
+    async with Disk().master() as cluster:
+        worker, _ = await replaced(cluster)
+        registry, status = cluster.master.block_master.registry, await cluster.status("/d/f")
+        cluster.clock.ms += 5001
+        await until(lambda: registry.blocks.files_with_losses is not None)
+        registry.heartbeat(worker, Heartbeat(numbering=Numbering(0, 1, 0), leaving=True), cluster.clock.ms)
+        await until(lambda: registry.blocks.missing.has_file(status.fileId))
+        assert worker in registry.parked and not registry.blocks.lost
