@@ -15,8 +15,8 @@ from pyalluxio.fuse.inodes import lookups_ahead
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.lookups_ahead import LookupsAhead
 from pyalluxio.fuse.inodes.nodes import Node, Nodes
-from pyalluxio.fuse.kernel.options import parse
 from pyalluxio.fuse.inodes.page_cache import HELD_BYTES_MAX, PageCache
+from pyalluxio.fuse.kernel.options import parse
 
 CACHED = BlockInfo(1, 1, 0, (BlockLocation(1, WorkerAddress("w", 1, 1), "MEM", "MEM"),))
 NAMES = [f"{number:05}" for number in range(5000)]
