@@ -52,7 +52,7 @@ SERVICES = {
     "help": Place("pyalluxio.cli.main:help_command", "Show the help of a command"),
     "info": Place("pyalluxio.cli.reports.info:group", "Report the state of the cluster"),
     "init": Place("pyalluxio.cli.cluster.init:group", "Prepare journals and worker storage"),
-    "invite": Place("pyalluxio.cli.up.invite:invite", "Print a token for a further host or a colleague"),
+    "invite": Place("pyalluxio.cli.up.invite:invite", "Create a token for a further host or a colleague"),
     "job": Place("pyalluxio.cli.job:group", "Copy, move and load files with the workers"),
     "join": Place("pyalluxio.cli.up.join:join", "Add this host to a shared cache"),
     "journal": Place("pyalluxio.cli.journal:group", "Manage the journal of this host's master"),

@@ -46,7 +46,7 @@ CLIENT_DAYS = 90
 def invite(
     role: str, name: str | None, paths: Sequence[str], writable: bool, lifetime_ms: int | None, folder: Path | None
 ) -> None:
-    """Print a token for `alluxio join`; on a master of a shared cache.
+    """Create a token for `alluxio join`; on a master of a shared cache.
 
     Masters and workers reach all files, and stay when their token ends. A client is a colleague with a NAME, whose
     access ends with the token. `auth token list` shows the tokens, and `auth token revoke` ends one.
