@@ -269,6 +269,7 @@ journal backup --local FOLDER
 journal verify --input-dir JOURNAL
 process status
 quorum info
+status
 quota list
 quota set --default --priority none
 top --interval 1
