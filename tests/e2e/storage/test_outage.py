@@ -330,6 +330,24 @@ def test_a_final_answer_is_asked_for_once(setting: Setting, endpoint: Any, code:
             fs.open(f"/{name}/{key}", "rb").close()
 
 
+@mounted.needs_fuse
+def test_a_mount_does_not_repeat_a_final_answer_for_the_kernel(setting: Setting, tmp_path: Path) -> None:
+    """The kernel tries each failed page again, and each attempt would be a further GET."""
+    bucket = refusing(setting, "once-mounted", s3_error(403, "InvalidObjectState"))
+
+    def get_count() -> int:
+        return len(setting.service.seen(lambda one: (one.method, one.path) == ("GET", f"/{bucket}/listed/cold")))
+
+    with (
+        mounted.host(tmp_path, setting.cluster.client) as host,
+        (host.mount().here / "once-mounted/listed/cold").open("rb") as file,
+    ):
+        of_open = get_count()
+        with pytest.raises(PermissionError):
+            file.read()
+        assert get_count() == of_open <= 2
+
+
 def test_a_rename_that_may_not_delete_says_so(setting: Setting, s3: S3Server) -> None:
     """A user who believes that nothing has happened would pay for both copies."""
     bucket = setting.new_outage("kept").bucket

@@ -21,6 +21,7 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.cached_blocks import KEPT_S, CachedBlocks
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.errors import (
+    FINAL_IN_STORAGE,
     AlluxioError,
     FileIncomplete,
     InvalidArgument,
@@ -148,7 +149,7 @@ class Reading:
     async def read(self, offset: int, count: int, buffer: memoryview | None = None) -> bytes | memoryview:
         """Return `count` bytes, fewer only at the end of the file. They may be in `buffer`."""
         start, node = self._start, self._node
-        if start is None or offset >= START_BYTES or (start.done() and start.exception()):
+        if start is None or offset >= START_BYTES or (start.done() and self._is_worth_repeating(start.exception())):
             return await self._read_anywhere(offset, count, buffer)
         end = min(offset + count, node.attributes.size_bytes)
         first = await shield(start)
@@ -159,6 +160,11 @@ class Reading:
         if self._node.attributes.file_id != self.opened_file_id:  # this mount has stored a new version
             return await self._read_anywhere(offset, count)
         return first[offset:end] if is_within else b"".join((first[offset:], rest))
+
+    def _is_worth_repeating(self, error: BaseException | None) -> bool:
+        """Return whether the read of an open has failed, and may succeed by now."""
+        is_final = isinstance(error, FINAL_IN_STORAGE) and monotonic() < self._opened_s + START_WAIT_S
+        return error is not None and not is_final
 
     async def _read_anywhere(self, offset: int, count: int, buffer: memoryview | None = None) -> bytes | memoryview:
         finds_left = FINDS_MAX if self._follows else 0
