@@ -218,6 +218,22 @@ def test_the_answer_for_a_stat_serves_no_later_open(
     assert content_or_error(file) == expected
 
 
+def test_the_answer_for_a_lookup_serves_no_other_thread(host: Host, mount: Mounted, fs: FileSystem) -> None:
+    """A container opens a bind-mounted file without a lookup, and would get the answer for any program's `stat`."""
+    fs.write_bytes("/set/nameless", b"old", mode=0o644)
+    file = mount.here / "set/nameless"
+    once_leased(mount, file.read_bytes)
+    forget_names(host, mount)
+    read_small(mount, keeps_pages=False)
+    with ThreadPoolExecutor(1) as thread:
+        descriptor = thread.submit(os.open, file, os.O_PATH).result()
+    try:
+        fs.set_attribute("/set/nameless", mode=0o600)
+        assert content_or_error(Path(f"/proc/self/fd/{descriptor}")) is PermissionError
+    finally:
+        os.close(descriptor)
+
+
 def content_or_error(file: Path) -> object:
     try:
         return file.read_bytes()

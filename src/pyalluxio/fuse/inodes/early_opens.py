@@ -5,8 +5,8 @@ the LOOKUP's answer cannot serve the OPEN: it may have been for an earlier `stat
 if the kernel may not keep the name, each open(2) has a LOOKUP of its own, and the latest answer is young enough.
 
 Rule 1: a lookup that will probably be followed by an open asks as that open would, and its name is not lent.
-Rule 2: its answer serves one open by the same user, while nothing newer is known of the node. It soon expires, since
-        /proc/PID/fd opens a file without its name.
+Rule 2: its answer serves one open by the same user and thread, while nothing newer is known of the node. It soon
+        expires, since /proc/PID/fd and a bind mount open a file without its name.
 Rule 3: a wrong guess counts as a read. So each guess takes what several opens have earned, and a right one returns it.
 """
 
@@ -21,10 +21,12 @@ OPENS_PER_GUESS = 8
 GUESSES_MAX = 32  # at a time, and wrong ones in a row
 VALID_S = 0.25
 
+Caller = tuple[str, int]  # a user of the cluster, and a thread
+
 
 class _Answer(NamedTuple):
     hit: Hit
-    user: str
+    caller: Caller
     asked_s: float
     until_s: float
 
@@ -51,9 +53,9 @@ class EarlyOpens:
         """Note that a guess has opened no file, and so has cost nothing."""
         self.earn(OPENS_PER_GUESS)
 
-    def keep(self, node: Node, hit: Hit, user: str, now_s: float) -> None:
+    def keep(self, node: Node, hit: Hit, caller: Caller, now_s: float) -> None:
         """Take the answer with which a node has just been updated."""
-        self._answers[node] = _Answer(hit, user, node.known_s, now_s + VALID_S)
+        self._answers[node] = _Answer(hit, caller, node.known_s, now_s + VALID_S)
         if len(self._answers) > GUESSES_MAX:
             del self._answers[next(iter(self._answers))]
 
@@ -65,10 +67,10 @@ class EarlyOpens:
         """Return whether the kernel must not keep a node's name."""
         return node in self._answers and self._answers[node].asked_s == node.known_s
 
-    def take(self, node: Node, user: str, now_s: float) -> Hit | None:
+    def take(self, node: Node, caller: Caller, now_s: float) -> Hit | None:
         """Return the answer for an open; None if a worker has to be asked."""
         answer = self._answers.pop(node, None)
-        if answer is None or (answer.user, answer.asked_s) != (user, node.known_s) or now_s > answer.until_s:
+        if answer is None or (answer.caller, answer.asked_s) != (caller, node.known_s) or now_s > answer.until_s:
             return None
         self.earn(OPENS_PER_GUESS)
         return answer.hit

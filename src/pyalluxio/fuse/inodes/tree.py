@@ -144,7 +144,7 @@ class Tree:
             return None
         return await self.links.cleared(status) if is_unclear(status) else status
 
-    async def look_up(self, parent: Node, name: str, *, confirm_absence: bool = False) -> Node | None:
+    async def look_up(self, parent: Node, name: str, pid: int = 0, *, confirm_absence: bool = False) -> Node | None:
         """Return the node that a name has now, after asking for it or for a page of its directory."""
         asked_s, known = monotonic(), parent.children.get(name)
         if known is not None:
@@ -158,7 +158,8 @@ class Tree:
             return self._learn(parent, name, *listed)
         # Each creation begins with the lookup of a missing name, which no worker can answer.
         is_new = confirm_absence or (known is None and asked_s - parent.changed_s < CHANGING_S)
-        if not is_new and (node := await self._look_up_at_worker(parent, name, path, is_in_run=run is not None)):
+        is_in_run = run is not None
+        if not is_new and (node := await self._look_up_at_worker(parent, name, path, pid, is_in_run=is_in_run)):
             return node
         status = await self.status(path, confirm_absence=confirm_absence, will_read=self._expected_reads > 0)
         if status is not None and is_cold(status):
@@ -167,7 +168,7 @@ class Tree:
             await self._read_ahead(run, parent, name)
         return self._learn(parent, name, status, asked_s)
 
-    async def _look_up_at_worker(self, parent: Node, name: str, path: str, *, is_in_run: bool) -> Node | None:
+    async def _look_up_at_worker(self, parent: Node, name: str, path: str, pid: int, *, is_in_run: bool) -> Node | None:
         """Return the node of a name, and open its file if the kernel will probably ask for that next."""
         asked_s, known, fs = monotonic(), parent.children.get(name), self.fs
         flags, length = self._flags_for(known, asked_s), 0
@@ -187,7 +188,7 @@ class Tree:
             if opens and node.attributes.kind == stat.S_IFREG:
                 is_name_lent = node.cached_name is not None and node.cached_name[1] + KERNEL_LAG_S > asked_s
                 if node.known_s == asked_s and not is_name_lent:
-                    self.early_opens.keep(node, hit, self.acting.name, monotonic())
+                    self.early_opens.keep(node, hit, (self.acting.name, pid), monotonic())
                 return node
         if opens:
             self.early_opens.withdraw()
@@ -255,13 +256,13 @@ class Tree:
         if node.attributes.kind == stat.S_IFDIR:
             self._permissions_changed_s = monotonic()
 
-    async def open_at_worker(self, node: Node) -> Hit | None:
+    async def open_at_worker(self, node: Node, pid: int) -> Hit | None:
         """Return a worker's permission to read a file, with the content of a small one; None: open a reader.
 
         Raises ESTALE if the path has another file now.
         """
         fs, path = self.fs, self.nodes.path(node)
-        hit = self.early_opens.take(node, self.acting.name, monotonic()) or await self._ask_to_open(node, path)
+        hit = self.early_opens.take(node, (self.acting.name, pid), monotonic()) or await self._ask_to_open(node, path)
         if hit is not None:
             self.note_open(hit)
             if hit.data:  # so it needs no reader, which would report these

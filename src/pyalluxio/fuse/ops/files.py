@@ -116,7 +116,9 @@ class Files:
             elif not node.attributes.is_complete and await self._is_incomplete(node):
                 await tree.fs.check_access(tree.nodes.path(node), "r--")
             else:
-                file = tree.status_to_open(node) or await tree.open_at_worker(node) or await self._open_reader(node)
+                file = (
+                    tree.status_to_open(node) or await tree.open_at_worker(node, pid) or await self._open_reader(node)
+                )
             draft = self._join_draft(node) if writes else None
             reading = Reading(tree, node, file, follows=draft is None)
             await reading.confirm_version()

@@ -89,7 +89,7 @@ class Names:
                 if self._tree.options.impersonate:  # the master checks whether this user may enter the folder
                     await self._tree.fs.check_access(self._tree.nodes.path(parent), "--x")
                 return node
-            node = await self._tree.look_up(parent, name)
+            node = await self._tree.look_up(parent, name, pid)
             if node is None and await self._is_for_open(pid):
                 return await self._tree.look_up(parent, name, confirm_absence=True)
         return node
