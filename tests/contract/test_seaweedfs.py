@@ -160,6 +160,13 @@ async def test_emptied_folders_hide_no_files(
     assert await store.list("/") == []
 
 
+async def test_a_file_outlasts_a_marker_before_any_listing(store: ObjectUfs, s3: S3Server, bucket: str) -> None:
+    """A new leader knows the folder from its journal, but not yet which service it has."""
+    s3.put(bucket, "d", b"file")
+    await store.unmark_directory("/d")
+    assert s3.keys(bucket) == ["d"]
+
+
 async def test_a_file_outlasts_the_folder_that_had_its_name(store: ObjectUfs, s3: S3Server, bucket: str) -> None:
     """The service takes the deletion of `d/` for that of `d`."""
     s3.put(bucket, "d/f")

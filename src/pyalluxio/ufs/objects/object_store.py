@@ -526,8 +526,8 @@ class ObjectUfs(Ufs):
     async def unmark_directory(self, path: str) -> None:
         """Delete the marker of a directory that has content."""
         key = _writable(path)
-        # SeaweedFS ignores the slash, and would delete a file that has replaced the directory.
-        if not self._objects.walks_folders or await self._file(key) is None:
+        # SeaweedFS ignores the slash, and would delete a file that has replaced the directory. It may not be known yet.
+        if await self._file(key) is None or (await self._has_below(key) and not self._objects.walks_folders):
             await self._objects.delete([self._objects.marker(key)])
 
     async def delete_markers(self, path: str) -> None:
