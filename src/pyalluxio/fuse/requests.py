@@ -13,6 +13,7 @@ from functools import partial
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.read.fallback import is_changing
 from pyalluxio.fuse.inodes.attributes import SYMLINK, Attributes, inode_number, kind_of
 from pyalluxio.fuse.inodes.kernel_cache import KernelCache
 from pyalluxio.fuse.inodes.links import is_unclear
@@ -45,6 +46,10 @@ CAPACITY_VALID_S = 5.0
 _BLOCK_BYTES = 4096
 _FILES_FREE = 1 << 32
 _UNKNOWN_KIND = 0  # DT_UNKNOWN: programs that need the type ask for the status
+_CHANGING = frozenset(
+    {Op.SETATTR, Op.SETXATTR, Op.REMOVEXATTR, Op.FLUSH, Op.FSYNC, Op.RELEASE}
+    | {Op.CREATE, Op.MKNOD, Op.MKDIR, Op.SYMLINK, Op.LINK, Op.RENAME, Op.RENAME2, Op.UNLINK}
+)
 _GIVING_ACCESS = frozenset({Op.OPEN, Op.CREATE, Op.SETATTR})
 # A descriptor may be handed to a process of any user.
 _OF_OPEN_FILES = frozenset(
@@ -103,6 +108,8 @@ class Requests:
             return _refuse_user
         if request.op in _GIVING_ACCESS and self._tree.options.separates_users:
             handler = partial(for_caller, handler)
+        if request.op in _CHANGING:
+            handler = partial(_as_change, handler)
         handler = self.continuation.handler(request, handler)
         if self._interrupted.pending:
             handler = self._interrupted.handler(request, handler)
@@ -473,6 +480,14 @@ class Requests:
         if node is not None and listing.is_unchanged:
             self._tree.keep_status(node, status, listing.asked_s)
         return node
+
+
+async def _as_change(handler: Handler, request: Request) -> bytes:
+    before = is_changing.set(True)
+    try:
+        return await handler(request)
+    finally:
+        is_changing.reset(before)
 
 
 async def _refuse_user(request: Request) -> bytes:

@@ -54,6 +54,8 @@ _WRITE = 2
 # Whether the request that a gateway is serving only reads. A deletion, for example, must not take the storage's word
 # that its file is missing.
 only_reads: ContextVar[bool] = ContextVar("only_reads", default=False)
+# Whether a change depends on the statuses that this task asks for. Those of the storage have made-up ids.
+is_changing: ContextVar[bool] = ContextVar("is_changing", default=False)
 
 
 class Gateway:
@@ -205,6 +207,8 @@ class Fallback:
     # --- one path ---------------------------------------------------------------------------------------------------
 
     async def get_status(self, path: str, options: Any) -> FileInfo:
+        if is_changing.get():
+            return await self._master.get_status(path, options)
         of_storage = partial(self._storage.status, path)
         if options.withObjectAttributes:
             of_storage = partial(self._storage.object_status, path, with_tags=options.withObjectTags)

@@ -238,6 +238,8 @@ class Nodes:
                 node.parent.changed_s = max(node.parent.changed_s, asked_s)
             self.detach(node)
             return False
+        if found.file_id < 0 <= node.attributes.file_id and node.handles > node.readers:
+            found = node.attributes  # its writers depend on the real id
         if found.file_id != node.attributes.file_id:
             self.unsaved.add(node)
             if found.kind == stat.S_IFDIR and not found.stable_id and min(found.file_id, node.attributes.file_id) > 0:
