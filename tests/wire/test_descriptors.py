@@ -215,6 +215,8 @@ ADDITIONS = {
         "skipsForgotten": 10005,
     },
     "alluxio.grpc.file.ListStatusPResponse": {"unanswered": 10001},
+    "alluxio.grpc.file.CheckAccessPRequest": {"lateUploadBytes": 10061},
+    "alluxio.grpc.file.CheckAccessPResponse": {"isConditionDecided": 10061},
     "alluxio.grpc.file.GetMountTablePRequest": {"withFallbackTerms": 10060},
     "alluxio.grpc.file.GetMountTablePResponse": {"fallbackTerms": 10060},
     "alluxio.grpc.meta.GetConfigurationPResponse": {"hasReadOnlyBuckets": 10060},

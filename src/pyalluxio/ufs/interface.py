@@ -267,6 +267,10 @@ class Ufs(ABC):
     has_current_pages: bool = False
     has_broken_order: bool = False  # `tree` has raised UnsortedListing
 
+    async def decides_conditions(self, path: str, length_bytes: int | None) -> bool:
+        """Return whether this is a bucket that refuses a late upload of this length; None: one in parts."""
+        return False
+
     @property
     def address_for_clients(self) -> str:
         """The URL at which others can read it without showing a secret, and without being charged; "" if unknown."""

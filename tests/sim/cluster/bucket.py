@@ -153,6 +153,9 @@ class SimObjects(Objects):
     def __init__(self, bucket: Bucket) -> None:
         self._bucket = bucket
 
+    async def decides_conditions(self, key: str, length_bytes: int | None) -> bool:
+        return True
+
     def marker(self, directory: str) -> str:
         return f"{directory}/"
 

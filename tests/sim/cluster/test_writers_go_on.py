@@ -67,6 +67,34 @@ def test_a_write_goes_on_and_the_late_request_does_no_harm(
 
 
 @pytest.mark.parametrize("length_bytes", [1000, 300_000])
+@pytest.mark.parametrize("exists", [False, True])
+def test_a_writer_waits_if_the_bucket_would_take_the_late_request(length_bytes: int, exists: bool) -> None:
+    """The writer went on, and the late request replaced its next, acknowledged version."""
+    store = bucket.Bucket.store
+
+    async def never(*_: object) -> bool:
+        return False
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        if exists:
+            await cluster.write(admin, "CACHE_THROUGH")
+        data = cluster.new_version(length_bytes)
+        with (
+            changed(hanging_once(has_stored=False)),
+            changed((registry, "is_bucket", lambda uri: True)),
+            changed((bucket.Bucket, "store", lambda *arguments, condition=None: store(*arguments))),
+            changed((bucket.SimObjects, "decides_conditions", never)),
+        ):
+            with admin.making(cluster.history.begin(PATH, "CACHE_THROUGH", Content(data, True))):
+                await admin.fs.write_bytes(PATH, data, write_type="CACHE_THROUGH", overwrite=True)
+            latest = await cluster.write(admin, "CACHE_THROUGH")
+            await asyncio.sleep(HANGS_S)
+        assert cluster.bucket.content(KEY) == await admin.read_whole(PATH) == latest
+
+    Scripted(script, worker_count=2).run()
+
+
+@pytest.mark.parametrize("length_bytes", [1000, 300_000])
 def test_a_writer_that_cannot_start_over_fails_soon(length_bytes: int) -> None:
     async def script(cluster: Scripted, admin: Client) -> None:
         data, began_s = cluster.new_version(length_bytes), now_s()

@@ -560,6 +560,11 @@ class MasterClient:
         reply = await self.call(method(FILES, "GetMountTable"), pb.GetMountTablePRequest(checkUfs=check_ufs))
         return {path: info.mount_point(path, found) for path, found in sorted(reply.mountPoints.items())}
 
+    async def is_condition_decided(self, directory: str, length_bytes: int | None) -> bool:
+        """Return whether the bucket of a directory refuses a late upload of this length; None: one in parts."""
+        request = pb.CheckAccessPRequest(path=directory, lateUploadBytes=-1 if length_bytes is None else length_bytes)
+        return bool((await self.call(method(FILES, "CheckAccess"), request)).isConditionDecided)
+
     async def reverse_resolve(self, ufs_uri: str) -> str:
         reply = await self.call(method(FILES, "ReverseResolve"), pb.ReverseResolvePRequest(ufsUri=ufs_uri))
         return str(reply.alluxioPath)

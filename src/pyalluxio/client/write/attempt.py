@@ -11,11 +11,14 @@ In a bucket, a worker stores the object of such a file at its final key, and Com
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from contextlib import AbstractContextManager
+import asyncio
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pyalluxio import path as paths
 from pyalluxio.client import options as request_options
+from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.block_writer import WriteLimits, ufs_file_command
 from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.placement import PATIENCE_S, Placement
@@ -28,6 +31,8 @@ if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
     from pyalluxio.client.policy import Policy
+
+LATE_S = 4.0  # before a worker can count as silent
 
 
 class WriteOptions(NamedTuple):
@@ -172,17 +177,44 @@ class Attempt:
     def _names_target(self) -> bool:
         return self.file.is_beside and self.options.is_through and not self.options.is_renamed
 
-    def publishing(self, address: WorkerAddress, timeout_s: float) -> AbstractContextManager[None]:
+    @contextmanager
+    def publishing(self, address: WorkerAddress, timeout_s: float, *, in_parts: bool = False) -> Iterator[None]:
         """Watch the step in which a worker gives the file its name in the under storage.
 
-        A silent worker may wake up after a newer file was written. So it is only left if its request has a condition,
-        as all in a bucket have, or goes to a temporary name.
+        A silent worker may wake up after a newer file was written. So it is only left if its request goes to a
+        temporary name, or has a condition that the storage decides. Not every bucket does, so a late step asks the
+        leader.
+
+        in_parts  the object is assembled from parts, however short it is
         """
+        self._publisher, is_harmless = address, asyncio.Event()
+        pending: asyncio.Handle | asyncio.Future[None]
+
+        async def judge() -> None:
+            if await self._is_late_request_harmless(None if in_parts else self.expected_bytes):
+                is_harmless.set()
+
+        def begin_judging() -> None:
+            nonlocal pending
+            pending = quiet_task(judge())
+
+        late_s = 0 if self.context.silent.is_suspect(address) else LATE_S
+        pending = asyncio.get_running_loop().call_later(late_s, begin_judging)
+        try:
+            with self.workers.step(address, timeout_s, may_leave=is_harmless.is_set):
+                yield
+        finally:
+            pending.cancel()
+
+    async def _is_late_request_harmless(self, length_bytes: int | None) -> bool:
         from pyalluxio.ufs.registry import is_bucket  # late: short commands do not load that package
 
-        file, self._publisher = self.file, address
-        is_harmless = file.is_beside or not file.options.overwrite or is_bucket(file.created.ufs_path)
-        return self.workers.step(address, timeout_s, may_leave=file.publishes_once and is_harmless)
+        file = self.file
+        if not file.publishes_once:
+            return False
+        if is_bucket(file.created.ufs_path) and (self._names_target or not file.is_beside):
+            return await self.context.master.is_condition_decided(paths.parent(file.path), length_bytes)
+        return file.is_beside or not file.options.overwrite
 
     async def complete_if_stored(self, xattr: Mapping[str, bytes]) -> bool:
         """Complete the file if its worker has stored it before falling silent; return whether it has.

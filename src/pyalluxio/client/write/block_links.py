@@ -99,7 +99,7 @@ class LinkedWrite:
         )
         timeout_s = STORED_WITHIN_S + self.length_bytes / STORED_BYTES_PER_S
         self.state = State.PUBLISHING
-        with attempt.publishing(address, timeout_s):
+        with attempt.publishing(address, timeout_s, in_parts=True):
             reply = await attempt.context.channel(address).unary(method(BLOCK_LINKS, "StoreBlocks"), request, timeout_s)
         return str(reply.contentHash) or None
 

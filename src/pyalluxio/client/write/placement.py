@@ -191,16 +191,18 @@ class Placement:
         return address not in self.failed
 
     @contextmanager
-    def step(self, address: WorkerAddress, timeout_s: float, *, may_leave: bool = True) -> Iterator[None]:
+    def step(
+        self, address: WorkerAddress, timeout_s: float, *, may_leave: Callable[[], bool] = lambda: True
+    ) -> Iterator[None]:
         """Watch a step on a worker that has a part of the file, and remember the worker if it fails.
 
-        may_leave  the step may end with Unavailable if its worker is silent while another one answers
+        may_leave  whether the step may end with Unavailable if its worker is silent while another one answers
         """
         clock = self._context.clock
         patient_until_s = clock() + (0 if self.can_start_over or address in self.failed else self.patience_s)
 
         def can_take_over(other: WorkerAddress) -> bool:
-            return may_leave and clock() >= patient_until_s and self._is_usable(other)
+            return may_leave() and clock() >= patient_until_s and self._is_usable(other)
 
         try:
             with self._context.silent.waiting(self._path, address, timeout_s, can_take_over):

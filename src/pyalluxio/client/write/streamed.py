@@ -287,6 +287,7 @@ class StorageStream:
 
     def __init__(self, attempt: Attempt, address: WorkerAddress, writer: RemoteWriter) -> None:
         self._attempt = attempt
+        self._copied_bytes = 0
         self._workers = attempt.workers
         self._limits = attempt.limits
         self.address = address
@@ -336,7 +337,8 @@ class StorageStream:
     async def copy_stored(self, file_id: int, length_bytes: int) -> int:
         """See `RemoteWriter.copy_stored`."""
         with self._workers.step(self.address, self._limits.data_timeout_s):
-            return await self._writer.copy_stored(file_id, length_bytes)
+            self._copied_bytes = await self._writer.copy_stored(file_id, length_bytes)
+        return self._copied_bytes
 
     async def prepare(self) -> None:
         """Check that the worker answers, if another one could take over: silence in `publish` leaves a doubt."""
@@ -346,7 +348,7 @@ class StorageStream:
 
     async def publish(self) -> str | None:
         """Give the file its name; return its content hash, if the storage has one."""
-        with self._attempt.publishing(self.address, self._limits.close_timeout_s):
+        with self._attempt.publishing(self.address, self._limits.close_timeout_s, in_parts=self._copied_bytes > 0):
             await self._writer.close()
         return self._writer.content_hash
 

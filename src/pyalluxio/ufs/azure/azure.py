@@ -85,6 +85,9 @@ class AzureObjects(ObstoreObjects):
         self._requests = AzureRequests(settings, self._credentials, send)
         self._unusual_keys = self._keys = AzureKeys(self._ask, self._list, partial(self._copy_path, overwrite=True))
 
+    async def decides_conditions(self, key: str, length_bytes: int | None) -> bool:
+        return True
+
     def _open_once(self) -> Any:
         return self._open({"max_retries": 0})
 

@@ -66,6 +66,9 @@ class GcsObjects(ObstoreObjects):
             self._tokens = Tokens(partial(fetch_token, self._account, send), place)
         self._unusual_keys = self._keys = GcsRequests(self._endpoint, place, self._tokens, send)
 
+    async def decides_conditions(self, key: str, length_bytes: int | None) -> bool:
+        return length_bytes is not None and length_bytes < UPLOADED_BYTES
+
     def _open_patiently(self) -> Any:
         return self._open(upload_timeout_s(UPLOADED_BYTES))
 

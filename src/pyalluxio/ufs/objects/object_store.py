@@ -114,6 +114,9 @@ class ObjectUfs(Ufs):
         self._keeps_parents = keeps_parents
         self._hiding_keys: set[str] = set()
 
+    async def decides_conditions(self, path: str, length_bytes: int | None) -> bool:
+        return await self._objects.decides_conditions(key_of(path), length_bytes)
+
     @property
     def address_for_clients(self) -> str:
         return self._objects.address_for_clients

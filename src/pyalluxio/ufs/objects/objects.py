@@ -70,6 +70,10 @@ class Objects(ABC):
     walks_folders = False  # its name or a probe has shown that the service lists by walking a tree of folders
     limiter: Limiter = UNLIMITED  # each request waits for it
 
+    async def decides_conditions(self, key: str, length_bytes: int | None) -> bool:
+        """As in `Ufs`."""
+        return False
+
     @property
     def address_for_clients(self) -> str:
         """As in `Ufs`."""

@@ -31,6 +31,7 @@ from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.interface import ABSENT, Condition, warn_of_gap
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of
 from pyalluxio.ufs.objects.objects import Objects
+from pyalluxio.ufs.objects.parted_writer import WHOLE_BYTES_MAX
 from pyalluxio.ufs.s3.handlers import HARMLESS_ATTEMPTS
 from pyalluxio.ufs.s3.multipart import UploadConflict
 
@@ -186,6 +187,14 @@ class ConditionalWrites:
         return [{header: each.format(condition.content_hash)} for each in support.formats] or [{}]
 
     # --- probing ---------------------------------------------------------------------------------------------------
+
+    async def are_decided(self, key: str, length_bytes: int | None) -> bool:
+        """Return whether the service decides both conditions for an upload of this length; None: one in parts."""
+        if self._refused or self.is_trusted:
+            return not self._refused
+        if length_bytes is None or length_bytes > WHOLE_BYTES_MAX:
+            return False
+        return all([(await self._probed("put_object", header, key)).is_decided for header in _FORMATS])
 
     async def _is_old_ceph(self, beside: str) -> bool:
         """Return whether the service is a Ceph that does not take the standard form of `If-Match`."""

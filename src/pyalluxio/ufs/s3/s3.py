@@ -101,6 +101,10 @@ class S3Objects(ObstoreObjects):
         self.encryption = dict(settings.encryption)
         self._writes = ConditionalWrites(self, settings.bucket, self._ask, self._reason, self.encryption)
 
+    async def decides_conditions(self, key: str, length_bytes: int | None) -> bool:
+        await self._store()  # the conditions depend on the service
+        return await self._writes.are_decided(key, length_bytes)
+
     @property
     def address_for_clients(self) -> str:
         if self.type_name != "s3" or self._settings.requester_pays:

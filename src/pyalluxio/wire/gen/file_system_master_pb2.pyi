@@ -150,16 +150,20 @@ class FileSystemMasterCommonPOptions(_message.Message):
     def __init__(self, syncIntervalMs: _Optional[int] = ..., ttl: _Optional[int] = ..., ttlAction: _Optional[_Union[_common_pb2.TtlAction, str]] = ..., operationId: _Optional[_Union[FsOpPId, _Mapping]] = ...) -> None: ...
 
 class CheckAccessPRequest(_message.Message):
-    __slots__ = ("path", "options")
+    __slots__ = ("path", "options", "lateUploadBytes")
     PATH_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    LATEUPLOADBYTES_FIELD_NUMBER: _ClassVar[int]
     path: str
     options: CheckAccessPOptions
-    def __init__(self, path: _Optional[str] = ..., options: _Optional[_Union[CheckAccessPOptions, _Mapping]] = ...) -> None: ...
+    lateUploadBytes: int
+    def __init__(self, path: _Optional[str] = ..., options: _Optional[_Union[CheckAccessPOptions, _Mapping]] = ..., lateUploadBytes: _Optional[int] = ...) -> None: ...
 
 class CheckAccessPResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("isConditionDecided",)
+    ISCONDITIONDECIDED_FIELD_NUMBER: _ClassVar[int]
+    isConditionDecided: bool
+    def __init__(self, isConditionDecided: _Optional[bool] = ...) -> None: ...
 
 class CheckAccessPOptions(_message.Message):
     __slots__ = ("bits", "commonOptions")

@@ -200,10 +200,21 @@ class ReadCalls:
 
     def check_access(self, request: Any, call: Call) -> Any:
         path, bits = paths.parse(request.path), bits_of(request.options.bits)
+        if request.HasField("lateUploadBytes"):
+            return self._judge_late_upload(path, request.lateUploadBytes, call)
         metadata = self._metadata
         if metadata.may_be_forgotten(path) or metadata.may_be_object(path):
             return self._access_once_committed(path, bits, call)
         return self._checked_access(path, bits, call)
+
+    async def _judge_late_upload(self, directory: str, length_bytes: int, call: Call) -> Any:
+        self._checked_access(directory, WRITE, call)  # the answer may take a probe, which writes there
+        with self._master.view() as context:
+            ufs_path, mount = context.mounts.resolve(directory)
+        ufs = self._master.under_storages.of_mount(mount.mount_id)
+        any_file = f"{ufs_path.rstrip('/')}/file"
+        is_decided = await ufs.decides_conditions(any_file, None if length_bytes < 0 else length_bytes)
+        return messages.CheckAccessPResponse(isConditionDecided=is_decided)
 
     async def _access_once_committed(self, path: str, bits: int, call: Call) -> Any:
         await self._metadata.bring_back(path)
