@@ -36,6 +36,7 @@ TIMEOUT_S = 90
 OF_MASTER = {
     "alluxio.master.worker.connect.wait.time": "1s",
     "alluxio.security.authorization.permission.enabled": "false",
+    "alluxio.security.own.user.only": "true",
     "alluxio.user.file.writetype.default": "CACHE_THROUGH",
     "alluxio.user.ufs.fallback.timeout": "1s",
 }

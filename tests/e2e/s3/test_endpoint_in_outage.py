@@ -83,9 +83,13 @@ def test_the_default_gives_no_wrong_answer_and_no_wider_access(s3: S3Server, tmp
             stack.enter_context(FileSystem(properties=own | more)) for more in ({}, {USER: "ann"}, {ENABLED: "false"})
         )
         endpoint = stack.enter_context(proxy.running(tmp_path / "proxy", own | {ENABLED: "true"}))
+        by_default = stack.enter_context(proxy.running(tmp_path / "default", own)).s3("root")
+        by_default.head_bucket(Bucket=mirror)
         with proxy.refused("AccessDenied"):
             proxy.content(endpoint.s3("ann"), mirror, "a")
         cluster.master.kill()
+        with proxy.refused("ServiceUnavailable"):  # its keys may open more than those of the mount
+            proxy.content(by_default, mirror, "a")
         assert itself.read_bytes(f"/{mirror}/a") == proxy.content(endpoint.s3("root"), mirror, "a") == b"a"
         for client, bucket in ((itself, writable), (itself, once_writable), (for_ann, mirror), (opted_out, mirror)):
             with pytest.raises(Unavailable):

@@ -165,9 +165,11 @@ class Fallback:
         is_single_user = (fallback_rules.SINGLE_USER, "true") in (
             each[:2] for each in self._storage.saved.cluster_defaults
         )
+        # A gateway's credentials may open objects that the bucket refuses to those of the mount.
+        mirrors = terms.mirrors.items() if self._gateway is None or is_single_user else ()
         self._storage.mirrors = {
             path: address
-            for path, address in terms.mirrors.items()
+            for path, address in mirrors
             if fallback_rules.is_same_service(address, self._master.finder.addresses, is_single_user=is_single_user)
         }
         if self._gateway is not None:

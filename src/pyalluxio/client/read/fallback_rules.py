@@ -5,8 +5,8 @@ can give a wrong answer, and it can widen access. The property `ENABLED` accepts
 
     the property   a program reads, with its own credentials     a gateway reads, with the gateway's credentials
     false          nothing                                       nothing
-    not set        mirrors, if it acts as its process's user     mirrors, for users whom the cluster never refuses
-    true           every storage                                 every storage, for the same users
+    not set        mirrors, if it acts as its process's user     mirrors, if the cluster serves a single user
+    true           every storage                                 every storage, for users whom it never refuses
 
 A *mirror* is a read-only bucket that has everything which the cluster shows of it. The leader names the mirrors and
 those users (`master/rpc/files/fallback_terms.py`). Older and official masters name none.
