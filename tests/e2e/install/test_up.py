@@ -153,10 +153,12 @@ def test_from_a_bucket_to_a_cached_read(user: User, s3: S3Server, service: OddSe
 
 
 @pytest.mark.full
-def test_with_fallback_the_endpoint_needs_no_master(user: User, bucket: str) -> None:
-    """The option has to reach the endpoint, and to stay across a restart."""
+def test_with_fallback_the_endpoint_needs_no_master(user: User, service: OddService, bucket: str) -> None:
+    """The option has to reach the endpoint and to stay across a restart, and so do renewed credentials."""
     user.up(f"s3://{bucket}", "--fallback", "--max-age", "0", "-Dalluxio.proxy.processes=1")
     user.alluxio("down")
+    user.up(AWS_ACCESS_KEY_ID="OLD")
+    service.answer(lambda request: "=OLD/" in request.headers.get("authorization", ""), s3_error(400, "ExpiredToken"))
     user.up()
     assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
     master = user.pids()["master"]

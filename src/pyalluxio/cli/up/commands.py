@@ -38,6 +38,7 @@ from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import starting
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
 from pyalluxio.ufs.local.host_mounts import file_system_type
+from pyalluxio.ufs.registry import is_bucket
 from pyalluxio.wire.server import own_user
 
 DEMO = "demo"
@@ -343,6 +344,7 @@ def _start(
             "whose credentials suit all storages, or give a bucket its own with --profile NAME (`aws configure "
             f"--profile NAME` saves keys). The reason: {reason}"
         )
+    is_endpoint_outdated = False
     if running and is_changed:
         report("Restarting the cache with the new settings ...")
         cache.stop()
@@ -352,13 +354,24 @@ def _start(
     elif has_servers and is_renewed:
         report("Restarting the cache with the credentials of this shell ...")
         cache.stop(("master", "worker"))
+        is_endpoint_outdated = "proxy" in running and _has_fallback(cache, new)
     for failure in failures:
         report(failure)
     if credentials != cache.credentials:
         cache.supervisor.stop()  # it would pass the old ones on
     cache.start(wanted, invocation.warn)
+    if is_endpoint_outdated:  # last and alone, so that its port is closed only briefly
+        cache.stop(("proxy",))
+        cache.start(wanted, invocation.warn)
     cache.credentials = credentials
     cache.save()
+
+
+def _has_fallback(cache: HostCache, new: Storage | None) -> bool:
+    """Return whether the endpoint may read a storage itself. Otherwise it has no use for credentials."""
+    if chosen := cache.properties.get(fallback_rules.ENABLED):
+        return chosen.lower() == "true"
+    return any(each and each.is_read_only and is_bucket(each.uri) for each in (*cache.storages.values(), new))
 
 
 def _is_found(cache: HostCache, of_user: Mapping[str, str]) -> bool:
