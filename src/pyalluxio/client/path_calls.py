@@ -34,6 +34,7 @@ from pyalluxio.errors import (
     InvalidPath,
     NotDirectory,
     NotFound,
+    OutOfRange,
 )
 from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, FETCHES, ONLY_WHOLE, OPENS, WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
@@ -818,11 +819,20 @@ class PathCalls:
 
     async def read_bytes(self, path: StrPath, *, read_type: str | None = None, began_s: float | None = None) -> bytes:
         """Return a whole file; the options are those of `open_file`."""
-        opened: AsyncFileReader | bytes = await self._open(path, read_type, is_whole=True)
-        if isinstance(opened, bytes):
-            return opened
-        async with opened as file:
-            return await file.read()
+        races_left = OVERWRITE_RACES_MAX
+        while True:
+            opened: AsyncFileReader | bytes = await self._open(path, read_type, is_whole=True)
+            if isinstance(opened, bytes):
+                return opened
+            try:
+                async with opened as file:
+                    return await file.read()
+            except OutOfRange as error:
+                from pyalluxio.client.read.file_sources import FileReplaced
+
+                if not (races_left and isinstance(error, FileReplaced)):
+                    raise
+                races_left -= 1  # the caller has seen nothing of the old version
 
     async def write_bytes(self, path: StrPath, data: Buffer, **wanted: Unpack[WriteArguments]) -> None:
         """Create a file with this content, retrying if a worker fails; the options are those of `create_file`."""

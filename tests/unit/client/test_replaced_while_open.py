@@ -216,3 +216,22 @@ async def test_a_buffered_file_is_not_cut_to_the_old_length(way: str) -> None:
             await asyncio.to_thread(file.close)
         finally:
             await asyncio.to_thread(fs.close)
+
+
+async def test_a_whole_read_outlasts_several_replacements(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It went on with one new version only, although its caller had seen nothing yet."""
+    async with small_cluster() as cluster:
+        await write(cluster, "/f", DATA, "THROUGH")
+        versions, get_status = [b"last", b"second"], cluster.fs.context.master.get_status
+
+        async def replace_afterwards(path: str, options: object) -> object:
+            status = await get_status(path, options)
+            if versions:
+                monkeypatch.undo()
+                await cluster.fs.write_bytes("/f", versions.pop(), write_type="THROUGH", overwrite=True)
+                cluster.workers[0].read_errors.append(OutOfRange("Replaced."))
+                monkeypatch.setattr(cluster.fs.context.master, "get_status", replace_afterwards)
+            return status
+
+        monkeypatch.setattr(cluster.fs.context.master, "get_status", replace_afterwards)
+        assert await cluster.fs.read_bytes("/f") == b"last"
