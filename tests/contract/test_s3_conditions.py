@@ -110,6 +110,7 @@ async def test_a_service_that_fails_every_condition(
     odd.answer(lambda request: header in request.headers, FAILED)
     await check_conditions(store)
     assert s3.keys(bucket) == ["f"] and caplog.text.count("cannot decide") == 1
+    assert not await store.decides_conditions("/f", 1)
 
 
 @pytest.mark.parametrize("is_decided", [True, False])
@@ -212,3 +213,8 @@ async def test_a_service_that_drops_the_tags_of_uploads(store: Ufs, odd: OddServ
     await upload_in_parts(store, "/f", b"x", CreateOptions(xattr=as_xattr(Attributes({}, {}, {"team": "a"}))))
     await store.rename_file("/f", "/moved")
     assert s3.client.get_object_tagging(Bucket=bucket, Key="moved")["TagSet"] == [{"Key": "team", "Value": "a"}]
+
+
+async def test_only_probed_uploads_count_as_decided(store: Ufs) -> None:
+    """A writer would leave a hanging worker whose upload in parts can still replace a newer version."""
+    assert [await store.decides_conditions("/f", length) for length in (1, 1 << 30, None)] == [True, False, False]
