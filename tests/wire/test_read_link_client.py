@@ -184,7 +184,7 @@ async def test_a_late_reply_is_awaited_on_the_loop_and_not_requested_again():
 async def test_a_frame_that_trickles_is_watched_as_a_whole(begins_in_thread, monkeypatch):
     """No single wait is late on a congested network, so the read would never be hedged."""
     monkeypatch.setattr(read_link, "LATE_S", 30)
-    monkeypatch.setattr(read_link, "_LATE_MS", 30_000)
+    monkeypatch.setattr(read_link, "LATE_S", 30)
     (ours, theirs), reply, watched = socket.socketpair(), io.BytesIO(frame(0, 1000)), []
 
     async def trickle():

@@ -11,7 +11,7 @@ from pyalluxio import path as paths
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.hits import Hit
 from pyalluxio.errors import FileDoesNotExist, NotDirectory, NotFound
-from pyalluxio.wire.blocks.read_frames import OPENS, WITH_STATUS
+from pyalluxio.wire.blocks.read_frames import FETCHES, OPENS, WITH_STATUS
 
 if TYPE_CHECKING:
     from pyalluxio.client import AsyncFileSystem
@@ -65,7 +65,7 @@ async def content_of(client: AsyncFileSystem, path: str, start: int | None, end:
         # The length of any other slice depends on that of the file, so only the status is requested.
         is_known = offset < 0 if end is None else 0 <= offset < end
         length = (end or 0) - offset if is_known else 0
-        if (hit := await context.hits.look_up(path, OPENS, offset, length, read_type)) is not None:
+        if (hit := await context.hits.look_up(path, OPENS | FETCHES, offset, length, read_type)) is not None:
             if hit.data is None:
                 options = {"status": hit.status, "is_checked": True}
             elif len(hit.data) == len(range(hit.length)[start:end]):

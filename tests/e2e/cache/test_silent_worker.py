@@ -150,7 +150,11 @@ async def test_a_hedge_reads_the_storage_and_leaves_no_second_copy(
                 with paused(served):
                     [content] = set(client.read_many([path, f"{path}2"]))
                 return bytes(content)
-        with FileSystem(properties=properties) as client, client.open_file(path) as file:
+        with (
+            FileSystem(properties=properties) as client,
+            client.open_file(path, status=client.get_status(path)) as file,
+        ):
+            # By its status, since a small file would come with its open.
             first = file.read(10 if way == "stream" else 0)
             with paused(served):
                 return first + file.read()

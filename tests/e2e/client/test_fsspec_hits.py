@@ -93,7 +93,7 @@ def costs(monkeypatch: pytest.MonkeyPatch) -> Costs:
     count(read_link.ReadLink, "ask", "requests")
     count(Channel, "unary", "calls")
     count(get_loop(), "call_soon_threadsafe", "switches")
-    monkeypatch.setattr(read_link, "_LATE_MS", 10_000)  # on a busy machine, any reply may be late
+    monkeypatch.setattr(read_link, "LATE_S", 10)  # on a busy machine, any reply may be late
     return of
 
 

@@ -117,7 +117,7 @@ def stream(fs, path):
 )
 def test_a_hit_stays_in_its_thread(fs, read, requests, calls_max, monkeypatch):
     """Every call to a master would need the event loop's thread."""
-    monkeypatch.setattr(read_link, "_LATE_MS", 10_000)
+    monkeypatch.setattr(read_link, "LATE_S", 10)
     with fs.open(LARGE) as file:
         switches, sent, calls = costs(lambda: read(fs, file))
     assert (switches, sent) == (0, requests)
@@ -162,7 +162,7 @@ def test_a_hot_file_is_asked_for_where_its_ranges_are(tmp_path):
 
 
 def test_a_reader_beside_the_worker_keeps_its_short_circuit(site, monkeypatch):
-    monkeypatch.setattr(read_link, "_LATE_MS", 10_000)
+    monkeypatch.setattr(read_link, "LATE_S", 10)
     with site.file_system() as fs:
         leased(fs)
         for path in (SMALL, MEDIUM, LARGE):
@@ -172,7 +172,7 @@ def test_a_reader_beside_the_worker_keeps_its_short_circuit(site, monkeypatch):
 @pytest.mark.parametrize("late_ms", [0, 10])
 def test_threads_get_their_own_bytes(fs, late_ms, monkeypatch):
     """They share the links, and with 0 nearly every read moves to the event loop half-way."""
-    monkeypatch.setattr(read_link, "_LATE_MS", late_ms)
+    monkeypatch.setattr(read_link, "LATE_S", late_ms / 1000)
     content = FILES[LARGE]
 
     def read(seed):

@@ -86,13 +86,13 @@ def test_the_end_of_a_replaced_file(served: tuple[Cluster, Put], files: FileSyst
 
 def test_a_file_that_was_renamed_before_its_first_read(files: FileSystem) -> None:
     """The reader got the file that had taken the name, although the one that it had opened was still there."""
-    files.write_bytes("/rotated", b"old", write_type="THROUGH")
+    files.write_bytes("/rotated", OLD, write_type="THROUGH")  # a small one comes with its open
     with files.open("/rotated") as file:
         files.rename("/rotated", "/rotated.1")
         files.write_bytes("/rotated", b"new", write_type="THROUGH")
         with pytest.raises(OutOfRange, match="was replaced"):
             file.read()
-    assert (files.read_bytes("/rotated.1"), files.read_bytes("/rotated")) == (b"old", b"new")
+    assert (files.read_bytes("/rotated.1"), files.read_bytes("/rotated")) == (OLD, b"new")
 
 
 @pytest.mark.parametrize("way", ["read", "readinto"])
