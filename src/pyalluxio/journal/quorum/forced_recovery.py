@@ -16,7 +16,7 @@ are started again.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Protocol
 
@@ -201,6 +201,8 @@ def force(plan: Plan, state: State = NO_STATE, witnesses: Witnesses = ASKING_JOU
 def rename_only_member(folder: Path, address: str, state: State) -> None:
     """Give the stopped master of a quorum of one another address, by the same entry. Nothing is lost.
 
+    A snapshot replaces the log, so later members get no history, such as credentials that a mount once had.
+
     Raises:  FailedPrecondition: the journal is in use or damaged, or has several members.
     """
     with _locked(folder, state) as journal:
@@ -210,7 +212,20 @@ def rename_only_member(folder: Path, address: str, state: State) -> None:
             raise errors.FailedPrecondition(f"The journal in {folder} cannot get another address: {why}")
         term = Term(max(meta.read_hard_state().term, found.last.term) + 1)
         meta.write_hard_state(HardState(term, NO_PEER))
-        _make_only_member(journal, address, term, found.last)
+        applied = state.secure()
+        _drop_log(journal, applied)
+        _make_only_member(journal, address, term, applied)
+
+
+def _drop_log(journal: JournalFolder, applied: LogPosition) -> None:
+    """Leave an empty log after a snapshot. Raises FailedPrecondition: that lacks a change."""
+    with closing(LogStore.open(journal.current)) as store:
+        for index in range(applied.index + 1, store.last_index + 1):
+            if store.entries(Index(index), Index(index + 1), 0)[0].kind is not EntryKind.METADATA:
+                raise errors.FailedPrecondition(
+                    f"The master has stopped before it applied entry {index} in {journal.root}: repeat this command."
+                )
+        store.restore(applied)
 
 
 def _make_only_member(journal: JournalFolder, address: str, term: Term, last: LogPosition) -> None:
