@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import re
 import shutil
 from collections.abc import Iterator
@@ -230,6 +231,25 @@ def test_the_cache_of_a_release_is_shared_with_its_content(s3: S3Server, release
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("seed", range(2))
+def test_no_key_that_a_private_cache_once_had_reaches_another_host(s3: S3Server, seed: int) -> None:
+    """`up --share` advises removing keys, which the journal still has then."""
+    draw = random.Random(seed)
+    keys = "--option s3a.accessKeyId=$AWS_ACCESS_KEY_ID --option s3a.secretKey=$AWS_SECRET_ACCESS_KEY"
+    steps = [
+        f"alluxio up s3://lake/images {keys}",
+        f"alluxio up s3://lake/private {keys} && alluxio fs unmount /lake/private",
+        "alluxio fsadmin journal checkpoint",
+        "alluxio down && alluxio up",
+    ]
+    with site_before(s3.endpoint, PORTS) as site:
+        site.run("h1", " && ".join(["alluxio up s3://lake/images", *draw.sample(steps, len(steps))]))
+        printed = site.run("h1", f"alluxio up s3://lake/images {re.sub(r'[$][A-Z_]+', '', keys)} --share")
+        type_lines(site, START[1:2], printed)
+        assert not site.run("h2", "grep -rlF $AWS_SECRET_ACCESS_KEY .local", code=1)
+
+
+@pytest.mark.full
 def test_a_failed_join_leaves_the_cluster_as_it_was(s3: S3Server) -> None:
     """A second master that has half joined would take the first one's majority."""
     with site_before(s3.endpoint, PORTS) as site:
@@ -291,6 +311,11 @@ def test_hosts_stop_renew_and_leave_without_a_loss(s3: S3Server) -> None:
         site.run("g1", f"alluxio fs copyFromLocal lake/early /lake/images/only {only} && cp -r {FOLDER}/conf stolen")
         assert "10.77.0.2" in site.run("g1", "alluxio fs location /lake/images/only")
         assert "still runs" in site.run("h2", "! alluxio leave 10.77.0.2")
+        site.run("g1", "alluxio down")
+        assert "only copy of /lake/images/only" in site.run(
+            "h2", "while alluxio leave 10.77.0.2 2>&1 | grep 'still runs'; do :; done; ! alluxio leave 10.77.0.2"
+        )
+        site.run("g1", "alluxio up")
         for name in ("g1", "h1", "h3"):
             site.run(name, f"alluxio leave && ! test -e {FOLDER}")
         assert site.run("h2", "alluxio fs cat /lake/images/only") == "early\n"

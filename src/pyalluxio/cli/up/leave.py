@@ -143,11 +143,13 @@ def _remove_other(cache: HostCache, host: str, *, force: bool) -> None:
         raise FailedPrecondition(
             f"{host} still runs: run `alluxio leave` there, which saves its data, or shut it out with --force."
         )
+    if not force:
+        cache.call(partial(shared_cluster.ask, name="DrainHost", host=host, only_checks=True))
     _end_vote(cache, host)
     if workers:
         cache.call(partial(shared_cluster.ask, name="DrainHost", host=host))
     cache.call(partial(shared_cluster.ask, name="RevokeHost", host=host))
-    click.echo(f"{host} is removed, and its certificate revoked. Files that only it had are lost.")
+    click.echo(f"{host} is removed, and its certificate revoked." + " Files that only it had are lost." * force)
 
 
 def undo_join(cache: HostCache) -> None:

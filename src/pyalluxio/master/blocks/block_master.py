@@ -30,6 +30,7 @@ log = logging.getLogger(__name__)
 SLICE_COUNT = 2_000
 _UNKNOWN_AT_ONCE = 1_000
 _FILES_AT_ONCE = 250
+MISSED_HEARTBEATS = 3
 # The upkeep runs every second. A longer or negative interval means that the clock jumped or the process was stopped.
 _PAUSE_MAX_MS = 15_000
 # A worker counts as reporting if its last heartbeat is at most this old: ten heartbeats of the default interval.
@@ -101,6 +102,7 @@ class BlockMasterOptions(Struct, frozen=True):
     register_stream_timeout_ms: int = 600_000
     grants_read_leases: bool = True
     sets_pace: bool = True  # of heartbeats
+    heartbeat_interval_ms: int = pace.HEARTBEAT_MS
 
     @classmethod
     def of(cls, conf: Configuration) -> BlockMasterOptions:
@@ -117,6 +119,7 @@ class BlockMasterOptions(Struct, frozen=True):
             lease_count_max=conf.integer("alluxio.master.worker.register.lease.count"),
             lease_ttl_ms=conf.duration_ms("alluxio.master.worker.register.lease.ttl"),
             register_stream_timeout_ms=conf.duration_ms("alluxio.master.worker.register.stream.response.timeout"),
+            heartbeat_interval_ms=conf.duration_ms("alluxio.worker.block.heartbeat.interval"),
             sets_pace=not conf.is_set_by_user("alluxio.worker.block.heartbeat.interval"),
             # The audit log records a call before it is answered, which a worker cannot do.
             grants_read_leases=conf.boolean("alluxio.master.read.leases.enabled")
@@ -200,6 +203,11 @@ class BlockMaster:
             if self.clock.now_ms() - self._leading_since_ms < NEW_LEADER_MS:
                 raise Unavailable(f"{error} This master has just begun to lead; try again.") from None
             raise
+
+    def heard_until(self, time_ms: int) -> list[Worker]:
+        """Return the workers in service that still sent heartbeats at a time; a dead one counts as live for minutes."""
+        since_ms = time_ms - MISSED_HEARTBEATS * (self.heartbeat_pace_ms() or self.options.heartbeat_interval_ms)
+        return [each for each in self.registry.in_state(WorkerState.LIVE) if each.last_contact_ms >= since_ms]
 
     def heartbeat_pace_ms(self) -> int:
         """Return the pause that the workers of a large cluster should make between two heartbeats; else 0."""

@@ -26,10 +26,11 @@ from pyalluxio.conf import Configuration
 from pyalluxio.ids import WorkerId, file_id_of_block
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.blocks.block_ids import BlockIds
-from pyalluxio.master.blocks.block_master import BlockMaster
+from pyalluxio.master.blocks.block_master import MISSED_HEARTBEATS, BlockMaster
 from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.ops.lost_files import is_lost_version
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import path_of
 from pyalluxio.master.state.tx import BLOCKS, INODES, Store, View
 from pyalluxio.path import is_temporary
 
@@ -39,7 +40,6 @@ PAGE = 200
 # After each step, the watch pauses for this many times the step's duration.
 REST = 3
 SILENT_AFTER_MS = 30_000
-MISSED_HEARTBEATS = 3
 
 
 def silent_workers(workers: Iterable[Worker], now_ms: int, conf: Configuration) -> list[Worker]:
@@ -103,6 +103,28 @@ class LostFileWatch:
             locations.files_with_losses, self._silent = None, set()
             for ids in (locations.missing, self._to_examine, self._being_written, self._undecided, self.lost_versions):
                 ids.clear()
+
+    async def lost_without(self, host: str) -> str | None:
+        """Return the path of a complete file that neither a storage nor the running workers of other hosts have."""
+        heard = self._blocks.heard_until(self._blocks.clock.now_ms())
+        others = {worker.id for worker in heard if worker.address.host != host}
+        start: int | None = 0
+        while start is not None:
+            began_s = time.monotonic()
+            with self._store.read() as tx:
+                inodes, start = tx.unpersisted_inodes(start, PAGE)
+                for inode in inodes:
+                    if inode.is_directory or not inode.completed or is_temporary(inode.name):
+                        continue
+                    needed = [each for each in inode.block_ids if (tx.get(BLOCKS, each) or 0) > 0]
+                    if any(
+                        others.isdisjoint(self._locations.workers_of(each))
+                        for each in needed
+                        if each not in self._stored
+                    ):
+                        return path_of(tx, inode)
+            await _rest(began_s)
+        return None
 
     async def _examine_unpersisted(self, *, is_first: bool) -> None:
         start: int | None = 0

@@ -114,9 +114,10 @@ class WorkerDrain:
                     return
 
     def room(self) -> Room:
-        """Return the free space of the workers in service."""
+        """Return the free space of the workers in service, without those that have fallen silent."""
         live = self._blocks.registry.in_state(WorkerState.LIVE)
-        return Room({worker.id: _free_bytes(worker) for worker in live})
+        heard = self._blocks.heard_until(max((worker.last_contact_ms for worker in live), default=0))
+        return Room({worker.id: _free_bytes(worker) for worker in heard})
 
     async def look_after(self, worker: Worker, room: Room) -> None:
         """Count the blocks that only this worker has, and copy them; failures are tried again in the next round."""
@@ -152,7 +153,7 @@ class WorkerDrain:
     def _only_there(self, worker: Worker) -> Iterator[list[OnlyThere]]:
         """Yield the blocks that would be lost with a worker, a page at a time; other calls may run in between."""
         registry = self._blocks.registry
-        staying = {other.id for other in registry.in_state(WorkerState.LIVE)}
+        staying = {other.id for other in self._blocks.heard_until(worker.last_contact_ms)}
         for slice_ in registry.blocks_of(worker.id, SLICE_COUNT):
             page = []
             with self._master.view() as context:

@@ -182,7 +182,13 @@ class JoinService:
 
     async def drain_host(self, request: pb.DrainHostRequest, call: Call) -> pb.Done:
         self._roles_in_reach(request.host, call)
-        if request.is_cancelled:
+        if request.only_checks:
+            if path := await self._master.lost_files.lost_without(request.host):
+                raise FailedPrecondition(
+                    f"{request.host} may have the only copy of {path}, and of other files. Start that host, and run "
+                    "`alluxio leave` there; or give those files up with --force."
+                )
+        elif request.is_cancelled:
             await self._master.block_master.return_worker(request.host, None)
         else:
             await self._master.block_master.remove_worker(request.host, None, is_disabled=False)

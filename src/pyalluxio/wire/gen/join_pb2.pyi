@@ -107,12 +107,14 @@ class HostCertificate(_message.Message):
     def __init__(self, certificate: _Optional[str] = ..., authority_key: _Optional[str] = ...) -> None: ...
 
 class DrainHostRequest(_message.Message):
-    __slots__ = ("host", "is_cancelled")
+    __slots__ = ("host", "is_cancelled", "only_checks")
     HOST_FIELD_NUMBER: _ClassVar[int]
     IS_CANCELLED_FIELD_NUMBER: _ClassVar[int]
+    ONLY_CHECKS_FIELD_NUMBER: _ClassVar[int]
     host: str
     is_cancelled: bool
-    def __init__(self, host: _Optional[str] = ..., is_cancelled: _Optional[bool] = ...) -> None: ...
+    only_checks: bool
+    def __init__(self, host: _Optional[str] = ..., is_cancelled: _Optional[bool] = ..., only_checks: _Optional[bool] = ...) -> None: ...
 
 class RevokeHostRequest(_message.Message):
     __slots__ = ("host",)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import random
 from typing import Any
 
 import pytest
 
 from pyalluxio.errors import AccessDenied, Unavailable
 from pyalluxio.master.blocks.worker_drain import WorkerDrain
+from pyalluxio.master.blocks.workers import Heartbeat
 from pyalluxio.master.rpc.block_service import BlockMasterClientService
 from pyalluxio.wire.auth.sasl import ANONYMOUS, Identity
 from pyalluxio.wire.gen import block_master_pb2 as pb
@@ -145,6 +147,33 @@ async def test_a_copy_that_fails_is_tried_again_and_counted_until_then() -> None
         fetches.error = None
         await one_round(cluster, drain)
         assert fetches.made == [("w2", "w1", info.blockIds[0])]
+    disk.check()
+
+
+@pytest.mark.parametrize("seed", range(12))
+async def test_a_worker_may_only_go_once_running_ones_have_its_files(seed: int) -> None:
+    """A host without power counts as live for minutes, but neither keeps a copy nor takes one."""
+    draw, disk = random.Random(seed), Disk()
+    async with disk.master() as cluster:
+        registry = cluster.master.block_master.registry
+        leaving, *others = [await cluster.worker(f"w{number}") for number in range(1, 5)]
+        running, block_ids = set(draw.sample(others, draw.randint(1, 2))), []
+        for number in range(6):
+            holders = [leaving, *draw.sample(others, draw.randint(0, 2))]
+            info = await cluster.cached_file(f"/{number}", holders, persist_wait_ms=draw.choice([None, 0]))
+            block_ids += info.blockIds
+        drain, _ = drain_of(cluster)
+        await decommission(cluster, "w1")
+        for _ in range(3):
+            disk.clock.ms += 31_000
+            for worker_id in (leaving, *running):
+                registry.heartbeat(worker_id, Heartbeat(), disk.clock.ms)
+            at_risk = sum(running.isdisjoint(registry.blocks.workers_of(each)) for each in block_ids)
+            assert bool(await cluster.master.lost_files.lost_without("w1")) == bool(at_risk)
+            count = await one_round(cluster, drain)
+            assert count is not None
+            assert count >= at_risk
+        assert count == 0
     disk.check()
 
 
