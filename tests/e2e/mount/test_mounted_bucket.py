@@ -174,6 +174,8 @@ def test_a_small_file_is_confirmed_by_the_request_that_reads_it(folder: Folder, 
 
 
 def test_a_rename_takes_four_requests_and_a_deletion_one(folder: Folder) -> None:
+    # A new mount: one that has just read uncached files takes the next few lookups for reads, too.
+    folder = replace(folder, here=folder.host.mount().here / "b" / folder.here.name)
     for number in range(60):
         folder.put(str(number), b"x")
     path = folder.listed(b"new")

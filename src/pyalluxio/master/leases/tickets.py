@@ -30,11 +30,8 @@ from pyalluxio.master.state.inode_tree import Lookup
 from pyalluxio.passwords import shown_uri
 from pyalluxio.ufs.objects.object_store import key_of
 from pyalluxio.ufs.objects.unusual_keys import is_path
-from pyalluxio.wire.blocks.read_frames import ONLY_HEADERS, WITH_STATUS
-from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.blocks.read_frames import needs_id
 
-# For a reader of the whole file. From here on, several connections are faster than one.
-WHOLE_BYTES_MAX = 4 << 20
 IN_VAIN_S = 60.0
 FOLDERS_MAX = 10_000
 
@@ -62,7 +59,7 @@ class Tickets:
         bucket = metadata.keys.known_bucket(mount.mount_id)
         if bucket is None or not self._may_request(context, path, mount.mount_id, ufs_path):
             return
-        limit = min(WHOLE_BYTES_MAX if question.isReadWhole else SMALL_BLOCK_BYTES_MAX, self._options.block_size_bytes)
+        limit = min(question.lengthMax, self._options.block_size_bytes)
         inode, is_lacking = found.inode, False
         entry = metadata.times.entry(path, top) if inode is None and metadata.times.page_bytes else None
         if (listed := entry.status if entry else None) is not None:
@@ -77,8 +74,7 @@ class Tickets:
             return
         ticket.mountId, ticket.ufsPath, ticket.lengthMax = mount.mount_id, ufs_path, length
         ticket.issuedS, ticket.leadership = issued.issued_s, ledger.leadership
-        needs_id = question.flags & (WITH_STATUS | ONLY_HEADERS) == WITH_STATUS
-        issued.is_leased &= inode is None and not is_lacking and not needs_id
+        issued.is_leased &= inode is None and not is_lacking and not needs_id(question.flags)
         if issued.is_leased:
             ticket.number = ledger.number
         if listed is not None:

@@ -91,6 +91,11 @@ STORAGE_WAIT_S: Final = 3.0
 _UNUSED: Final = (0,) * _SUMS_MAX
 
 
+def needs_id(flags: int) -> bool:
+    """Return whether the answer to a PATH has to wait until its file has an inode."""
+    return flags & (WITH_STATUS | ONLY_HEADERS) == WITH_STATUS
+
+
 def request(
     kind: int,
     flags: int = 0,

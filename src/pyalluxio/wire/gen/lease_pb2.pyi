@@ -75,16 +75,16 @@ class OpenRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ..., waits: _Optional[bool] = ...) -> None: ...
 
 class Question(_message.Message):
-    __slots__ = ("path", "user", "flags", "isReadWhole")
+    __slots__ = ("path", "user", "flags", "lengthMax")
     PATH_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
     FLAGS_FIELD_NUMBER: _ClassVar[int]
-    ISREADWHOLE_FIELD_NUMBER: _ClassVar[int]
+    LENGTHMAX_FIELD_NUMBER: _ClassVar[int]
     path: str
     user: str
     flags: int
-    isReadWhole: bool
-    def __init__(self, path: _Optional[str] = ..., user: _Optional[str] = ..., flags: _Optional[int] = ..., isReadWhole: _Optional[bool] = ...) -> None: ...
+    lengthMax: int
+    def __init__(self, path: _Optional[str] = ..., user: _Optional[str] = ..., flags: _Optional[int] = ..., lengthMax: _Optional[int] = ...) -> None: ...
 
 class OpenResponse(_message.Message):
     __slots__ = ("openings",)

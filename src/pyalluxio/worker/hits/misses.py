@@ -44,6 +44,7 @@ from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 log = logging.getLogger(__name__)
 
+WHOLE_BYTES_MAX: Final = 4 << 20  # from here on, several connections are faster than one
 UNDER_WAY_MAX: Final = 1024
 # Of the requests under way. Most objects are far shorter than what is requested, and take no more than their length.
 REQUESTED_BYTES_MAX = 256 << 20
@@ -73,6 +74,14 @@ class Wish(NamedTuple):
         """Return whether an error of the bucket is the answer, by rule 3."""
         is_reading = self.length and (self.flags & frames.ONLY_HEADERS or not self.flags & frames.WITH_STATUS)
         return bool(is_reading) and isinstance(error, FINAL_IN_STORAGE)
+
+    @property
+    def fetched_bytes_max(self) -> int:
+        """The length up to which a file is fetched as a whole. Whoever only opens it may need little of it."""
+        is_read_whole = self.flags & frames.IS_AHEAD or (
+            self.flags & frames.ONLY_WHOLE and not frames.needs_id(self.flags)
+        )
+        return WHOLE_BYTES_MAX if is_read_whole else min(max(self.length, SMALL_BLOCK_BYTES_MAX), WHOLE_BYTES_MAX)
 
     def part_of(self, file_bytes: int) -> range:
         """Return what is sent of a file that has just been fetched."""
@@ -117,11 +126,8 @@ class Misses:
         return task
 
     async def _find(self, call: Call, path: str, wish: Wish) -> Found:
-        is_whole = (
-            wish.flags & frames.IS_AHEAD or wish.length > SMALL_BLOCK_BYTES_MAX or not wish.flags & frames.WITH_STATUS
-        )
         user, began_s = users.holder_of(call.identity), boot_time_s()
-        question = pb.Question(path=path, user=user, flags=wish.flags, isReadWhole=bool(is_whole and not wish.begin))
+        question = pb.Question(path=path, user=user, flags=wish.flags, lengthMax=wish.fetched_bytes_max)
         opening, holder = await self._questions.ask(question)
         while opening.isBusy and boot_time_s() < began_s + frames.STORAGE_WAIT_S:
             opening, holder = await self._questions.ask_again(question)

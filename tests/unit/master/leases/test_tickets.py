@@ -43,7 +43,7 @@ class Site:
     async def ask(self, name: str, user: str = "ann", flags: int = 0) -> Any:
         """Return the leader's Opening."""
         request = pb.OpenRequest(holder=self.holder.table.head().tickets.holder)
-        request.questions.add(path=f"{TOP}/{name}", user=user, flags=flags)
+        request.questions.add(path=f"{TOP}/{name}", user=user, flags=flags, lengthMax=1 << 20)
         return (await self.holder.renewals.call(method(SERVICE, "OpenFiles"), request, 30)).openings[0]
 
     def honours(self, ticket: Any) -> bool:
