@@ -188,6 +188,9 @@ nav:
       - Testing: testing.md
       - Internals:
           - The data path: internals/data-path.md
+          - The master: internals/master.md
+          - The interfaces: internals/interfaces.md
+          - Processes and the wire: internals/processes.md
           - The cache's policy: internals/cache-policy.md
           - The block store: internals/block-store.md
           - Leases: internals/leases.md
