@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import random
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
@@ -20,9 +22,9 @@ from tests.sim.cluster.workload import Client
 HANGS_S, WITHIN_S = 45.0, 30.0
 
 
-def hanging_once(*, has_stored: bool) -> Change:
+def hanging_once(*, has_stored: bool, hangs_s: float = HANGS_S) -> Change:
     """Return the change by which the next worker that publishes a file hangs, before or after its request."""
-    close, pauses = bucket._Upload.close, [HANGS_S]
+    close, pauses = bucket._Upload.close, [hangs_s]
 
     async def hang() -> None:
         if pauses:
@@ -92,6 +94,38 @@ def test_a_writer_waits_if_the_bucket_would_take_the_late_request(length_bytes: 
         assert cluster.bucket.content(KEY) == await admin.read_whole(PATH) == latest
 
     Scripted(script, worker_count=2).run()
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_random_late_requests_replace_no_newer_version(seed: int) -> None:
+    rng, store, is_decided = random.Random(seed), bucket.Bucket.store, seed % 2 == 0
+
+    async def decides(*_: object) -> bool:
+        return is_decided
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        for _ in range(2):
+            latest = cluster.new_version(rng.choice([1000, 300_000]))
+            with (
+                changed(hanging_once(has_stored=rng.random() < 0.3, hangs_s=rng.uniform(1, HANGS_S))),
+                admin.making(cluster.history.begin(PATH, "CACHE_THROUGH", Content(latest, True))),
+            ):
+                await admin.fs.write_bytes(PATH, latest, write_type="CACHE_THROUGH", overwrite=True)
+            for _ in range(rng.randrange(3)):
+                await asyncio.sleep(rng.choice([0, 10]) * rng.random())
+                latest = await cluster.write(admin, rng.choice(["CACHE_THROUGH", "THROUGH"]))
+            await asyncio.sleep(HANGS_S)
+            assert cluster.bucket.content(KEY) == await admin.read_whole(PATH) == latest
+
+    async def with_bucket(cluster: Scripted, admin: Client) -> None:
+        with ExitStack() as stack:
+            stack.enter_context(changed((registry, "is_bucket", lambda uri: True)))
+            stack.enter_context(changed((bucket.SimObjects, "decides_conditions", decides)))
+            if not is_decided:
+                stack.enter_context(changed((bucket.Bucket, "store", lambda *given, condition=None: store(*given))))
+            await script(cluster, admin)
+
+    Scripted(with_bucket, worker_count=2).run()
 
 
 @pytest.mark.parametrize("length_bytes", [1000, 300_000])
