@@ -13,7 +13,7 @@ from functools import partial
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.read.fallback import is_changing
+from pyalluxio.client.read.fallback import masters_only
 from pyalluxio.fuse.inodes.attributes import SYMLINK, Attributes, inode_number, kind_of
 from pyalluxio.fuse.inodes.kernel_cache import KernelCache
 from pyalluxio.fuse.inodes.links import is_unclear
@@ -350,7 +350,8 @@ class Requests:
         return self._opened(await self._open_handle(node, flags, request.pid), node, is_written=is_writing(flags))
 
     async def _open_handle(self, node: Node, flags: int, pid: int) -> int:
-        handle_id = await self._files.open(node, flags, pid)
+        with masters_only(when=is_writing(flags) or node.is_written):
+            handle_id = await self._files.open(node, flags, pid)
         if node.shown_bytes is not None or node.was_resized:
             try:
                 await self._tree.settle_pages(node)
@@ -483,11 +484,8 @@ class Requests:
 
 
 async def _as_change(handler: Handler, request: Request) -> bytes:
-    before = is_changing.set(True)
-    try:
+    with masters_only():
         return await handler(request)
-    finally:
-        is_changing.reset(before)
 
 
 async def _refuse_user(request: Request) -> bytes:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import random
 import signal
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
@@ -63,3 +64,88 @@ def test_a_status_from_the_bucket_is_not_taken_for_another_file(tmp_path: Path, 
             assert fs.get_status(f"/data/chmod{early}/f").mode == 0o600
             assert fs.get_status(f"/data/chown{early}/f").owner == "54321"
             assert fs.list_status(f"/data/unlink{early}") == []
+
+
+class Program:
+    """Makes random calls on a file of its own, and knows what that has to contain."""
+
+    CALLS = ("write", "write", "read", "stat", "fstat", "list", "fsync", "open", "chmod", "extend")
+
+    def __init__(self, path: Path, seed: str) -> None:
+        self.path, self.content, self._rng = path, bytearray(b"old"), random.Random(seed)
+        self._mode = self._rng.choice(["a", "r+"])
+        self._file: FileIO | None = None
+        self.history = [self._mode]
+        self.has_failed = False
+
+    def run(self, phase: str, *calls: str) -> None:
+        self.history.append(phase)
+        try:
+            for call in calls or self._rng.choices(self.CALLS, k=self._rng.randrange(4)):
+                self.history.append(call)
+                self._make(call)
+        except (OSError, AssertionError) as error:
+            self.history.append(repr(error)[:80])
+            self.has_failed = True
+
+    def _make(self, call: str) -> None:
+        self._file = file = self._file or FileIO(self.path, self._mode)
+        descriptor, size = file.fileno(), len(self.content)
+        match call:
+            case "open":
+                self._file = FileIO(self.path, self._mode)
+                file.close()
+            case "close":
+                file.close()
+            case "write":
+                offset = size if self._mode == "a" else self._rng.randrange(size)
+                os.pwrite(descriptor, line := b"%03d\n" % len(self.history), offset)
+                self.content[offset : offset + len(line)] = line
+            case "extend":
+                os.posix_fallocate(descriptor, 0, size + 1)
+                self.content.append(0)
+            case "read":
+                assert self.path.read_bytes() == self.content
+            case "stat" | "fstat":
+                assert (self.path.stat() if call == "stat" else os.fstat(descriptor)).st_size == size
+            case "list":
+                outcome(os.listdir, self.path.parent)  # the bucket may lack the folder
+            case "fsync":
+                os.fsync(descriptor)
+            case "chmod":
+                os.fchmod(descriptor, 0o640)
+
+
+@pytest.mark.parametrize(("seed", "write_type"), [(1, "CACHE_THROUGH"), (2, "MUST_CACHE")])
+def test_random_calls_on_written_files_outlast_it(tmp_path: Path, s3: S3Server, seed: int, write_type: str) -> None:
+    with ExitStack() as stack:
+        cluster = stack.enter_context(clusters.running(tmp_path))
+        fs = stack.enter_context(cluster.file_system(user_file_writetype_default=write_type))
+        fs.mount("/data", f"s3://{s3.new_bucket()}/", properties=s3.options)
+        properties = {**cluster.client, **FALLBACK, **s3.options, "alluxio.user.file.writetype.default": write_type}
+        host = stack.enter_context(mounted.host(tmp_path / "host", properties))
+        here = host.mount("attr_timeout=0,entry_timeout=0", "/data").here
+        programs = [Program(here / f"{number}/f", f"{seed}/{number}") for number in range(32)]
+        for number, program in enumerate(programs):
+            fs.write_bytes(f"/data/{number}/f", b"old", recursive=True)
+            if write_type == "MUST_CACHE":  # a closed file is missing in an outage
+                program.run("first", "open")
+        pool = stack.enter_context(ThreadPoolExecutor(2 * len(programs)))
+        wait([pool.submit(program.run, "before") for program in programs])
+        os.kill(cluster.master.pid, signal.SIGSTOP)
+        try:
+            pool.submit(os.listdir, here).result(60)
+            calls = [pool.submit(program.run, "during") for program in programs]
+            wait(calls, timeout=1.5)
+            calls += [pool.submit(outcome, os.stat, program.path) for program in programs]  # beside waiting calls
+            wait(calls, timeout=1.5)
+        finally:
+            os.kill(cluster.master.pid, signal.SIGCONT)
+        for call in calls:
+            call.result(60)
+        wait([pool.submit(program.run, "after", "write", "read") for program in programs])
+        wait([pool.submit(program.run, "last", "close") for program in programs])
+        assert not (failed := [" ".join(each.history) for each in programs if each.has_failed]), "\n".join(failed)
+        for number, program in enumerate(programs):
+            stored = {each.name: fs.read_bytes(each.path) for each in fs.list_status(f"/data/{number}")}
+            assert stored == {"f": program.content}, program.history

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import logging
 from bisect import bisect_right
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextvars import ContextVar
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -54,8 +54,17 @@ _WRITE = 2
 # Whether the request that a gateway is serving only reads. A deletion, for example, must not take the storage's word
 # that its file is missing.
 only_reads: ContextVar[bool] = ContextVar("only_reads", default=False)
-# Whether a change depends on the statuses that this task asks for. Those of the storage have made-up ids.
-is_changing: ContextVar[bool] = ContextVar("is_changing", default=False)
+_needs_master: ContextVar[bool] = ContextVar("needs_master", default=False)
+
+
+@contextlib.contextmanager
+def masters_only(*, when: bool = True) -> Iterator[None]:
+    """Wait for a master's statuses, since a change depends on them. The storage has no ids, and may lack files."""
+    before = _needs_master.set(when or _needs_master.get())
+    try:
+        yield
+    finally:
+        _needs_master.reset(before)
 
 
 class Gateway:
@@ -209,7 +218,7 @@ class Fallback:
     # --- one path ---------------------------------------------------------------------------------------------------
 
     async def get_status(self, path: str, options: Any) -> FileInfo:
-        if is_changing.get():
+        if _needs_master.get():
             return await self._master.get_status(path, options)
         of_storage = partial(self._storage.status, path)
         if options.withObjectAttributes:
@@ -315,6 +324,8 @@ class Fallback:
 
     async def list_status_partial(self, path: str, options: Any, **part: Any) -> tuple[list[FileInfo], bool, int]:
         of_master = partial(self._master.list_status_partial, path, options, **part)
+        if _needs_master.get():
+            return await of_master()
         return await self._at(path, of_master, partial(self._stored_page, path, options.recursive, **part))
 
     async def _stored_page(

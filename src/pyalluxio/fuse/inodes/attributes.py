@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from pyalluxio.client.acl import bits_of
-from pyalluxio.fuse.rules.versions import Version
+from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
 from pyalluxio.path import STICKY
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.attributes import for_new_content
@@ -156,6 +156,11 @@ class Attributes(Struct, array_like=True, gc=False):
     def is_continued_by(self, now: Attributes) -> bool:
         """Return whether a later status of the same path is that of this file with further bytes."""
         return self.kind == now.kind == stat.S_IFREG and self.version.is_continued_by(now.version)
+
+    @property
+    def is_direct(self) -> bool:
+        """Whether they come from the storage, with a made-up id, since no master has answered."""
+        return self.file_id < NO_FILE_ID
 
     def is_same_file(self, now: Attributes) -> bool:
         """Return whether the kernel may keep what it has cached, given a later status of the same path."""

@@ -12,6 +12,8 @@ Rule 6: the next node of a file that was changed in place keeps its inode number
         a reader that no lock will switch: programs such as `tail -F` open a file again when its number changes.
 Rule 7: a directory's node stands for whichever directory has its path. But if only the kernel checks permissions, one
         with other permissions gets a new node: descriptors and working directories have passed the old one's checks.
+Rule 8: what the storage says in an outage takes neither its id nor its path from a written file. A master's status
+        of the same file replaces it even if that was requested earlier.
 """
 
 from __future__ import annotations
@@ -109,6 +111,17 @@ class Node:
     def has_name(self) -> bool:
         """Whether a lookup leads to this node."""
         return self.parent is not None and self.parent.children.get(self.name) is self
+
+    @property
+    def is_written(self) -> bool:
+        """Whether this file, or one below this directory, has a writer or changes."""
+        nodes = [self]
+        while nodes:
+            node = nodes.pop()
+            if node.is_dirty or (node.handles > node.readers and node.attributes.kind == stat.S_IFREG):
+                return True
+            nodes += node.children.values()
+        return False
 
     def note_lock(self) -> None:
         """Let this open file share the fate of its name."""
@@ -231,15 +244,19 @@ class Nodes:
 
     def update(self, node: Node, found: Attributes | None, asked_s: float) -> bool:
         """Take in what the master had at a node's path; return False if that was another file, or none."""
-        if node.is_dirty or asked_s < node.known_s:
+        old = node.attributes
+        brings_id = old.is_direct and found is not None and not found.is_direct and old.is_same_file(found)
+        if node.is_dirty or (asked_s < node.known_s and not brings_id):
             return True
+        if found is not None and found.is_direct:
+            stays_directory = found.kind == old.kind == stat.S_IFDIR
+            if not stays_directory and node.is_written:
+                return True
         if found is None or not (found is node.attributes or self._is_same(node, found) or self._follows(node, found)):
             if node.parent is not None:  # an earlier page of a listing would bring the old version back
                 node.parent.changed_s = max(node.parent.changed_s, asked_s)
             self.detach(node)
             return False
-        if found.file_id < 0 <= node.attributes.file_id and node.handles > node.readers:
-            found = node.attributes  # its writers depend on the real id
         if found.file_id != node.attributes.file_id:
             self.unsaved.add(node)
             if found.kind == stat.S_IFDIR and not found.stable_id and min(found.file_id, node.attributes.file_id) > 0:

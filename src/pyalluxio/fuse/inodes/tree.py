@@ -21,6 +21,7 @@ from pyalluxio.client.hits import Hit
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.client.read.fallback import masters_only
 from pyalluxio.client.status_cache import StatusCache, is_cached_file
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.fuse.inodes import owners
@@ -144,6 +145,18 @@ class Tree:
             return None
         return await self.links.cleared(status) if is_unclear(status) else status
 
+    async def status_for(self, node: Node | None, path: str, **options: Any) -> FileInfo | None:
+        """Like `status`, for the path of a node. Only a master can say that a written one is gone."""
+        status = await self.status(path, **options)
+        if status is None and self._has_fallback and node is not None and node.is_written:
+            with masters_only():
+                return await self.status(path, **options)
+        return status
+
+    @property
+    def _has_fallback(self) -> bool:
+        return self.fs.context.lookups is not self.fs.context.master
+
     async def look_up(self, parent: Node, name: str, pid: int = 0, *, confirm_absence: bool = False) -> Node | None:
         """Return the node that a name has now, after asking for it or for a page of its directory."""
         asked_s, known = monotonic(), parent.children.get(name)
@@ -161,7 +174,7 @@ class Tree:
         is_in_run = run is not None
         if not is_new and (node := await self._look_up_at_worker(parent, name, path, pid, is_in_run=is_in_run)):
             return node
-        status = await self.status(path, confirm_absence=confirm_absence, will_read=self._expected_reads > 0)
+        status = await self.status_for(known, path, confirm_absence=confirm_absence, will_read=self._expected_reads > 0)
         if status is not None and is_cold(status):
             self._expected_reads = max(0, self._expected_reads - 1)
         if run is not None and listed is None and status is not None and not status.is_volatile:
@@ -308,7 +321,7 @@ class Tree:
     async def refresh(self, node: Node, *, asks_storage: bool = False) -> None:
         """Ask the master for a node's attributes. Raises ESTALE if its path has another file now, or none."""
         asked_s, path = monotonic(), self.nodes.path(node)
-        status = await self.status(path, sync_interval_ms=0 if asks_storage else None)
+        status = await self.status_for(node, path, sync_interval_ms=0 if asks_storage else None)
         if not self.nodes.update(node, status and Attributes.of(status), asked_s):
             if node is self.nodes.root:
                 raise Refused(errno.ENOENT, f"The mounted directory {path} was deleted. Create it again, or unmount.")

@@ -27,6 +27,7 @@ from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.client.read.fallback import masters_only
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirectory, NotFound
@@ -146,7 +147,9 @@ class Files:
         if draft is None or not draft.only_appends or tree.fs.context.master.keeps_permissions is False:
             return
         origin_id, path = node.attributes.origin_id, tree.nodes.find_path(node)
-        status = None if path is None else await tree.status(path)
+        status = None if path is None else await tree.status_for(node, path)
+        if status is not None and status.is_direct:
+            return
         is_rotated = status is None or status.origin_id != node.attributes.version.origin_id
         if is_rotated and draft.only_appends and origin_id == node.attributes.origin_id:
             tree.nodes.detach(node)
@@ -467,7 +470,8 @@ class Files:
         if node.is_deleted or node.attributes.kind != stat.S_IFREG:
             return AfterLock.STAY
         async with tree.gate.using(node), contextlib.nullcontext() if draft is None else draft.lock:
-            asked_s, status = monotonic(), await tree.status(tree.nodes.last_path(node))
+            with masters_only(when=draft is not None):
+                asked_s, status = monotonic(), await tree.status(tree.nodes.last_path(node))
             latest = None if status is None else Attributes.of(status)
             is_file = latest is not None and latest.kind == stat.S_IFREG
             is_admitted = status is None or not is_file or await self._admit(node, status)
@@ -664,6 +668,8 @@ class Files:
         path = tree.nodes.path(node)
         # A new version begins as a copy of the old one, which the master only lets a user open who may read it.
         await self._check_access(path, reads=reads or (not replaces and node.attributes.size_bytes > 0))
+        if node.attributes.is_direct:  # an outage has come between
+            await tree.refresh(node)
 
     async def _check_open(self, node: Node, flags: int, pid: int) -> None:
         """Like `_check_writable`. But a log or a lock file may have another version in every attempt.

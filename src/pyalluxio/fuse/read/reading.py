@@ -19,6 +19,7 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.cached_blocks import KEPT_S, CachedBlocks
+from pyalluxio.client.read.fallback import masters_only
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.errors import (
     FINAL_IN_STORAGE,
@@ -232,7 +233,8 @@ class Reading:
         await self._close_file()
         if path is None:
             raise OutOfRange(node.name)
-        file = await self._tree.fs.open_file(path)
+        with masters_only(when=node.is_written):
+            file = await self._tree.fs.open_file(path)
         # A write may have come since this read began, and then the node's size is not that of its stored version.
         is_base = node.is_dirty and file.version.file_id == node.attributes.file_id
         if not (is_base or _has_bytes(node.attributes, file.version)):

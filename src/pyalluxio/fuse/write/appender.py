@@ -20,6 +20,7 @@ from time import monotonic
 
 from pyalluxio.client.append import marks
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.read.fallback import masters_only
 from pyalluxio.errors import (
     AlluxioError,
     FailedPrecondition,
@@ -340,6 +341,7 @@ class Appender:
             return b""
         reading = Reading(self._tree, self._tree.nodes.successor(self._node, facts, monotonic()), follows=True)
         try:
-            return bytes(await reading.read(offset, count))
+            with masters_only():
+                return bytes(await reading.read(offset, count))
         finally:
             await reading.close()

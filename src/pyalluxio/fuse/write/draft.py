@@ -23,6 +23,7 @@ from typing import Any
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.client.read.fallback import masters_only
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidFileSize, NotFound, Unauthenticated, Unimplemented
@@ -364,7 +365,7 @@ class Draft:
                 self._unchanged = copy.copy(self._node.attributes)
                 self._tree.openers.forget_closed(self._node)
             try:
-                with acting_as(self.user):
+                with acting_as(self.user), masters_only():
                     await change()
             except Exception as error:
                 self.state.note_error(errno_of(error), is_dirty=self._node.is_dirty, leaves_gap=leaves_gap)
