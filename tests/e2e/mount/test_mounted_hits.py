@@ -234,6 +234,22 @@ def test_the_answer_for_a_lookup_serves_no_other_thread(host: Host, mount: Mount
         os.close(descriptor)
 
 
+def test_threads_outside_the_pid_namespace_share_no_answer(host: Host, fs: FileSystem) -> None:
+    """The kernel gives all of them the id 0."""
+    with mounted.in_pid_namespace(host, options=OPTIONS) as (folder, _), ThreadPoolExecutor(1) as thread:
+        for number in range(3):
+            fs.write_bytes(path := f"/outside{number}/f", b"old", mode=0o644, recursive=True)
+            for name in SMALL:  # so that lookups may open, and the worker gets a lease
+                (folder / name).read_bytes()
+                fs.read_bytes(path)
+            descriptor = thread.submit(os.open, folder / path[1:], os.O_PATH).result()
+            try:
+                fs.set_attribute(path, mode=0o600)
+                assert content_or_error(Path(f"/proc/self/fd/{descriptor}")) is PermissionError
+            finally:
+                os.close(descriptor)
+
+
 def content_or_error(file: Path) -> object:
     try:
         return file.read_bytes()

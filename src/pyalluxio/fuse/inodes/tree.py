@@ -185,7 +185,8 @@ class Tree:
         """Return the node of a name, and open its file if the kernel will probably ask for that next."""
         asked_s, known, fs = monotonic(), parent.children.get(name), self.fs
         flags, length = self._flags_for(known, asked_s), 0
-        opens = self._may_open_early(known, asked_s) and not fs.prefetcher.is_wanted(path) and self.early_opens.guess()
+        may_open = pid != 0 and self._may_open_early(known, asked_s)  # threads outside the pid namespace share the id 0
+        opens = may_open and not fs.prefetcher.is_wanted(path) and self.early_opens.guess()
         if opens:
             flags, length = flags | _OPENING, self.page_cache.bytes_to_bring(known)
         if self._expected_reads and not is_in_run and (opens or known is None):
