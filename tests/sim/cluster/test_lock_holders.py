@@ -287,8 +287,9 @@ def test_a_thread_does_not_rely_on_a_grant_that_another_one_gives_back(kind: int
     async def script(here: Mount, there: Mount) -> None:
         await write(here, "file", b"1")
         file = await here.open("file", os.O_RDWR, HOLDER)
-        await here.open("file", os.O_RDONLY, OTHER)  # this reader keeps the old version
-        await write(there, "file", b"2")
+        await here.open("file", os.O_RDONLY, OTHER)  # this reader keeps a file that is replaced
+        await write(there, "new", b"2")
+        await there.rename("new", "file", OTHER)
         first = asyncio.ensure_future(file.lock(is_flock=False))
         await asyncio.sleep(0.1)
         assert not first.done()
