@@ -222,6 +222,23 @@ class DurableState:
                 os.close(folder)
                 await asyncio.to_thread(self.remove_replaced)
 
+    def scrub(self) -> None:
+        """Leave no remains of deleted values in the store and its snapshot; only while nothing else uses them.
+
+        Raises:   DiskFull.  OSError.  DataLoss.  StoreFailed.
+        """
+        self.snapshots.check_space(self.store.live_bytes())
+        folder = os.open(self._live, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            self.store.write_rows(self._next)
+            (self._next / "data.mdb").replace(self._live / "data.mdb")
+            self.store.replace(lambda: None)
+            os.fsync(folder)
+        finally:
+            os.close(folder)
+            self.remove_replaced()
+        self.snapshots.take(self.store, self.pace, overwrites=True)
+
     # --- another state in its place --------------------------------------------------------------------------------
 
     def installing(self) -> asyncio.Lock:

@@ -176,8 +176,10 @@ class Snapshots:
 
     # --- taking ----------------------------------------------------------------------------------------------------
 
-    def take(self, store: LmdbStore, pace: Pace) -> Snapshot:
+    def take(self, store: LmdbStore, pace: Pace, *, overwrites: bool = False) -> Snapshot:
         """Copy the last committed state to disk; takes as long as `pace` lets it, and nothing waits meanwhile.
+
+        overwrites  also if a snapshot has the same position; nobody may read that one meanwhile
 
         Raises:   DiskFull: nothing was written.  OSError.  DataLoss: the state cannot be read.  Unavailable: stopped.
         """
@@ -196,7 +198,9 @@ class Snapshots:
         except BaseException:
             shutil.rmtree(building, ignore_errors=True)
             raise
-        taken = self._publish(Snapshot(building, LogPosition(term, index), configuration, size_bytes, checksum))
+        taken = self._publish(
+            Snapshot(building, LogPosition(term, index), configuration, size_bytes, checksum), overwrites=overwrites
+        )
         self.numbers.taken_ms = int(1000 * (time.monotonic() - began_s))
         return taken
 
@@ -205,6 +209,7 @@ class Snapshots:
 
         Raises:   DiskFull.
         """
+        self._folder.mkdir(mode=0o750, parents=True, exist_ok=True)
         free_bytes = shutil.disk_usage(self._folder).free
         if free_bytes < size_bytes + FREE_BYTES_MIN:
             raise DiskFull(
@@ -212,11 +217,19 @@ class Snapshots:
                 f"more are to stay free, but only {free_bytes} are. Free space there."
             )
 
-    def _publish(self, snapshot: Snapshot) -> Snapshot:
+    def _publish(self, snapshot: Snapshot, *, overwrites: bool = False) -> Snapshot:
         """Give a complete snapshot its name, make it the newest, and remove older ones."""
         known = self.newest()
         if known is not None and known.position == snapshot.position:
-            # Replacing it would leave no snapshot for a short time.
+            # Replacing its folder would leave no snapshot for a short time. A start can use one without a description.
+            if overwrites:
+                _write(snapshot.folder / _DESCRIPTION, snapshot.description())
+                (known.folder / _DESCRIPTION).unlink()
+                _fsync(known.folder)
+                for name in (_DATA, _DESCRIPTION):
+                    (snapshot.folder / name).replace(known.folder / name)
+                    _fsync(known.folder)
+                known = replace(snapshot, folder=known.folder)
             shutil.rmtree(snapshot.folder)
             return known
         _write(snapshot.folder / _DESCRIPTION, snapshot.description())

@@ -19,9 +19,13 @@ UNPACED_BYTES_PER_S = 1 << 62
 
 
 class StateAtRest:
-    """The state that the next start would use from the folder of a metadata store."""
+    """The state that the next start would use from the folder of a metadata store.
 
-    def __init__(self, folder: Path) -> None:
+    scrubs  `secure` also removes the remains of deleted values
+    """
+
+    def __init__(self, folder: Path, *, scrubs: bool = False) -> None:
+        self._scrubs = scrubs
         self._folder = folder
 
     def position(self) -> LogPosition:
@@ -45,6 +49,8 @@ class StateAtRest:
         state = DurableState(self._folder, UNPACED_BYTES_PER_S)
         state.open()
         try:
+            if self._scrubs:
+                state.scrub()
             state.take_snapshot()
             index, term = read_applied(state.store)
             return LogPosition(term, index)

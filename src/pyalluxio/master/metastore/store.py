@@ -19,7 +19,8 @@ import struct
 import threading
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
+from itertools import islice
 from pathlib import Path
 from types import TracebackType
 from typing import Any, TypeVar
@@ -49,6 +50,7 @@ EVICTIONS_MAX = 100
 SKIPS_PER_READ = 10
 
 _UNREAD: Any = object()
+ROWS_AT_ONCE = 10_000
 _OBJECTS = (INODES, MOUNTS, COUNTERS)  # written at the commit
 
 
@@ -212,6 +214,22 @@ class LmdbStore:
                 copier.join()
             if failures:
                 raise DataLoss(f"The namespace in {self._folder} could not be copied: {failures[0]}.")
+
+    def write_rows(self, folder: Path) -> None:
+        """Put the rows into a new store on disk. The pages of `copied` also have remains of deleted values.
+
+        Raises:   StoreFailed.  DataLoss.
+        """
+        with closing(LmdbStore(folder, map_size_bytes=self._map_size_bytes)) as new, self._environment.begin() as old:
+            try:
+                for name, database in self._databases.items():
+                    rows = old.cursor(database).iternext()
+                    while part := list(islice(rows, ROWS_AT_ONCE)):
+                        with new._environment.begin(write=True) as transaction:
+                            transaction.cursor(new._databases[name]).putmulti(part)
+            except lmdb.Error as error:
+                raise new.failure(error) from error
+            new.sync()
 
     @property
     def cached_count(self) -> int:

@@ -39,11 +39,13 @@ def force(conf: Configuration, agreed: Plan) -> None:
 
 def rename_only_member(conf: Configuration, address: str) -> None:
     """Give a single, stopped master another journal address. Raises as `forced_recovery.rename_only_member`."""
-    forced_recovery.rename_only_member(Path(conf.text("alluxio.master.journal.folder")), address, _state(conf))
+    forced_recovery.rename_only_member(
+        Path(conf.text("alluxio.master.journal.folder")), address, _state(conf, scrubs=True)
+    )
 
 
-def _state(conf: Configuration) -> StateAtRest:
-    return StateAtRest(Path(conf.text("alluxio.master.metastore.dir")))
+def _state(conf: Configuration, *, scrubs: bool = False) -> StateAtRest:
+    return StateAtRest(Path(conf.text("alluxio.master.metastore.dir")), scrubs=scrubs)
 
 
 def witnesses(conf: Configuration) -> Witnesses:

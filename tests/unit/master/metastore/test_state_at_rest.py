@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -11,7 +13,9 @@ from pyalluxio.ids import Index, Term
 from pyalluxio.master.commit.applied import CONFIGURATION, configuration_bytes
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.state_at_rest import StateAtRest
-from pyalluxio.master.state.tx import META
+from pyalluxio.master.metastore.store_marker import StoreMarker
+from pyalluxio.master.state.mount_table import MountInfo, MountTable
+from pyalluxio.master.state.tx import BLOCKS, META, MOUNTS
 from pyalluxio.raft.messages import Configuration, LogPosition, Peer
 from tests.support.master.stored_state import add_block, reboot
 
@@ -72,3 +76,33 @@ def test_a_store_that_cannot_be_read_is_reported(tmp_path: Path) -> None:
     (tmp_path / "store" / "data.mdb").write_bytes(b"no database" * 1000)
     with pytest.raises(DataLoss, match="cannot be read"):
         StateAtRest(tmp_path).position()
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_scrubbing_keeps_all_rows_and_no_removed_key(
+    tmp_path: Path, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """LMDB puts a long value into a used page without clearing the rest, which even a compacted copy keeps."""
+    monkeypatch.setattr("pyalluxio.master.metastore.store.ROWS_AT_ONCE", 7)
+    draw, table = random.Random(seed), MountTable()
+    with closing(DurableState(tmp_path)) as state:
+        store, count = state.open(), draw.randint(30, 40)
+        changes = [(number, (("s3a.secretKey", "removed-key" * 4),)) for number in range(count)]
+        for number, options in changes + [(number, ()) for number in draw.sample(range(count), count)]:
+            uri = f"s3://the-bucket-of-team-{number}/with/a/folder"
+            table = table.with_mount(MountInfo(f"/team-{number}", uri, number + 2, properties=options))
+            tx = store.begin()
+            tx.put(MOUNTS, 0, table)
+            tx.commit()
+        for number in range(10):
+            add_block(store, number)
+        if seed % 2:
+            state.take_snapshot()
+    assert StateAtRest(tmp_path, scrubs=True).secure() == LogPosition(Term(1), Index(9))
+    for pattern in ("snapshots/*/data.mdb", "store/data.mdb"):
+        assert [file.read_bytes().count(b"removed-key") for file in tmp_path.glob(pattern)] == [0], pattern
+    for _ in ("the store", "its snapshot"):
+        with closing(DurableState(tmp_path)) as state, state.open().read() as view:
+            assert view.get(MOUNTS, 0) == table
+            assert view.count(BLOCKS) == 10
+        StoreMarker(tmp_path).set_lost()
