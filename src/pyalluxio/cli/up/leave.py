@@ -17,6 +17,7 @@ from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.up import commands, host_cache, invite, shared_cluster, systemd
 from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.cli.up.shared_cluster import MasterState
+from pyalluxio.client.admin.workers import SILENT_S
 from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import starting
@@ -26,7 +27,7 @@ from pyalluxio.processes.share.settings import CLIENT
 
 DRAIN_WAIT_S = 300.0
 SETTLE_S = 3.0  # until a leader without a majority has stepped down
-RUNNING_WITHIN_S = 3  # workers report every second
+RUNNING_WITHIN_S = 3  # workers report every second, except in large clusters
 
 
 @click.command(context_settings=HELP_NAMES)
@@ -140,9 +141,7 @@ def _remove_other(cache: HostCache, host: str, *, force: bool) -> None:
             f"No host is called {host}: `alluxio status` names them. --force revokes its certificate anyway."
         )
     if not force and any(signs):
-        raise FailedPrecondition(
-            f"{host} still runs: run `alluxio leave` there, which saves its data, or shut it out with --force."
-        )
+        raise FailedPrecondition(settings.STILL_RUNS.format(host=host))
     if not force:
         cache.call(partial(shared_cluster.ask, name="DrainHost", host=host, only_checks=True))
     _end_vote(cache, host)
@@ -163,9 +162,9 @@ def undo_join(cache: HostCache) -> None:
             for process in cache.running():
                 with contextlib.suppress(AlluxioError):
                     starting.start(process, [], [], START_TIMEOUT_S)
-            if any(
-                each.silent_s < RUNNING_WITHIN_S for each in cache.call(partial(shared_cluster.workers_at, host=host))
-            ):
+            known = cache.call(partial(shared_cluster.workers_at, host=host))
+            runs = any(process.role == "worker" for process in cache.running())
+            if any(each.silent_s < (SILENT_S if runs else RUNNING_WITHIN_S) for each in known):
                 cache.drain(DRAIN_WAIT_S)
         if cache.existing.masters and (cache.folder / "master1").exists():
             _undo_vote(cache, host)

@@ -53,6 +53,7 @@ class OnlyThere(Struct, frozen=True):
     """A block that is lost if its worker stops.
 
     holder  another worker that has a copy, and may evict it; 0: there is none
+    is_awaited  a worker keeps a copy, but has sent no heartbeat since the drain began, and may be dead
     """
 
     block_id: int
@@ -60,6 +61,7 @@ class OnlyThere(Struct, frozen=True):
     file_id: int
     persistence_state: str
     holder: int = 0
+    is_awaited: bool = False
 
 
 class Room(Struct):
@@ -94,12 +96,14 @@ class WorkerDrain:
         self._waits_since_ms: dict[int, int] = {}  # file id -> since when its persistence is waited for
         self._hurried: set[int] = set()
         self._kept: dict[int, int] = {}  # block id -> the worker that was asked to keep its copy
+        self._began_ms: dict[int, int] = {}  # by the id of a leaving worker
 
     async def run(self) -> None:
         """Drain workers until cancelled, or until this master no longer leads."""
         while True:
             await asyncio.sleep(LOOK_INTERVAL_S)
             leaving = self._blocks.registry.leaving()
+            self._began_ms = {each.id: self._began_ms[each.id] for each in leaving if each.id in self._began_ms}
             if not leaving:
                 self._waits_since_ms.clear()
                 self._hurried.clear()
@@ -128,7 +132,7 @@ class WorkerDrain:
         self._blocks.registry.set_only_there(worker, len(found))
         slots = asyncio.Semaphore(COPIES_AT_ONCE)
         persisting: set[int] = set()
-        due = [block for block in found if not self._is_left_to_its_persistence(block)]
+        due = [block for block in found if not (block.is_awaited or self._is_left_to_its_persistence(block))]
 
         async def save(block: OnlyThere) -> None:
             async with slots:
@@ -153,23 +157,29 @@ class WorkerDrain:
     def _only_there(self, worker: Worker) -> Iterator[list[OnlyThere]]:
         """Yield the blocks that would be lost with a worker, a page at a time; other calls may run in between."""
         registry = self._blocks.registry
-        staying = {other.id for other in self._blocks.heard_until(worker.last_contact_ms)}
+        began_ms = self._began_ms.setdefault(worker.id, self._blocks.clock.now_ms())
+        heard = self._blocks.heard_until(worker.last_contact_ms)
+        staying = {other.id for other in heard}
+        running = {other.id for other in heard if other.last_contact_ms >= began_ms}
         for slice_ in registry.blocks_of(worker.id, SLICE_COUNT):
             page = []
             with self._master.view() as context:
                 for block_id in slice_:
                     holders = staying.intersection(registry.blocks.workers_of(block_id))
-                    if self._kept.get(block_id) in holders:
+                    keepers = holders & {self._kept.get(block_id)}
+                    if keepers & running:
                         continue
                     inode = context.tx.get(INODES, file_id_of_block(block_id))
                     length_bytes = context.tx.get(BLOCKS, block_id)
                     if inode is None or block_id not in inode.block_ids or inode.persistence_state == PERSISTED:
                         continue
-                    if holders and (inode.pinned or inode.persistence_state == TO_BE_PERSISTED):
-                        continue  # the list of pinned files keeps the other copies
-                    if length_bytes is not None and length_bytes > 0:
+                    if inode.pinned or inode.persistence_state == TO_BE_PERSISTED:
+                        keepers = holders  # the list of pinned files keeps the other copies
+                    if length_bytes is not None and length_bytes > 0 and not keepers & running:
                         holder = min(holders, default=0)
-                        page.append(OnlyThere(block_id, length_bytes, inode.id, inode.persistence_state, holder))
+                        page.append(
+                            OnlyThere(block_id, length_bytes, inode.id, inode.persistence_state, holder, bool(keepers))
+                        )
             yield page
 
     async def _save(self, worker: Worker, block: OnlyThere, room: Room, persisting: set[int]) -> None:

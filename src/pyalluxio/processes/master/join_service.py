@@ -183,6 +183,9 @@ class JoinService:
     async def drain_host(self, request: pb.DrainHostRequest, call: Call) -> pb.Done:
         self._roles_in_reach(request.host, call)
         if request.only_checks:
+            blocks = self._master.block_master  # only the leader knows the interval of heartbeats
+            if any(each.address.host == request.host for each in blocks.heard_until(blocks.clock.now_ms())):
+                raise FailedPrecondition(settings.STILL_RUNS.format(host=request.host))
             if path := await self._master.lost_files.lost_without(request.host):
                 raise FailedPrecondition(
                     f"{request.host} may have the only copy of {path}, and of other files. Start that host, and run "

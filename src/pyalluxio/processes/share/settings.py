@@ -27,6 +27,7 @@ SERVICE: Final = "pyalluxio.join.JoinService"
 FOLDER: Final = "alluxio.master.share.folder"
 MASTER, WORKER, CLIENT = ROLES = ("master", "worker", "client")
 ALL_ADDRESSES: Final = "0.0.0.0"
+STILL_RUNS: Final = "{host} still runs: run `alluxio leave` there, which saves its data, or shut it out with --force."
 TLS_FOLDER, TOKEN_FILE, MASTERS_FILE = "conf/tls", "conf/token", "conf/master-addresses"
 
 

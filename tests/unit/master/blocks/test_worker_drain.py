@@ -164,12 +164,13 @@ async def test_a_worker_may_only_go_once_running_ones_have_its_files(seed: int) 
             block_ids += info.blockIds
         drain, _ = drain_of(cluster)
         await decommission(cluster, "w1")
-        for _ in range(3):
-            disk.clock.ms += 31_000
+        for pause_ms in (draw.randint(1, 3_000), 31_000, 31_000, 31_000):  # at first, the others have only just died
+            disk.clock.ms += pause_ms
             for worker_id in (leaving, *running):
                 registry.heartbeat(worker_id, Heartbeat(), disk.clock.ms)
             at_risk = sum(running.isdisjoint(registry.blocks.workers_of(each)) for each in block_ids)
-            assert bool(await cluster.master.lost_files.lost_without("w1")) == bool(at_risk)
+            if pause_ms > 3_000:
+                assert bool(await cluster.master.lost_files.lost_without("w1")) == bool(at_risk)
             count = await one_round(cluster, drain)
             assert count is not None
             assert count >= at_risk
