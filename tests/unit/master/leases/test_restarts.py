@@ -120,3 +120,14 @@ async def test_neither_the_key_nor_permits_reach_the_disk(folder: SavedFolder) -
         await holder.stop(folder)
         content = Path(folder.path, "leases").read_bytes()
         assert FILE.encode() in content and b"secret" not in content and b"123456.5" not in content
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+async def test_another_root_ends_leases_except_in_a_shared_cache(is_shared: bool) -> None:
+    """There the root is in each master's own folder."""
+    settings = set()
+    for folder in ("/home/a", "/home/b"):
+        disk = Disk(alluxio__master__share__folder=folder) if is_shared else Disk()
+        async with leasing(disk) as (_, [holder]):
+            settings.add(holder._service._settings)
+    assert len(settings) == (1 if is_shared else 2)

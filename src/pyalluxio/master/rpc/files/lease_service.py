@@ -79,7 +79,9 @@ class LeaseService:
         ages = [conf.text_or_none(name) for name in (MAX_AGE, LISTING_AGE, SYNC_INTERVAL)]
         root = [(name, text) for name, text in sorted(own.root_mount.properties) if name in (MAX_AGE, LISTING_AGE)]
         access = own.permission_enabled, own.is_secure, own.supergroup, master.access_times.due_ms(0)
-        text = repr((STATUS_FORMAT, supply.is_enabled, own.root_mount.ufs_uri, root, ages, access))
+        # Each master of a shared cache has an empty root of its own.
+        root_uri = "" if conf.text_or_none("alluxio.master.share.folder") else own.root_mount.ufs_uri
+        text = repr((STATUS_FORMAT, supply.is_enabled, root_uri, root, ages, access))
         self._settings = int.from_bytes(hashlib.blake2b(text.encode(), digest_size=7).digest())
 
     async def renew_lease(self, request: Any, call: Call) -> Any:
