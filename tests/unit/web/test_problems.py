@@ -20,6 +20,7 @@ from pyalluxio.web.sources.other_masters import reports_from
 from pyalluxio.web.views.master import master
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
+from tests.support.configuration import conf_of
 from tests.support.web.cluster_facts import GB, NOW_MS, facts, journal, workers
 
 FULL = {"journal": replace(journal(), is_disk_full=True), "journal_disk": JournalDisk("", "/", GB, GB, 12 << 20)}
@@ -149,3 +150,10 @@ def test_official_and_older_leaders_leave_the_problems_unknown() -> None:
 def test_a_path_in_a_problem_cannot_control_the_terminal() -> None:
     problem = Problem("lost-files", ERROR, "/a\x1b[2J is lost.")
     assert list(info_doctor.as_text({"problems": [problem._asdict()]})) == ["ERROR: /a\\x1b[2J is lost."]
+
+
+@pytest.mark.parametrize("kind", [kind for kind, case in CASES.items() if "process start" in case[2]])
+def test_the_hosts_of_a_shared_cache_are_started_by_up(kind: str) -> None:
+    conf = conf_of({"alluxio.master.hostname": "h1", "alluxio.master.share.folder": "/up"}, role="master")
+    [problem] = master(facts(**CASES[kind][0], conf=conf)).problems
+    assert ": alluxio up." in problem.fix

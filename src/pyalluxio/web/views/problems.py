@@ -36,7 +36,7 @@ FULL_SHARE = 0.1
 
 def problems(facts: MasterFacts, members: QuorumView) -> tuple[Problem, ...]:
     """Return the problems that this master sees, and those that the other masters have reported to it; errors first."""
-    own = [*_of_this_master(facts, members), *_of_quorum(members)]
+    own = [*_of_this_master(facts, members), *_of_quorum(facts, members)]
     if facts.is_serving:
         own += [*_of_storages(facts), *_of_namespace(facts), *_of_space(facts), *_of_workers(facts), *_of_work(facts)]
         own += [*_of_write_type(facts), *_of_links(facts, members)]
@@ -88,14 +88,19 @@ def _of_metastore_disk(facts: MasterFacts) -> Iterator[Problem]:
         yield Problem("metastore-disk-low", WARNING, text, fix, facts.address)
 
 
-def _of_quorum(members: QuorumView) -> Iterator[Problem]:
+def _start(facts: MasterFacts, role: str) -> str:
+    """Return the command that starts a server on its host."""
+    return "alluxio up" if facts.conf.text_or_none("alluxio.master.share.folder") else f"alluxio process start {role}"
+
+
+def _of_quorum(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
     if members.leader is None:
         yield Problem(
             NO_LEADER,
             ERROR,
             f"No master leads, so nothing can be read or written. {members.reason.removeprefix('No leader: ')}".strip(),
             "A fail-over takes a second or two. If this persists, start the masters that do not answer, each on its "
-            "host: alluxio process start master. A majority is needed.",
+            f"host: {_start(facts, 'master')}. A majority is needed.",
         )
     silent = [member.address for member in members.members if member.is_silent]
     if silent:
@@ -103,14 +108,14 @@ def _of_quorum(members: QuorumView) -> Iterator[Problem]:
             "silent-masters",
             WARNING,
             f"{_named(silent)} {'does' if len(silent) == 1 else 'do'} not answer the leader.",
-            "Check there: alluxio process status. To restart it: alluxio process start master.",
+            f"Check there: alluxio process status. To restart it: {_start(facts, 'master')}.",
         )
 
 
 def _of_workers(facts: MasterFacts) -> Iterator[Problem]:
     if facts.in_safe_mode:
         return
-    restart = "restart it on its host: alluxio process start worker."
+    restart = f"restart it on its host: {_start(facts, 'worker')}."
     lost = [_address(worker) for worker in facts.in_state(WorkerState.LOST)]
     if lost:
         are, they = ("is", "it") if len(lost) == 1 else ("are", "they")
