@@ -40,7 +40,9 @@ async def hits(tmp_path: Path) -> AsyncIterator[SharedHits]:
 
 
 def pool_of_one(hits: SharedHits | None = None) -> ServingPool:
-    conf = Configuration(role="worker").with_overrides({"alluxio.worker.bind.host": "127.0.0.1"})
+    conf = Configuration(role="worker").with_overrides(
+        {"alluxio.worker.bind.host": "127.0.0.1", "alluxio.master.rpc.addresses": f"127.0.0.1:{free_port()}"}
+    )
     settings = Settings(conf, Port(free_port(), True, None), [], (700, 10, 10))
     return ServingPool(
         1,
