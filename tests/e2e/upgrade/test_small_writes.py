@@ -30,6 +30,7 @@ from tests.support.waiting import until, wait_until
 pytestmark = pytest.mark.e2e
 
 STEPS = {"finish": SmallWrite, "complete": Attempt}
+RISES = "alluxio.master.feature.level.rise.enabled"
 TYPES = ("CACHE_THROUGH", "MUST_CACHE")
 
 
@@ -39,11 +40,22 @@ def older(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureCluster]:
-    master = {"alluxio.master.worker.connect.wait.time": "1s"}
+def site(tmp_path_factory: pytest.TempPathFactory, older: Path) -> Iterator[SecureCluster]:
+    master = {
+        "alluxio.master.worker.connect.wait.time": "1s",
+        RISES: "false",
+        "alluxio.master.feature.level.rise.delay": "0s",
+    }
     with s3_server() as s3, secure.running(tmp_path_factory.mktemp("small"), master=master) as running:
-        wait_until(lambda: "The feature level is now" in running.cluster.master.log_text(), 60, "the feature level")
+        process = running.cluster.master
+        for source in (older, None):  # the level stays that of 0.4, as during an upgrade
+            process.kill()
+            process.source, process.properties[RISES] = source, "true" if source else "false"
+            process.start()
+            if source:
+                wait_until(lambda: "The feature level is now" in process.log_text(), 60, "the feature level")
         with running.file_system("root") as fs:
+            wait_until(fs.workers, 60)
             fs.mount("/bucket", f"s3://{s3.new_bucket()}/", properties=s3.options, shared=True)
             fs.create_directory("/folder", write_type="CACHE_THROUGH")
             for path in ("/bucket", "/folder"):
