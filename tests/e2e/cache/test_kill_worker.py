@@ -69,7 +69,9 @@ async def test_blocks_survive_their_worker(tmp_path: Path) -> None:
     rng = random.Random(seed)
     written = Written()
     with cluster.running(tmp_path / "cluster") as running:
-        async with await AsyncFileSystem.connect(properties=running.client) as fs:
+        # By default the interrupted writers would wait two minutes for the worker.
+        impatient = {**running.client, "alluxio.user.rpc.retry.max.duration": "4s"}
+        async with await AsyncFileSystem.connect(properties=impatient) as fs:
             for number in range(ROUNDS):
                 await _kill_while_writing(running, fs, written, rng, POINTS[number % len(POINTS)])
                 worker = running.worker
