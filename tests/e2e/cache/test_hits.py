@@ -178,7 +178,13 @@ def test_writes_and_requests_are_counted_as_the_bucket_counts_them(site: Site) -
         for number, (fs, length) in enumerate((fs, length) for fs in (site.admin, far) for length in (SMALL, LARGE)):
             fs.write_bytes(f"/through{number}", bytes(length), write_type="CACHE_THROUGH")
     counts = site.bucket.counts()
-    expected = {"GET": counts.reads, "HEAD": counts.heads, "LIST": counts.listings, "PUT": 0, "DELETE": 0}
+    expected = {
+        "GET": counts.reads,
+        "HEAD": counts.heads + counts.missed_heads,
+        "LIST": counts.listings,
+        "PUT": 0,
+        "DELETE": 0,
+    }
     expected |= dict.fromkeys(("toCache", "toStorage"), 2 * (SMALL + LARGE))
 
     def gained() -> dict[str, int]:

@@ -410,12 +410,13 @@ async def test_slow_readers_need_little_memory(served: Cluster, largest_worker: 
     request = {} if is_cached else {"open_ufs_block_options": stored}
     serving = serving_pids(worker)
     if is_cached:
+        idle_bytes = memory_bytes(worker.pid, serving) + 5_000_000
         for position in range(4):
             steer(worker, position)
             async with connected(worker) as channel:
                 for stream in await asyncio.gather(*(begin_writing(channel, next(_new_blocks), 32) for _ in range(4))):
                     stream.cancel()
-        await until(lambda: memory_bytes(worker.pid, serving) < 170_000_000, 60, "the end of what writers needed")
+        await until(lambda: memory_bytes(worker.pid, serving) < idle_bytes, 60, "the end of what writers needed")
     async with AsyncExitStack() as channels:
         streams = []
         for number in range(64):

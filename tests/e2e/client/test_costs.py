@@ -349,6 +349,7 @@ def test_a_bucket_is_read_one_block_ahead(fs: FileSystem, monkeypatch: pytest.Mo
     monkeypatch.setattr(WorkerSource, "open", lambda self: streams.append(self.what.length) or opened(self))
     with generated_bucket([Folder("large", 1, len(expected))]) as bucket:
         fs.mount("/bucket", bucket.address, read_only=True, properties=bucket.options)
+        fs.get_status(f"/bucket/{key}")  # or the open would look it up by a GET
         with fs.open_file(f"/bucket/{key}", read_type="NO_CACHE") as file:
             assert (file.read(10), streams, bucket.counts().reads) == (expected[:10], [10], 1)
         chunk = WorkerSource.read_into

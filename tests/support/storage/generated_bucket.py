@@ -72,6 +72,7 @@ class Counts(Struct):
 
     reads: int = 0
     heads: int = 0
+    missed_heads: int = 0  # for keys without an object, such as those of folders
     listings: int = 0
     sent_bytes: int = 0
     sending: int = 0
@@ -198,6 +199,8 @@ class _Service:
             self._never.wait(self._listing_s)
             self._reply(client, 200, self._listing(query))
         elif key not in self._sizes:
+            with self._lock:
+                self._counts.missed_heads += method == "HEAD"
             self._refuse(client, 404, "NoSuchKey", method)
         elif key in self._archived and method == "GET":
             self._refuse(client, 403, "InvalidObjectState", method)
