@@ -158,6 +158,25 @@ def test_no_lock_is_granted_over_old_bytes(site: Site, write_type: str) -> None:
     assert takeovers.under_locks(site, next(seeds(write_type))) == []
 
 
+@pytest.mark.parametrize("mode", ["r+", "a+"])
+def test_a_holder_reads_no_zeros_behind_a_shortened_file(site: Site, mode: str) -> None:
+    """The kernel does not ask for the length before a read that ends within the old one."""
+    place = Place(site)
+    place.write("python", "f", b"")
+    with FileIO(place.on("A") / "f", "r+") as writer, FileIO(place.on("B") / "f", mode) as reader:
+        for length, offset in [(5000, 0), (300_000, 0), (8192, 0), (0, 0), (5000, 500_000), (900_000, 800_000)]:
+            for data in (bytes(5 << 20), b"x" * length):
+                fcntl.flock(writer, fcntl.LOCK_EX)
+                writer.truncate(0)
+                os.pwrite(writer.fileno(), data, 0)
+                fcntl.flock(writer, fcntl.LOCK_UN)
+                fcntl.flock(reader, fcntl.LOCK_EX)
+                for start in (offset, 0):
+                    found, expected = os.pread(reader.fileno(), 4 << 20, start), data[start:][: 4 << 20]
+                    assert (len(found), found == expected) == (len(expected), True)
+                fcntl.flock(reader, fcntl.LOCK_UN)
+
+
 def test_a_holder_sees_all_lines_of_a_log_with_unstored_ones(site: Site) -> None:
     place = Place(site)
     with FileIO(place.on("C") / "f", "a") as log, FileIO(place.on("C") / "lock", "a") as lock:
