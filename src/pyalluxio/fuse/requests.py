@@ -382,10 +382,7 @@ class Requests:
 
     async def _read(self, request: Request) -> bytes | memoryview:
         """Return the chunk as it has arrived. Unlike other replies, this one is only sent, and never saved."""
-        handle_id, offset, size, kind = protocol.READ_IN.unpack_from(request.body)
-        node = self._files.handle(handle_id).node
-        if node.was_resized and not kind & protocol.READ_DIRECT and self.kernel_cache.refuses_read(node, offset, size):
-            raise Refused(errno.EAGAIN)
+        handle_id, offset, size = TRANSFER_IN.unpack_from(request.body)
         return await self._files.read(request, handle_id, offset, size)
 
     async def _write(self, request: Request) -> bytes:

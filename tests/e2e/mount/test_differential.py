@@ -15,6 +15,7 @@ import re
 import subprocess
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from io import FileIO
 from pathlib import Path
 
@@ -158,9 +159,9 @@ def test_no_lock_is_granted_over_old_bytes(site: Site, write_type: str) -> None:
     assert takeovers.under_locks(site, next(seeds(write_type))) == []
 
 
-@pytest.mark.parametrize("mode", ["r+", "a+"])
-def test_a_holder_reads_no_zeros_behind_a_shortened_file(site: Site, mode: str) -> None:
-    """The kernel does not ask for the length before a read that ends within the old one."""
+@pytest.mark.parametrize(("mode", "thread_count"), [("r+", 1), ("a+", 1), ("r+", 3)])
+def test_a_holder_reads_no_zeros_behind_a_shortened_file(site: Site, mode: str, thread_count: int) -> None:
+    """The kernel has to ask for the length also before a read that ends within the old one."""
     place = Place(site)
     place.write("python", "f", b"")
     with FileIO(place.on("A") / "f", "r+") as writer, FileIO(place.on("B") / "f", mode) as reader:
@@ -171,8 +172,10 @@ def test_a_holder_reads_no_zeros_behind_a_shortened_file(site: Site, mode: str) 
                 os.pwrite(writer.fileno(), data, 0)
                 fcntl.flock(writer, fcntl.LOCK_UN)
                 fcntl.flock(reader, fcntl.LOCK_EX)
-                for start in (offset, 0):
-                    found, expected = os.pread(reader.fileno(), 4 << 20, start), data[start:][: 4 << 20]
+                with ThreadPoolExecutor(thread_count) as pool:
+                    reads = [(at, pool.submit(os.pread, reader.fileno(), 4 << 20, at)) for at in (offset, 0, 4096)]
+                for start, read in reads:
+                    found, expected = read.result(), data[start:][: 4 << 20]
                     assert (len(found), found == expected) == (len(expected), True)
                 fcntl.flock(reader, fcntl.LOCK_UN)
 

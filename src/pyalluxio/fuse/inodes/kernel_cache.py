@@ -28,7 +28,6 @@ from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.refusals import Refused
 
 RETRY_S = 0.2
-REFUSED_READS_MAX = 256  # of a node: more than the kernel reads ahead
 # The last renewals of so many threads are kept, each for so long beyond the timeouts.
 RENEWALS_MAX, RENEWAL_LAG_S = 256, 30.0
 
@@ -82,17 +81,6 @@ class KernelCache:
             return 0.0
         node.cached_attributes = node.known_s, now_s + valid_s
         return valid_s
-
-    def refuses_read(self, node: Node, offset: int, size: int) -> bool:
-        """Return whether a READ for the page cache has to fail, since it begins behind the end of a shortened file.
-
-        The kernel takes the new length from the first short reply, and ignores those under way. An empty reply would
-        leave zeros between the end and its offset. It ignores a failed read-ahead, and asks again for a page it needs.
-        """
-        if offset <= node.attributes.size_bytes or any(offset in each for each in node.refused_reads):
-            return False
-        node.refused_reads = (*node.refused_reads[-REFUSED_READS_MAX:], range(offset, offset + size))
-        return True
 
     def note_change(self, age_s: float) -> None:
         """Note that another host may have changed any file, until so long ago."""

@@ -49,11 +49,9 @@ class Node:
     is_pinned   this host has a copy of exactly this version, so the node cannot follow appends
     shown_bytes the size that the kernel is given while it may have the old last page; see `Tree.settle_pages`
     was_resized the kernel may have another length for it; see `kernel_cache`
-    refused_reads  see `KernelCache.refuses_read`
     has_moved   to another file or another owner, so the kernel may check its descriptors against the former owner
     readers     how many of its `handles` only read
     cached_name, cached_attributes  when the kernel's copy was learned, and when it expires; see `kernel_cache`
-    refused_reads  see `KernelCache.refuses_read`
     locked      the directory's open files for which a lock was asked, also those to which no lookup leads
     """
 
@@ -61,7 +59,6 @@ class Node:
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
         *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
         *("former", "is_pinned", "leased", "locked", "read_bytes", "readers", "shown_bytes", "was_resized"),
-        "refused_reads",
         *("cached_attributes", "cached_name", "has_moved"),
     )
 
@@ -84,7 +81,6 @@ class Node:
         self.is_deleted = self.was_listed = self.was_read = self.is_pinned = self.was_resized = False
         self.has_moved = False
         self.shown_bytes: int | None = None
-        self.refused_reads: tuple[range, ...] = ()
         self.cached_name: tuple[float, float] | None = None
         self.cached_attributes: tuple[float, float] | None = None
         self.former: FormerNumber | None = None

@@ -377,7 +377,7 @@ class Tree:
                 if self._dropping[node] is asyncio.current_task():
                     del self._dropping[node]
 
-        node.was_resized, node.refused_reads = True, ()
+        node.was_resized = True
         self._dropping[node] = quiet_task(run(self._dropping.get(node)))
 
     async def _show_growth(self, node: Node) -> None:

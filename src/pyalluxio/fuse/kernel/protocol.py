@@ -74,6 +74,9 @@ class Feature(IntFlag):
     BIG_WRITES = 1 << 5
     DONT_MASK = 1 << 6  # the umask arrives beside the mode, since it does not apply below a default ACL
     FLOCK_LOCKS = 1 << 10
+    # A read first asks for attributes that have lapsed. Otherwise one that ends within the old length of a shortened
+    # file asks nothing, and gets zeros behind the new end.
+    AUTO_INVAL_DATA = 1 << 12
     READDIRPLUS = 1 << 13
     PARALLEL_DIROPS = 1 << 18
     MAX_PAGES = 1 << 22
@@ -86,7 +89,6 @@ MORE_FEATURES, PASSTHROUGH_FEATURE = 1 << 30, 1 << 5
 # Fields of SETATTR that are set.
 SET_MODE, SET_UID, SET_GID, SET_SIZE, SET_MTIME, SET_MTIME_NOW = 1, 2, 4, 8, 32, 256
 # The flag of a WRITE whose bytes a program has put into the page cache through a memory map.
-READ_DIRECT = 2  # FUSE_READ_LOCKOWNER, which only reads past the page cache have
 WRITE_MAPPED = 1
 # Flags in the reply to an open.
 DIRECT_IO, KEEP_CACHE, NO_FLUSH, PASSTHROUGH = 1, 2, 32, 128
@@ -110,7 +112,6 @@ MKDIR_IN = Struct("=II")  # mode, umask
 MKNOD_IN = Struct("=I4xI4x")  # mode, umask
 RENAME2_IN = Struct("=QI4x")  # new parent, flags
 TRANSFER_IN = Struct("=QQI20x")  # of READ and READDIRPLUS: handle, offset, size
-READ_IN = Struct("=QQII16x")  # the same, and the flags of the read
 WRITE_IN = Struct("=QQII8xI4x")  # handle, offset, size, flags of the write, flags of the descriptor
 FALLOCATE_IN = Struct("=QQQI4x")  # handle, offset, length, mode
 LOCK_IN = Struct("=QQQQIII4x")  # handle, owner, first byte, last byte, kind of lock, process, flags
