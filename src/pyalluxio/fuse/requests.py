@@ -65,7 +65,7 @@ class Requests:
         self._tree = tree
         self._local_users = local_users
         self._nodes = tree.nodes
-        self._files = Files(tree)
+        self._files = Files(tree, self._has_locked_since)
         self.cached_reads = self._files.cached_reads
         self.kernel_cache = KernelCache(tree)
         self.locks = Locks(tree, self._files, self.kernel_cache)
@@ -359,6 +359,9 @@ class Requests:
                 await self._end_handle(handle_id)
                 raise
         return handle_id
+
+    def _has_locked_since(self, pid: int, known_s: float) -> bool:
+        return self.locks.has_locked_since(pid, known_s)
 
     async def _open_through(self, node: Node, flags: int, pid: int) -> bytes:
         handle_id = await self._open_handle(node, flags, pid)

@@ -5,6 +5,7 @@ SEED=n replays a program. PYALLUXIO_DIFFERENTIAL_MINUTES=n runs fresh seeds, hal
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import errno
 import fcntl
@@ -101,7 +102,7 @@ FAULTS_OF_0_4 = {
     "lock beside a reader": (["counter"] * 2, "get set watch", "^lock: 'ESTALE'"),
     "two creators": (["unlocked"], "overlap unlink", "^overlap: 'ESTALE'"),
     "mode of another file": (["race"], "chmod", "^racing chmod: '0o66"),
-    "skipped copy": (["unlocked"], "write copy", "^copy: 'replaced while"),
+    "skipped copy": (["unlocked"], "write copy", "^copy: .*replaced while"),
 }
 
 
@@ -114,6 +115,15 @@ def write_type(request: pytest.FixtureRequest) -> str:
 def site(write_type: str, s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     with sites.running(tmp_path_factory.mktemp("differential"), s3, write_type) as made:
         yield made
+
+
+@pytest.fixture(scope="module")
+def patient_mount(site: Site, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Like C, and any time may pass between a `stat` and its open."""
+    patch, folder = tmp_path_factory.mktemp("patient"), site.host.new_folder()
+    (patch / "sitecustomize.py").write_text("from pyalluxio.fuse.inodes import nodes\nnodes.OPENED_WITHIN_S = 600")
+    site.host.run(f"PYTHONPATH={patch} alluxio fuse mount -o attr_timeout=600,entry_timeout=600 /data {folder}")
+    return site.host.seen_here(folder)
 
 
 def seeds(write_type: str) -> Iterator[int]:
@@ -318,6 +328,34 @@ def test_cp_copies_a_file_that_was_replaced_earlier(site: Site, tmp_path: Path) 
     subprocess.run(["cp", *paths, tmp_path], check=True, timeout=120)
     assert [(tmp_path / path.name).read_bytes() for path in paths] == [b"newer"] * 2
     assert numbers.isdisjoint(path.stat().st_ino for path in paths)
+
+
+@pytest.mark.parametrize("holder", ["another program", "this program", "the parent"])
+def test_only_the_holder_of_a_lock_opens_another_number_than_its_stat_showed(
+    site: Site, patient_mount: Path, holder: str
+) -> None:
+    """`cp` skipped a replaced file if any program got a lock between its `stat` and its open."""
+    place = Place(site)
+    path, lock = patient_mount / place.name / "f", patient_mount / place.name / "lock"
+    place.write("python", "f", b"old")
+    number = path.stat().st_ino
+    with FileIO(place.on("A") / "lock", "a") as earlier:
+        fcntl.flock(earlier, fcntl.LOCK_EX)
+        place.write("python", "f", b"new")
+    assert path.stat().st_ino == number
+    with contextlib.ExitStack() as stack:
+        if holder == "another program":
+            words = ["flock", "-w", "120", str(lock), "-c", "echo held; cat"]
+            other = stack.enter_context(subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+            assert other.stdout is not None
+            assert other.stdout.readline() == b"held\n"
+        else:
+            fcntl.flock(stack.enter_context(FileIO(lock)), fcntl.LOCK_EX)
+        if holder == "the parent":
+            opened = int(subprocess.check_output(["sh", "-c", "exec stat -c %i - < $0", path], timeout=120))
+        else:
+            opened = os.fstat(stack.enter_context(FileIO(path)).fileno()).st_ino
+        assert (opened == number, path.read_bytes()) == (holder == "another program", b"new")
 
 
 def test_a_lock_shows_no_other_file_to_a_reader_beside_it(site: Site) -> None:

@@ -20,6 +20,7 @@ from pyalluxio.client import FileSystem
 from pyalluxio.errors import AlluxioError, FileIncomplete
 from pyalluxio.fuse.inodes import links
 from pyalluxio.fuse.kernel.refusals import errno_of
+from tests.support.differential import copier
 from tests.support.differential.programs import MOUNTS
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import mounted, proxy
@@ -66,6 +67,7 @@ class Site:
     storage: S3Server
     bucket: str
     local: Path
+    copy: copier.Copier
     seen: Counter[object] = field(default_factory=Counter)
 
 
@@ -84,7 +86,8 @@ def running(folder: Path, storage: S3Server, write_type: str, source: Path | Non
         if source is not None:
             host.environment["PYTHONPATH"] = str(source)
         mounts = {name: host.mount(options, "/data").here for name, options in zip(MOUNTS, _OPTIONS, strict=True)}
-        yield Site(host, mounts, fs, endpoint.s3(), storage, bucket, folder / "local")
+        copy = stack.enter_context(copier.running(folder / "copy", WAIT_S))
+        yield Site(host, mounts, fs, endpoint.s3(), storage, bucket, folder / "local", copy)
 
 
 def outcome(call: Callable[..., object], *arguments: object) -> object:

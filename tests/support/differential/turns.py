@@ -114,10 +114,6 @@ def _by_path(folder: Path, step: Step) -> object:
         case "walk":
             entries = _walk(folder)
             return [(name, _facts(status)) for name, status in entries], len({each.st_ino for _, each in entries})
-        case "copy":  # as `cp` does
-            before = path.stat()
-            with path.open("rb") as file:
-                return file.read() if os.path.samestat(before, os.fstat(file.fileno())) else "replaced while copied"
     _change(folder, step)
     return None
 
@@ -210,6 +206,8 @@ class Turns:
             self._run_by_descriptor(step)
         elif step.call == "link":
             self._link(step)
+        elif step.call == "copy":
+            self._copy(step)
         else:
             self._run_by_path(step)
         for each, path, data in before:
@@ -274,6 +272,11 @@ class Turns:
         path = self._place.local / name
         is_direct = not path.is_symlink() and not path.parent.is_symlink() and path.parent.is_dir()
         return is_direct and (path.is_file() or not (exists or path.exists()))
+
+    def _copy(self, step: Step) -> None:
+        place = self._place
+        actual, expected = (place.site.copy(folder, step.name) for folder in (place.on(step.client), place.local))
+        place.compare("copy", actual, expected, step)
 
     def _link(self, step: Step) -> None:
         place, folder = self._place, self._place.on(step.client)

@@ -5,15 +5,16 @@ their open, and would skip a file that was replaced long before they began. The 
 number: the old file may live on under another name, and programs notice the rotation of a log by that change.
 
 So only a thread that opens the new file right away, and has not seen its number, gets the former one, until it closes
-the file. Reads no clock.
+the file. The holder of a newer lock does not, since its `stat` is current; locks of other programs make no difference.
+Reads no clock.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-# The longest time that is expected between a program's `stat` and its open.
-OPENED_WITHIN_S = 1.0
+# The longest time that is expected between a program's `stat` and the end of its open, on a busy host.
+OPENED_WITHIN_S = 5.0
 
 
 @dataclass(slots=True)

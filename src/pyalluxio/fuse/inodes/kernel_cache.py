@@ -124,7 +124,7 @@ class KernelCache:
         expired_s, named = monotonic() - KERNEL_LAG_S, {}
         for node in nodes:
             if (cached := node.cached_attributes) and cached[0] <= changed_s and cached[1] > expired_s:
-                node.cached_attributes = None
+                node.cached_attributes, node.expired_s = None, monotonic()
                 self.expire(node.id)
             if (cached := node.cached_name) and cached[0] <= changed_s and cached[1] > expired_s:
                 named[node] = cached

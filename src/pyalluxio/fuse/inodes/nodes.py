@@ -52,6 +52,7 @@ class Node:
     has_moved   to another file or another owner, so the kernel may check its descriptors against the former owner
     readers     how many of its `handles` only read
     cached_name, cached_attributes  when the kernel's copy was learned, and when it expires; see `kernel_cache`
+    expired_s   when a lock last made the kernel drop its attributes
     locked      the directory's open files for which a lock was asked, also those to which no lookup leads
     """
 
@@ -59,7 +60,7 @@ class Node:
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
         *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
         *("former", "is_pinned", "leased", "locked", "read_bytes", "readers", "shown_bytes", "was_resized"),
-        *("cached_attributes", "cached_name", "has_moved"),
+        *("cached_attributes", "cached_name", "expired_s", "has_moved"),
     )
 
     def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
@@ -69,7 +70,7 @@ class Node:
         self.attributes = attributes
         self.known_s = known_s
         self.changed_s = 0.0
-        self.opened_s = -math.inf
+        self.opened_s = self.expired_s = -math.inf
         self.parent: Node | None = None
         self.last_parent: Node | None = None
         self.name = ""
@@ -238,7 +239,7 @@ class Nodes:
         if former.attributes.lineage == node.attributes.lineage and (not former.readers or former in parent.locked):
             node.inode = former.inode
         elif node.attributes.kind == stat.S_IFREG:
-            shown_until_s = max((former.known_s, *(former.cached_attributes or ())))
+            shown_until_s = max((former.known_s, former.expired_s, *(former.cached_attributes or ())))
             until_s = min(shown_until_s, node.known_s) + OPENED_WITHIN_S
             node.former = FormerNumber(former.id, former.inode, former.known_s, until_s)
 

@@ -82,8 +82,10 @@ class Handle(NamedTuple):
 class Files:
     """The open files of one mount."""
 
-    def __init__(self, tree: Tree) -> None:
+    def __init__(self, tree: Tree, has_locked_since: Callable[[int, float], bool]) -> None:
+        """has_locked_since  as that of `Locks`"""
         self._tree = tree
+        self._has_locked_since = has_locked_since
         self._budget = Budget(Staging(tree.options))
         self._handles: dict[int, Handle] = {}
         self._handle_ids = count(1)
@@ -133,7 +135,7 @@ class Files:
                 await self.begin(handle_id, flags)
             elif (former := node.former) is not None and former.is_in_use(monotonic()):
                 has_old = any((one.node.id, one.opener_pid) == (former.node_id, pid) for one in self._handles.values())
-                if not has_old and former.known_s > tree.outdated_s:
+                if not has_old and not self._has_locked_since(pid, former.known_s):
                     former.note_open(handle_id, pid, monotonic())
             return handle_id
 

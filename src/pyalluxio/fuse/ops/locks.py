@@ -20,8 +20,10 @@ import contextlib
 import errno
 import fcntl
 import logging
+import math
 from collections.abc import Iterable, Iterator
 from functools import partial, reduce
+from time import monotonic
 from typing import NamedTuple
 
 from msgspec import Struct
@@ -94,6 +96,7 @@ class _Link:
         self.turn = asyncio.Lock()
         self.request_count = 0
         self.certain: Ranges | None = None  # while the rest of the claim may still be given back
+        self.outdated_s = -math.inf  # that of the tree at the last grant
 
 
 class Locks:
@@ -211,11 +214,19 @@ class Locks:
     def _guard_of(self, pid: int) -> int:
         session = self._tree.fs.context.session.locks
         claims = [one for one, link in self.links.items() if link.session is session and exclusive(one.ranges)]
-        if not claims:
-            return 0
-        is_own = callers.descends_from(pid)
-        keys = [_key(each, each.path) for each in claims if is_own(each.pid) or is_own(self.links[each].opener_pid)]
+        keys = [_key(each, each.path) for each in self._held_by(pid, claims)]
         return max(((session.is_lost(key), session.granted(key).epoch) for key in keys), default=(False, 0))[1]
+
+    def has_locked_since(self, pid: int, known_s: float) -> bool:
+        """Return whether a thread holds a lock whose grant has outdated what was known at that time (rule 2)."""
+        return bool(self._held_by(pid, [one for one, link in self.links.items() if known_s <= link.outdated_s]))
+
+    def _held_by(self, pid: int, claims: list[Claim]) -> list[Claim]:
+        """Return those claims that belong to a thread's process or to one of its ancestors."""
+        if not claims:
+            return []
+        is_own = callers.descends_from(pid)
+        return [each for each in claims if is_own(each.pid) or is_own(self.links[each].opener_pid)]
 
     # --- outliving the process --------------------------------------------------------------------------------------
 
@@ -236,6 +247,7 @@ class Locks:
             self._files.lockers.add(saved.handle_id)
             node.note_lock()
             if saved.path:
+                self.links[claim].outdated_s = monotonic()
                 self.links[claim].session.inherit(_key(claim, saved.path), Granted(saved.epoch, saved.ranges))
 
     # --- claims -----------------------------------------------------------------------------------------------------
@@ -343,6 +355,7 @@ class Locks:
             self._record(claim, ranges, path)
             if path and not covers(before, ranges):
                 self._kernel_cache.note_change(quiet_s)
+                self.links[claim].outdated_s = self._tree.outdated_s
                 await self._files.catch_up(call.handle_id)
             kept = ranges
         finally:
