@@ -4,6 +4,7 @@ Examples:
   python -m bench jobs
   python -m bench caches --load epochs --way mount --way rclone
   python -m bench pass-costs --load writes --set workers=3
+  python -m bench rates --charts docs/pictures
   python -m bench all --scale 0.01 --rounds 1
 """
 
@@ -19,6 +20,7 @@ import subprocess
 import sys
 import textwrap
 from dataclasses import replace
+from pathlib import Path
 
 from bench import loads
 from bench.runner import Benchmark, run
@@ -37,6 +39,12 @@ def describe(benchmark: Benchmark) -> None:
             print(" " * 21, textwrap.shorten(f"{kind}: {'; '.join(names)}", 98))
 
 
+def existing_folder(name: str) -> Path:
+    if not Path(name).is_dir():
+        raise argparse.ArgumentTypeError(f"{name} is not a folder. Create it first.")
+    return Path(name)
+
+
 def main(words: list[str]) -> int:
     parser = argparse.ArgumentParser("python -m bench", None, __doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("name", nargs="?", help="of a benchmark, or `all`")
@@ -45,6 +53,7 @@ def main(words: list[str]) -> int:
     parser.add_argument("--set", action="append", default=[], metavar="NAME=NUMBER", help="a setting; may be repeated")
     parser.add_argument("--scale", type=float, default=1, help="of data and durations; the manual's figures have 1")
     parser.add_argument("--rounds", type=int, help="instead of the benchmark's own number")
+    parser.add_argument("--charts", type=existing_folder, metavar="FOLDER", help="draw the charts of `rates` there")
     options, known = parser.parse_args(words), benchmarks()
 
     for flag, value in (("--scale", options.scale), ("--rounds", options.rounds)):
@@ -76,7 +85,8 @@ def main(words: list[str]) -> int:
         if not value.isdecimal():
             parser.error(f"--set {name} needs a whole number, not {value!r}.")
         benchmark = replace(benchmark, settings=benchmark.settings._replace(**{name: int(value)}))
-    run(replace(benchmark, ways=ways, loads=chosen, rounds=options.rounds or benchmark.rounds), options.scale)
+    benchmark = replace(benchmark, ways=ways, loads=chosen, rounds=options.rounds or benchmark.rounds)
+    run(benchmark, options.scale, options.charts)
     return 0
 
 

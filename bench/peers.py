@@ -56,6 +56,18 @@ def _start_rclone(site: Site, flags: str) -> Client:
     return _mounted(site, [*words, *flags.split(), f":s3:{BUCKET}"])._replace(cache=cache)
 
 
+def mountpoint(site: Site) -> Client:
+    """Return Mountpoint for Amazon S3 on the bucket, with a cache on the local disk."""
+    cache = site.new_folder()
+    words = ["env", "-i", f"PATH={os.environ['PATH']}", "AWS_EC2_METADATA_DISABLED=true"]
+    words += [f"AWS_ACCESS_KEY_ID={KEY_ID}", f"AWS_SECRET_ACCESS_KEY={SECRET}"]
+    words += [program("mount-s3", "install Mountpoint for Amazon S3"), "--foreground", f"--cache={cache}"]
+    words += [f"--endpoint-url={site.bucket.endpoint}", f"--region={REGION}", "--force-path-style"]
+    words += ["--maximum-throughput-gbps=10"]  # otherwise it asks EC2 for the type of the instance
+    words += ["--upload-checksums=off"]  # the bucket does not decode trailers
+    return _mounted(site, [*words, BUCKET])._replace(cache=cache)
+
+
 def _mounted(site: Site, words: Sequence[str]) -> Client:
     """Run a command that takes its mount point as a further argument."""
     host = site.host({})

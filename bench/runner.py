@@ -11,8 +11,10 @@ import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import nullcontext, redirect_stdout
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, NamedTuple
 
+from bench.charts import Chart
 from bench.site import Missing, Site
 
 LOG_CHARACTERS_MAX = 20_000
@@ -77,6 +79,7 @@ class Benchmark:
     is_fresh  each call gets a new site, with empty caches; otherwise all calls share one
     is_long   it takes an hour or more, so `all` runs it only at a smaller scale
     derive    yields further cells at the end, such as ratios between ways
+    charts    the tables whose medians `--charts` draws
     """
 
     measure: Callable[..., Iterable[Cell]]
@@ -88,6 +91,7 @@ class Benchmark:
     is_fresh: bool = False
     is_long: bool = False
     derive: Callable[[Tables], Iterable[Cell]] = lambda tables: ()
+    charts: Collection[Chart] = ()
 
     @property
     def name(self) -> str:
@@ -103,7 +107,7 @@ def benchmark(ways: Mapping[str, Way], **fields: Any) -> Callable[[Callable[...,
     return lambda measure: Benchmark(measure, ways, **fields)
 
 
-def run(benchmark: Benchmark, scale: float) -> None:
+def run(benchmark: Benchmark, scale: float, charts_folder: Path | None = None) -> None:
     """Print a benchmark's tables. After a failure, print what was measured until then, and the servers' logs."""
     machine = f"{platform.machine()}, {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}"
     if benchmark.settings:
@@ -122,6 +126,18 @@ def run(benchmark: Benchmark, scale: float) -> None:
     finally:
         notes = [f"Not measured: {name}. {reason}\n" for name, reason in missing.items()]
         print(*tables.markdown(), *notes, sep="\n", flush=True)
+    if charts_folder:
+        _draw(benchmark.charts, tables, charts_folder)
+
+
+def _draw(charts: Iterable[Chart], tables: Tables, folder: Path) -> None:
+    for chart in charts:
+        medians = {
+            row: {column: statistics.median(values) for column, values in columns.items()}
+            for row, columns in tables.values(chart.table).items()
+        }
+        if medians:
+            (folder / f"{chart.name}.svg").write_text(chart.svg(medians))
 
 
 def _measure(benchmark: Benchmark, scale: float, tables: Tables, missing: dict[str, str]) -> None:

@@ -17,6 +17,7 @@ from pyalluxio.cli.bench.loads import MB
 from bench import peers
 from bench.interfaces import INTERFACES, LOCAL_CLIENT, Client, drop_pages, fsspec, mount, python
 from bench.loads.misses import drain
+from bench.loads.writes import shipped_mount
 from bench.meters import Cost, cost_of
 from bench.runner import Cell, Way, benchmark
 from bench.site import TIMEOUT_S, Layout, Site
@@ -77,8 +78,8 @@ class DataLoader:
 
 
 EPOCH_WAYS = {
-    "training": Way(f"mount with `{TRAINING}`", partial(mount, options=TRAINING)),
-    "mount": Way("mount with default options", mount),
+    "training": Way(f"mount with `{TRAINING}`", partial(shipped_mount, options=TRAINING)),
+    "mount": Way("mount with default options", shipped_mount),
     "rclone": Way("rclone", partial(peers.rclone, flags="--read-only --dir-cache-time=10m --attr-timeout=10m")),
     "python": INTERFACES["python"],
 }

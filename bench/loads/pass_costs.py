@@ -10,9 +10,10 @@ import io
 import os
 import random
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 from statistics import median
 from typing import Any, NamedTuple
 
@@ -65,7 +66,7 @@ class Access(NamedTuple):
     stream: Callable[[str], Iterable[Any]]
     write: Callable[[str, bytes], object]
     pids: Pids
-    make_folder: Callable[[str], object] = lambda name: None
+    folder: Path | None = None  # of a mount
 
 
 # --- ways -------------------------------------------------------------------------------------------------------------
@@ -160,14 +161,18 @@ def endpoint(site: Site) -> Access:
     return by_obstore(url, {**pids, "gateway": [server.process.pid, *children_of(server.process.pid)]}, **options)
 
 
-def mount(site: Site) -> Access:
-    pids, client = start_cluster(site), interfaces.mount(site, WRITING_THROUGH)
+def by_mount(site: Site, client: interfaces.Client, pids: Pids) -> Access:
     top = os.open(client.top, os.O_PATH)  # the path into the mount's namespace is much longer than a user's
     site.callback(os.close, top)
     opened = partial(open, buffering=0, opener=partial(os.open, mode=0o666, dir_fd=top))
     (pid,) = client.pids["mount"]
     files = by_files(opened, {**pids, "gateway": [pid, *children_of(pid)]})
-    return files._replace(make_folder=lambda name: (client.folder / name).mkdir(parents=True, exist_ok=True))
+    return files._replace(folder=client.folder)
+
+
+def mount(site: Site) -> Access:
+    pids = start_cluster(site)
+    return by_mount(site, interfaces.mount(site, WRITING_THROUGH), pids)
 
 
 WAYS = {
@@ -206,6 +211,24 @@ def passes_of(site: Site, load: str, settings: Settings) -> Iterator[Pass]:
         if settings.large_mb:
             size_bytes = large_mb * MB if turn else min(large_mb * MB, WARM_UP_BYTES)
             yield Pass(f"MB of {large_mb:,} MB", {f"{top}/{turn}.bin": turn}, size_bytes, large_mb if turn else 0)
+
+
+def prepare(site: Site, settings: Settings, reads: Sequence[Pass] = (), writes: Sequence[Pass] = ()) -> None:
+    """Give the cluster room for all passes, and the bucket the files that they read."""
+    site.masters, site.workers = settings.masters, settings.workers
+    site.is_read_only, site.keeps_uploads = False, False
+    total_bytes = sum(len(each.seeds) * each.size_bytes for each in (*reads, *writes))
+    site.cache_bytes = settings.workers * max(site.cache_bytes, 2 * total_bytes)
+    if settings.secure:
+        site.use_tls(is_secure=True)
+    for each in reads:
+        site.bucket.fill(each.seeds, each.size_bytes)
+
+
+def make_folders(site: Site, access: Access, settings: Settings) -> None:
+    if access.folder:
+        for number in range(min(FOLDERS, site.scaled(settings.files))):
+            (access.folder / f"out/{number}").mkdir(parents=True)
 
 
 def read(access: Access, key: str, expected: bytes) -> None:
@@ -288,19 +311,10 @@ def pass_costs(site: Site, way: Way, load: str, settings: Settings) -> Iterator[
     Wall time ends when the bucket or the reader has the bytes. CPU time includes what the servers do afterwards.
     """
     passes = list(passes_of(site, load, settings))
-    site.masters, site.workers = settings.masters, settings.workers
-    site.is_read_only, site.keeps_uploads = False, False
-    total_bytes = sum(len(each.seeds) * each.size_bytes for each in passes)
-    site.cache_bytes = settings.workers * max(site.cache_bytes, 2 * total_bytes)
-    if settings.secure:
-        site.use_tls(is_secure=True)
-    if load == "reads":
-        for each in passes:
-            site.bucket.fill(each.seeds, each.size_bytes)
+    prepare(site, settings, **{load: passes})
     access = way.start(site)
     if load == "writes":
-        for number in range(min(FOLDERS, site.scaled(settings.files))):
-            access.make_folder(f"out/{number}")
+        make_folders(site, access, settings)
     with ThreadPoolExecutor(settings.threads) as threads:
         for each in passes:
             times_s = one_pass(site, access, threads, load, each)

@@ -23,6 +23,7 @@ from pyalluxio.wire.blocks.checksums import crc32c
 from bench import peers
 from bench.interfaces import NO_SHORT_CIRCUIT, drop_pages, mount, python
 from bench.loads.misses import drain, one_connection
+from bench.loads.writes import shipped_mount
 from bench.meters import Cost, cost_of, seconds
 from bench.runner import Cell, Way, benchmark
 from bench.site import ROOT, Layout, Site, output_of, program
@@ -37,7 +38,7 @@ ORDERS = {
     "rank": "as one of four tensor-parallel ranks does",
 }
 TORCH = Path(os.environ.get("PYALLUXIO_TORCH") or ROOT / ".peer/torch")
-FOLDERS = {"disk": peers.DISK, "mount": Way("mount", mount), "rclone": Way("rclone", peers.rclone)}
+FOLDERS = {"disk": peers.DISK, "mount": Way("mount", shipped_mount), "rclone": Way("rclone", peers.rclone)}
 
 Shapes = dict[str, tuple[int, ...]]
 
@@ -118,7 +119,7 @@ def model(site: Site, way: Way, load: str, layout: Layout) -> Iterator[Cell]:
         return cost._replace(result=None)
 
     take(site.data, load)  # memory that was long unused is slower
-    if way.start is mount:
+    if way.start is shipped_mount:
         yield cell("mount, from the bucket", take(client.folder, load).wall_s)
         python(site).read(MODEL)  # caches what the load has skipped
     elif way is not peers.DISK:  # a peer fills its cache in the order of the file

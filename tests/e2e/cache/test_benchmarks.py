@@ -7,6 +7,7 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 
@@ -56,6 +57,21 @@ def test_the_cost_of_a_pass_is_split_by_process(tmp_path: Path, load: str) -> No
     assert total == pytest.approx(client + main + serving + leader, abs=3)
     assert figures["plain program: file of 100 kB"][-1] == 1, "requests for a file"
     assert figures["plain program"] == [1, 1]
+
+
+@pytest.mark.full
+def test_charts_show_the_printed_rates(tmp_path: Path) -> None:
+    """The manual's pictures would show other figures than were measured, or bars that do not match them."""
+    sizes = "--set files=4 --set large_mb=17 --set passes=1 --rounds 1"
+    printed = bench(tmp_path, f"rates --way python --way mountpoint --way obstore {sizes} --charts {tmp_path}")
+    assert "Not measured: mountpoint. It needs mount-s3" in printed
+    for name in ("hit", "miss", "write"):
+        picture = ElementTree.parse(tmp_path / f"{name}.svg")
+        ours, direct = rows(printed.partition(f"| {picture.findtext('{*}title')} |")[2].partition("\n\n")[0]).values()
+        labels = [each.text for each in picture.findall("{*}text") if each.text[0].isdigit()]
+        assert labels == [f"{rate:,.0f}" for rate in ours + direct]
+        _, _, our_bar, _, direct_bar = (int(each.get("width")) for each in picture.findall("{*}rect"))
+        assert (our_bar - direct_bar) * (ours[1] - direct[1]) >= 0
 
 
 @pytest.mark.full
