@@ -47,7 +47,7 @@ soak-backup: ## 10,000 files of all kinds from an official master to ours and ba
 
 bench: ## the manual's tables, but for two runs of hours; peers that are not installed are left out (docs/internals/benchmarks.md)
 	sh tests/peer/fetch.sh .peer/jars
-	$(PYTHON) -m bench all
+	$(PYTHON) -m bench all --charts docs/pictures
 
 dist: ## dist/pyalluxio-VERSION-linux-ARCH.tar.gz, which runs on hosts without a network
 	tools/make-archive.sh
