@@ -1,9 +1,11 @@
-"""The units in deploy/systemd and a line of /etc/fstab, on a machine that systemd boots."""
+"""The units in deploy/systemd, that of `up --systemd`, and a line of /etc/fstab, on a machine that systemd boots."""
 
 from __future__ import annotations
 
 import subprocess
 from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
 
 import pytest
 
@@ -30,18 +32,22 @@ FSTAB = "alluxio:///data  /mnt/data  fuse.alluxio  _netdev,nofail,allow_other,co
 GET = """python3 -c "import urllib.request as r; print(r.urlopen('http://127.0.0.1:39999/data/{}').read().decode())" """
 
 
+def boot_with_archive(machine: Machine) -> None:
+    home = machine.root / "opt/alluxio"
+    home.mkdir()
+    subprocess.run(["tar", "-xf", archive.make(), "--strip-components=1", "-C", home], check=True, timeout=300)
+    (machine.root / "etc/hosts").write_text("127.0.0.1 localhost test\n")
+    (machine.root / "etc/hostname").write_text("test\n")
+    machine.boot()
+
+
 @pytest.fixture(scope="module", params=["system user", "regular user without pam_systemd"])
 def host(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Machine]:
     """Installed as the units and the manual say; and on a minimal system, where lingering deleted the blocks."""
     packages, kind = (["libpam-systemd"], "--system") if request.param == "system user" else ([], "")
     with booted.machine(tmp_path_factory.mktemp("systemd"), *packages) as machine:
-        home = machine.root / "opt/alluxio"
-        home.mkdir()
-        subprocess.run(["tar", "-xf", archive.make(), "--strip-components=1", "-C", home], check=True, timeout=300)
-        (home / "conf/alluxio-site.properties").write_text(SITE)
-        (machine.root / "etc/hosts").write_text("127.0.0.1 localhost test\n")
-        (machine.root / "etc/hostname").write_text("test\n")
-        machine.boot()
+        boot_with_archive(machine)
+        (machine.root / "opt/alluxio/conf/alluxio-site.properties").write_text(SITE)
         machine.run(f"""
             useradd {kind} --create-home alluxio && chown -R alluxio: /opt/alluxio && cd /opt/alluxio
             runuser -u alluxio -- bin/alluxio init format
@@ -96,3 +102,28 @@ def test_everything_is_back_after_a_reboot(host: Machine) -> None:
     host.shut_down()
     host.boot()
     assert host.run(f"journalctl -q --since {since} -g 'timed out|Failed with|Failed unmounting /mnt' || true") == ""
+
+
+def test_the_cache_of_an_ordinary_user_starts_and_stops_with_the_host(tmp_path: Path) -> None:
+    """Its processes belong to a login until the first reboot, and then to the unit. Both must keep unstored files."""
+    with booted.machine(tmp_path, "libpam-systemd", "polkitd", "procps") as host:
+        boot_with_archive(host)
+        host.run("useradd --create-home ann && ln -s /opt/alluxio/bin/alluxio /usr/local/bin/")
+        as_ann = partial(host.log_in, "ann")
+        stored = host.root / "home/ann/data/_temporary"  # files in a folder of this name wait for its rename
+        as_ann("mkdir data; alluxio version")
+        as_ann("alluxio up data --mount lake --cache-size 1GB --write-type ASYNC_THROUGH --systemd")
+        as_ann("systemctl --user is-active alluxio; mkdir lake/_temporary")
+        for name in ("first", "second"):
+            as_ann(f"echo {name} | tee lake/_temporary/{name}")
+            assert not (stored / name).exists()
+            host.shut_down()
+            assert name == "first" or (stored / name).exists()
+            host.boot()
+            until_it_prints(host, f"runuser -u ann cat /home/ann/lake/_temporary/{name}", name)  # without a login
+            as_ann("systemctl --user start alluxio")  # waits for the end of the start
+        as_ann("echo third | tee lake/_temporary/third; systemctl --user stop alluxio")
+        assert sorted(file.read_text() for file in stored.iterdir()) == ["first\n", "second\n", "third\n"]
+        assert as_ann("ls lake; systemctl --user show --value -p Result alluxio") == "success\n"
+        until_it_prints(host, "pgrep -u ann -af pyalluxio", "")
+        assert as_ann("systemctl --user start alluxio; cat lake/_temporary/third") == "third\n"

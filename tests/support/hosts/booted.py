@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -28,6 +29,7 @@ mount -t sysfs -o ro sys sys
 mount -t cgroup2 cgroup sys/fs/cgroup
 mount -t tmpfs -o mode=755 dev dev
 cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty /dev/fuse dev
+chmod 666 dev/fuse  # as udev would
 mkdir -p old
 pivot_root . old
 umount -l /old
@@ -82,6 +84,11 @@ class Machine:
         done = self._enter(script)
         assert done.returncode == 0, f"{script}: {done.stdout}{done.stderr}{self.logs()}"
         return done.stdout
+
+    def log_in(self, user: str, script: str) -> str:
+        """Run commands in a login session of a user, and return their output."""
+        command = shlex.quote(f"set -e; {script}".replace("$", "$$"))
+        return self.run(f"systemd-run --quiet --pipe --wait runuser --login {user} -c {command} </dev/null")
 
     def logs(self) -> str:
         return self._enter("journalctl -b -n 40; tail -n 20 /opt/alluxio/logs/*.log").stdout

@@ -13,7 +13,7 @@ from pyalluxio.errors import FailedPrecondition
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.setup.secure_files import write_file
 
-TIMEOUT_S = 30.0
+TIMEOUT_S = 630.0  # longer than the unit may take to start
 UNIT = """\
 [Unit]
 Description=Cache of alluxio up
@@ -51,11 +51,11 @@ def install(folder: Path, report: Report) -> None:
     text = UNIT.format(
         state=_quoted(f"XDG_STATE_HOME={Path(host_cache.state_folder()).parent}"),
         variables=str(variables).replace("%", "%%"),
-        program=f"{_quoted(sys.executable)} -P -m pyalluxio",
+        program=_program(),
         folder=_quoted(str(folder)).replace("$", "$$"),
     )
     write_file(unit, text.encode())
-    if failure := _run("systemctl", "--user", "enable", "--now", "--no-block", unit.name):
+    if failure := _run("systemctl", "--user", "enable", unit.name):
         raise FailedPrecondition(
             f"The cache runs, but systemd has not enabled {unit} ({failure}). Log in as this user, not with su or "
             "sudo, and run `alluxio up --systemd`."
@@ -63,12 +63,21 @@ def install(folder: Path, report: Report) -> None:
     report(f"Installed {unit}. It lacks this shell's variables: put any that the storage needs into {variables}.")
     if failure := _run("loginctl", "--no-ask-password", "enable-linger"):
         report(f"Warning: It runs only while you are logged in ({failure}). Ask for `loginctl enable-linger $USER`.")
+    # Wait for it: it may restart the servers with its own variables, and a failure would otherwise show at the boot.
+    if failure := _run("systemctl", "--user", "start", unit.name):
+        raise FailedPrecondition(f"The unit has not started, and systemd keeps trying. {failure}")
 
 
 def remove(folder: Path) -> None:
     if (unit := unit_of(folder)).exists():
         _run("systemctl", "--user", "disable", "--now", "--no-block", unit.name)
         unit.unlink(missing_ok=True)
+
+
+def _program() -> str:
+    """Return the command that runs this installation. In an archive, only the script finds the libraries."""
+    root = os.environ.get("PYALLUXIO_ROOT")
+    return _quoted(f"{root}/bin/alluxio") if root else f"{_quoted(sys.executable)} -P -m pyalluxio"
 
 
 def _quoted(word: str) -> str:
