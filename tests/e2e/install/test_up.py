@@ -177,7 +177,7 @@ def test_repeating_it_takes_nothing_away(user: User, s3: S3Server, service: OddS
         s3.put(bucket, key, b"old")
     with mounted.host(user.home, {}) as host:
         host.environment = user.variables
-        host.run(f"{up} --readonly --max-age 0")
+        assert "writes    are refused\n" in host.run(f"{up} --readonly --max-age 0")
         assert get(user, table) == TABLE
         assert "Read-only" in host.run(f"{up} --mount data -o fmask=177; rm data/t/fixed", code=1)
         service.requests.clear()
@@ -249,7 +249,8 @@ def test_again_and_with_more(user: User, s3: S3Server, bucket: str, tmp_path: Pa
     (tmp_path / "a/My Data/z").write_text("z")
     wait_until(lambda: "z" in [one["Key"] for one in client.list_objects_v2(Bucket="My-Data")["Contents"]], TIMEOUT_S)
     assert "choose another name with --name" in user.up(tmp_path / "b/My Data", code=1)
-    user.up(tmp_path / "b/My Data", "--name", "second", "--readonly")
+    printed = user.up(tmp_path / "b/My Data", "--name", "second", "--readonly")
+    assert "are refused; to writable storages they are in the storage" in printed
     assert (get(user, "second/x.bin"), put(user, "second/y")) == (b"b", 403)
     assert user.paste(user.up(f"s3://{s3.new_bucket()}"))["boto3"] == "[]\n"
     user.alluxio("fs", "unmount", "/second")

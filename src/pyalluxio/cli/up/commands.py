@@ -395,13 +395,16 @@ def _summary(cache: HostCache, storage: Storage, *, is_found: bool) -> str:
         what = f"A sample table in a slow storage ({slow_storage.RATE_MB} MB/s)"
     size = sizes.shown(parse_size_bytes(cache.properties[sizes.QUOTA]))
     others = [each for each in cache.storages.values() if each.path != storage.path]
+    writes = f"{WRITE_TYPES.get(cache.write_type, 'are never stored')} ({cache.write_type})"
+    if storage.is_read_only:
+        writes = "are refused" + f"; to writable storages they {writes}" * any(not each.is_read_only for each in others)
     rows = [
         *lines.to_paste(storage, endpoint, shell).items(),
         ("", ""),
         ("endpoint", f"{endpoint}, as s3:/{storage.path}{', read-only' * storage.is_read_only}"),
         ("client", f"{named}{'' if is_found else '    (the configuration of this shell names another cluster)'}"),
         *(("also", f"{each} as s3:/{each.path}{', read-only' * each.is_read_only}") for each in others),
-        ("writes", f"{WRITE_TYPES.get(cache.write_type, 'are never stored')} ({cache.write_type})"),
+        ("writes", writes),
         ("cache", f"up to {size} in {cache.folder}"),
         ("status", cache.existing.web_page),
         ("stop", _command("down", cache)),
