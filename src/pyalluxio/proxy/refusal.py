@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pyalluxio.errors import AlluxioError, ObjectArchived, Status, StorageRefused, UfsRefused
+from pyalluxio.errors import AlluxioError, LoginRefused, ObjectArchived, Status, StorageRefused, UfsRefused
 
 # Clients repeat a request after 500 and 503.
 STATUS_OF = {
@@ -53,7 +53,12 @@ STATUS_OF = {
     "SlowDown": 503,
     "XAmzContentSHA256Mismatch": 400,
 }
-_CODE_OF_CLASS = {ObjectArchived: "InvalidObjectState", UfsRefused: "QuotaExceeded", StorageRefused: "InvalidRequest"}
+_CODE_OF_CLASS = {
+    ObjectArchived: "InvalidObjectState",
+    UfsRefused: "QuotaExceeded",
+    StorageRefused: "InvalidRequest",
+    LoginRefused: "AccessDenied",  # as after the revocation of a token
+}
 _CODE_OF = {
     Status.PERMISSION_DENIED: "AccessDenied",
     Status.NOT_FOUND: "NoSuchKey",
