@@ -174,7 +174,9 @@ class LocalCluster:
                 properties["alluxio.worker.serving.processes"] = "1"
         if self.share is not None:
             shared = self.share.server_properties(self.folder, member.role, ports.get("journal", 0))
-            return properties | LOCAL_DEFAULTS[member.role] | self.overrides | shared
+            # Its master has to wait for the workers of other hosts, and that wait also limits the pace of heartbeats.
+            defaults = {} if member.role == "master" else LOCAL_DEFAULTS[member.role]
+            return properties | defaults | self.overrides | shared
         return properties | LOCAL_DEFAULTS[member.role] | self.overrides
 
     @property

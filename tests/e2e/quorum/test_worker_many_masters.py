@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-import json
 import signal
 import socket
 import time
-import urllib.request
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from pyalluxio.client import AsyncFileSystem
 from tests.peer.shells import OfficialShells
 from tests.support.e2e import cluster, quorum
-from tests.support.e2e.cluster import HOST, Cluster, ServerProcess
+from tests.support.e2e.cluster import HOST, Cluster, ServerProcess, worker_info
 from tests.support.ports import free_port
 from tests.support.waiting import until, wait_until
 
@@ -26,12 +23,6 @@ FILES = 20
 # Reports go out every second; a call that waited for a hung master would take five at least.
 SILENCE_MAX_MS = 3_000
 WATCHED_S = 8.0
-
-
-def worker_info(worker: ServerProcess) -> Any:
-    url = f"http://{HOST}:{worker.properties['alluxio.worker.web.port']}/api/v1/worker/info"
-    with urllib.request.urlopen(url, timeout=60) as answer:
-        return json.load(answer)
 
 
 def knows_all(worker: ServerProcess, count: int) -> Callable[[], bool]:

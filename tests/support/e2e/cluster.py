@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import signal
 import subprocess
 import sys
+import urllib.request
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -212,6 +214,12 @@ class Cluster:
         """Print the end of each log: pytest shows it when the test fails."""
         for process in self.processes:
             print(f"--- {process.home.name}\n{process.last_words()}")
+
+
+def worker_info(worker: ServerProcess) -> Any:
+    url = f"http://{HOST}:{worker.properties['alluxio.worker.web.port']}/api/v1/worker/info"
+    with urllib.request.urlopen(url, timeout=60) as answer:
+        return json.load(answer)
 
 
 def master_process(folder: Path, overrides: Mapping[str, str]) -> tuple[dict[str, str], ServerProcess]:
