@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import re
+import shlex
 import shutil
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from pyalluxio import __version__
 from pyalluxio.processes.share.join_token import JoinToken
 from tests.support.e2e import older_program
 from tests.support.hosts import pages
@@ -49,6 +51,7 @@ with pyalluxio.FileSystem() as fs:
         by_grpc.clear()
         time.sleep(1)
 """
+GET = "exec 3<>/dev/tcp/127.0.0.1/39999; printf 'GET /lake/images/1 HTTP/1.0\\r\\n\\r\\n' >&3; head -c 12 <&3"
 UPLOAD = """
 import botocore.session
 s3 = botocore.session.Session().create_client("s3", "us-east-1", endpoint_url="http://127.0.0.1:39999")
@@ -166,9 +169,8 @@ def check_limits_of_a_worker(site: Site, token: str) -> None:
     assert site.python("g1", AS_WORKER.format(token=token)).split() == ["refused"] * 9
     assert site.run("g1", f"ls {FOLDER}/conf/tls").split() == ["ca.pem", "node.key", "node.pem"]
     assert "does not open its folder /etc" in site.run("h2", "! alluxio fs mount /etc /etc")
-    ask = "exec 3<>/dev/tcp/127.0.0.1/39999; printf 'GET /lake/images/1 HTTP/1.0\\r\\n\\r\\n' >&3; head -c 12 <&3"
-    assert "200" in site.run("g1", ask)
-    assert "200" not in site.host("g1").run_as_root(f'setpriv --reuid 4712 bash -c "{ask}"; true')
+    assert "200" in site.run("g1", GET)
+    assert "200" not in site.host("g1").run_as_root(f'setpriv --reuid 4712 bash -c "{GET}"; true')
 
 
 def check_refused_tokens(site: Site, printed: str) -> None:
@@ -197,6 +199,7 @@ def check_a_colleague(site: Site, s3: S3Server) -> None:
     assert (stored(s3, "images/note"), stored(s3, "images/parts")) == (b"hers\n", b"p" * (10 << 20))
     site.run("h2", f"alluxio auth token revoke {re.findall(r'id ([0-9a-f]+)', printed)[0]}")
     assert "was revoked" in site.run("c1", "! alluxio fs ls /lake/images")
+    wait_until(lambda: "403" in site.run("c1", GET), 180, "the endpoint's refusal, which clients do not retry", 0.5)
 
 
 @pytest.mark.full
@@ -260,6 +263,14 @@ def test_a_failed_join_leaves_the_cluster_as_it_was(s3: S3Server) -> None:
             return site.run("h2", f"! {line} && ! test -e {FOLDER}")
 
         assert "needs its own access to s3://lake" in refusal(f"AWS_SECRET_ACCESS_KEY=wrong {join}")
+        for fake, reason in (
+            ("time.time = lambda now=time.time: now() + 150", r"clock differs from the leader's by \+1\d\d s"),
+            ("time.time = lambda now=time.time: now() - 150", r"clock differs from the leader's by -1\d\d s"),
+            ("time.time = lambda: 0.0", "is not valid: correct the clock"),
+            ("pyalluxio.__version__ = '99.0.0'", f"runs pyalluxio {__version__}, and this host 99.0.0"),
+        ):
+            program = f"import pyalluxio, runpy, time; {fake}; runpy.run_module('pyalluxio', run_name='__main__')"
+            assert re.search(reason, refusal(f"python -c {shlex.quote(program)} join {token} --master"))
         for name, reason in (
             ("h2", "cannot reach this host at 10.77.0.2, port 19200"),
             ("h1", "cannot reach h1:19200"),
@@ -287,6 +298,8 @@ def test_hosts_stop_renew_and_leave_without_a_loss(s3: S3Server) -> None:
     """`g1` joins while there is one master, and has to outlive it."""
     with site_before(s3.endpoint, PORTS) as site:
         printed = site.run("h1", "alluxio up s3://lake/images --share")
+        # With the short wait of a single host, the leader could not slow the heartbeats of many workers down.
+        assert site.run("h1", "alluxio conf get --master alluxio.master.worker.connect.wait.time") == "5sec\n"
         type_lines(site, [START[3], *START[1:3]], printed)
         site.run("h2", "alluxio up s3://lake/private")
         assert "run this on a master" in site.run("g1", "! alluxio up s3://lake")
