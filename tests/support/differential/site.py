@@ -196,6 +196,9 @@ class Place:
         }
         fs.persist(self.path, wait_s=WAIT_S)
         keys = proxy.keys_of(site.storage.client, site.bucket, Prefix=f"{self.name}/")
+        for probe in (key for key in keys if "/.alluxio_probe." in key):  # a process is testing conditional writes
+            wait_until(lambda key=probe: not proxy.keys_of(site.storage.client, site.bucket, Prefix=key), WAIT_S, probe)
+        keys = [key for key in keys if "/.alluxio_probe." not in key]
         for name in {*tree, *(key.partition("/")[2] for key in keys if not key.endswith("/"))}:
             data = outcome(proxy.content, site.storage.client, site.bucket, f"{self.name}/{name}")
             self.compare("bucket", data, "ENOENT" if tree.get(name) is None else tree[name], name)
