@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,6 +12,7 @@ import pytest
 from tests.peer.shells import OfficialShells, official_shells
 from tests.support import browser
 from tests.support.browser import DESKTOP, PHONE, Window
+from tests.support.e2e.patient import sitecustomize
 from tests.support.scale import IS_FULL
 
 
@@ -19,6 +21,17 @@ def shells(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OfficialShells]
     """The official shells; only for tests marked `java`."""
     with official_shells(tmp_path_factory.mktemp("shells")) as running:
         yield running
+
+
+@pytest.fixture(scope="module")
+def patient() -> Iterator[None]:
+    """Reads wait for a slow worker or leader, here and in new processes. Name it in `pytestmark`, so it comes first."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONPATH", str(Path(sitecustomize.__file__).parent), prepend=os.pathsep)
+        for module, waits in sitecustomize.OF_CLIENTS.items():
+            for name, wait_s in waits.items():
+                patch.setattr(f"{module}.{name}", wait_s)
+        yield
 
 
 @pytest.fixture(scope="session")

@@ -28,7 +28,7 @@ from tests.support.storage.odd_service import Answer, Request, odd_service
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
 
 REMOTE = {
     "alluxio.user.hedging.enabled": "false",  # a busy machine would cause further requests

@@ -18,7 +18,7 @@ from tests.support.e2e.secure import SecureCluster
 from tests.support.e2e.worker_processes import calls, metric, port_of, until_serving
 from tests.support.waiting import wait_until
 
-# The calls that reads cause; the others follow the time.
+pytestmark = pytest.mark.usefixtures("patient")
 
 
 @pytest.fixture(scope="module")

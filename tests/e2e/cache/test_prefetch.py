@@ -29,7 +29,7 @@ from tests.support.storage import generated_bucket as generated
 from tests.support.storage.generated_bucket import Folder, GeneratedBucket, generated_bucket
 from tests.support.waiting import until, wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
 
 SEED = 44
 FILES = 40

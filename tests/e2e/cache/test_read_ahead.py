@@ -17,7 +17,7 @@ from bench.bucket import seeded_content
 from bench.interfaces import fsspec, python
 from bench.site import Site
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
 
 MB = 1 << 20
 FILES, COLUMNS, CHUNK_BYTES = 8, ["c1", "c4"], MB
@@ -42,6 +42,7 @@ def site() -> Iterator[Site]:
         site.new_file("groups").write_bytes(parquet(5))
         site.new_file("model.safetensors").write_bytes(seeded_content(1, MODEL_BYTES))
         site.bucket.options["alluxio.underfs.object.store.hedging.enabled"] = "false"  # or a busy machine adds bytes
+        site.client["alluxio.user.hedging.enabled"] = "false"
         yield site
 
 

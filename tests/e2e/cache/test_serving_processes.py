@@ -275,6 +275,13 @@ async def written_by(pids: list[int], *channels: Channel) -> list[int]:
     return [(io_bytes(pid)[1] - earlier) // MB for pid, earlier in zip(pids, before, strict=True)]
 
 
+@pytest.fixture
+def slow_handshakes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a busy machine, a writer would give up on its link and use gRPC."""
+    monkeypatch.setattr("pyalluxio.wire.links.read_links.OPEN_TIMEOUT_S", 30)
+
+
+@pytest.mark.usefixtures("slow_handshakes")
 @pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "TLS"])
 async def test_writes_are_spread_over_the_serving_processes(tmp_path: Path, is_encrypted: bool) -> None:
     """The main process would limit them to one core. It has all gRPC connections here, so a fallback shows."""
@@ -289,6 +296,7 @@ async def test_writes_are_spread_over_the_serving_processes(tmp_path: Path, is_e
                 assert await written_by(pids, *[channel] * 6) == [0, 3, 3]
 
 
+@pytest.mark.usefixtures("slow_handshakes")
 async def test_a_burst_of_writers_waits_for_the_serving_process(worker: ServerProcess) -> None:
     """It asks for only a few links ahead, and its handshakes may take longer than a reader would wait."""
     (serving,), count = serving_pids(worker), LINKS_AHEAD + 4
@@ -301,6 +309,7 @@ async def test_a_burst_of_writers_waits_for_the_serving_process(worker: ServerPr
         assert await written_by([worker.pid, serving], *channels) == [0, count]
 
 
+@pytest.mark.usefixtures("slow_handshakes")
 async def test_the_main_process_takes_writes_only_while_it_is_alone(worker: ServerProcess) -> None:
     """A busy client would keep a link from that time for ever."""
     (killed,) = serving_pids(worker)

@@ -18,16 +18,14 @@ from pyalluxio.errors import NotFound, PermissionDenied
 from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE, WITH_ATTRIBUTES, WITH_STATUS
 from tests.support.e2e import secure
 from tests.support.e2e.bucket_front import Front
+from tests.support.e2e.epochs import REMOTE
 from tests.support.e2e.worker_processes import calls, metric, until_serving
 from tests.support.storage.odd_service import odd_service, s3_error
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
 
-REMOTE = {
-    "alluxio.user.hedging.enabled": "false",  # a busy machine would cause further requests
-    "alluxio.user.short.circuit.enabled": "false",
-    "alluxio.user.hostname": "client.invalid",
-}
+pytestmark = pytest.mark.usefixtures("patient")
+
 AGE = "alluxio.underfs.metadata.max.age"
 
 
@@ -49,6 +47,11 @@ def shared(tmp_path_factory):
         FileSystem(properties=site.certified("ann") | REMOTE) as ann,
     ):
         until_serving(site.cluster.worker, 1)
+        # The worker learns the leader's key from its first Authorize. Readers that come during that call cause another.
+        root.write_bytes("/key", b"any", mode=0o644, write_type="MUST_CACHE")
+        with ann.open_file("/key", status=ann.get_status("/key")) as file:
+            assert file.read() == b"any"
+        wait_until(lambda: calls(site.cluster.master)["Authorize"], what="the question for the key")
         aged.change(lambda request: request.method in ("GET", "HEAD"), backdated)
         with odd_service(aged.endpoint) as recorder:
             yield site, service, recorder, root, ann
@@ -129,19 +132,22 @@ def test_new_files_take_one_request_and_share_their_calls(shared, way):
             assert file.status.has_id
             return file.read()
 
-    async def connect():  # on a busy machine, a reader asks the leader rather than wait for a handshake
-        channel = fs._core.context.channel(fs._core.context.workers_known[0].address)
-        for link in [await channel.read_link() for _ in paths]:
-            link.release()
+    def in_step(request):  # tickets share a call if their objects arrive together, however slow the bucket is
+        answer = tree.recorder.forwarded(request)
+        together.wait(30)
+        return answer
 
-    fs._run(connect())
+    if way == "read_bytes":
+        together = threading.Barrier(8)
+        tree.recorder.serve(lambda request: request.path in paths, in_step, times=len(paths))
     tree.requests()
     before, adopted = calls(master), metric(master, "Master_AdoptedObjects")
     with fs.prefetch(paths if way == "announced" else ()), ThreadPoolExecutor(8) as threads:
         assert set(threads.map(read, paths)) == {b"stored"}
+    assert not (calls(master) - before)["GetStatus"], "a reader has asked the leader"
     wait_until(lambda: metric(master, "Master_AdoptedObjects") >= adopted + len(paths))
     counted = calls(master) - before
-    assert not counted.keys() & {"GetStatus", "CommitBlock"} and counted["Authorize"] <= 1, counted  # for its key
+    assert not counted.keys() & {"GetStatus", "CommitBlock", "Authorize"}, counted
     assert counted["OpenFiles"] <= len(paths) * (4 if way == "announced" else 1)  # the hint and its reader may meet
     assert counted["ReturnTickets"] <= len(paths) / (2 if way == "read_bytes" else 1)  # each is one commit
     tree.until_cached(paths)

@@ -18,6 +18,8 @@ from tests.support.e2e.secure import SecureCluster
 from tests.support.e2e.worker_processes import metric
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.usefixtures("patient")
+
 KEPT_TABLE, KEPT_LOCATIONS = "Keeping the saved table", "those of its last stop"
 FILE_COUNT = 200
 

@@ -211,7 +211,8 @@ def test_a_put_costs_the_leader_no_more(served: Cluster, tmp_path: Path, write_t
 @pytest.mark.parametrize("write_type", ONE_FILE)
 def test_a_mount_adds_a_lookup_and_a_commit(served: Cluster, tmp_path: Path, write_type: str) -> None:
     with mounted.host(tmp_path, served.client) as host:
-        (folder := host.mount(f"write_type={write_type}").here / write_type).mkdir()
+        options = f"write_type={write_type},attr_timeout=600,entry_timeout=600"  # or each second would add lookups
+        (folder := host.mount(options).here / write_type).mkdir()
         costs = leaders_costs(served, lambda n: (folder / f"{n}").write_bytes(b"x"))
         assert costs == ONE_FILE[write_type] + Counter(commit=1, GetStatus=1)
         if write_type == "MUST_CACHE":  # otherwise this storage has to rename a file

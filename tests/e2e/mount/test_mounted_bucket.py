@@ -19,7 +19,7 @@ from tests.support.scale import IS_FULL
 from tests.support.storage.odd_service import OddService, odd_service
 from tests.support.storage.s3_server import S3Server
 
-pytestmark = [pytest.mark.e2e, mounted.needs_fuse]
+pytestmark = [pytest.mark.e2e, mounted.needs_fuse, pytest.mark.usefixtures("patient")]
 
 LARGE = 3 << 20
 
@@ -62,9 +62,12 @@ def top(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fold
     home, bucket = tmp_path_factory.mktemp("mounted-bucket"), s3.new_bucket()
     with odd_service(s3.endpoint) as recorder, cluster.spread(home) as servers:
         with servers.file_system() as fs:
-            fs.mount(
-                "/b", f"s3://{bucket}/", properties=s3.options | {"alluxio.underfs.s3.endpoint": recorder.endpoint}
-            )
+            options = s3.options | {
+                "alluxio.underfs.s3.endpoint": recorder.endpoint,
+                "alluxio.underfs.object.store.hedging.enabled": "false",  # a busy machine would cause further requests
+            }
+            fs.mount("/b", f"s3://{bucket}/", properties=options)
+        servers.client["alluxio.user.hedging.enabled"] = "false"
         client = {**servers.client, "alluxio.user.file.writetype.default": "CACHE_THROUGH"}
         with mounted.host(tmp_path_factory.mktemp("host"), client) as host:
             yield Folder(s3, recorder, bucket, host, host.mount().here / "b")

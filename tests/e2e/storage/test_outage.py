@@ -39,6 +39,7 @@ class Outage:
         for key in KEYS:
             s3.client.put_object(Bucket=self.bucket, Key=key, Body=key.encode())
         options = {"alluxio.underfs.s3.endpoint": service.endpoint, "alluxio.underfs.s3.max.error.retry": "0"}
+        options["alluxio.underfs.object.store.hedging.enabled"] = "false"  # a busy machine would cause further requests
         with cluster.file_system() as fs:
             fs.mount(f"/{name}", f"s3://{self.bucket}/", properties=s3.options | options)
             assert fs.get_status(f"/{name}/unlisted").is_directory

@@ -20,7 +20,7 @@ from tests.support.storage.odd_service import odd_service, s3_error
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
 
 MB = 1 << 20
 DATA = random.Random(5).randbytes(26 * MB + 17)

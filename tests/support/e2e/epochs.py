@@ -9,8 +9,12 @@ from pyalluxio.client import FileSystem
 from tests.support.e2e.secure import SecureCluster
 from tests.support.e2e.worker_processes import calls
 
-REMOTE = {"alluxio.user.short.circuit.enabled": "false", "alluxio.user.hostname": "client.invalid"}
-
+REMOTE = {
+    "alluxio.user.hedging.enabled": "false",  # a busy machine would cause further requests
+    "alluxio.user.short.circuit.enabled": "false",
+    "alluxio.user.hostname": "client.invalid",
+}
+# The calls that reads cause; the others follow the time.
 OF_READS = ("GetStatus", "GetBlockInfo", "GetFileInfo", "Authorize", "ReportReads")
 
 

@@ -1,0 +1,42 @@
+"""Longer waits for all processes of a test that counts requests; see the fixture `patient`.
+
+After each of these short waits, a read takes another way: it asks the leader, or uses gRPC. That is right for users,
+but a pause of the machine would change the counts. A process gets the values when it imports their module.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from types import ModuleType
+
+OF_CLIENTS = {
+    "pyalluxio.client.hits": {"TIMEOUT_S": 30, "FIRST_LIST_WAIT_S": 30},
+    "pyalluxio.wire.links.read_links": {"OPEN_WAIT_S": 30, "OPEN_TIMEOUT_S": 30},
+}
+WAITS = OF_CLIENTS | {
+    "pyalluxio.wire.blocks.read_frames": {"STORAGE_WAIT_S": 30},
+    "pyalluxio.wire.leases": {"FETCHED_WITHIN_S": 30, "RETURNED_WITHIN_S": 60},
+    "pyalluxio.worker.leases.questions": {"TIMEOUT_S": 30},
+    "pyalluxio.master.rpc.files.openings": {"BUCKET_WAIT_S": 20},
+}
+
+
+class _Loader(SourceFileLoader):
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        assert WAITS[self.name].keys() <= vars(module).keys(), f"{self.name} lacks one of {WAITS[self.name]}"
+        vars(module).update(WAITS[self.name])
+
+
+class _Finder:
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        spec = PathFinder.find_spec(name, path) if name in WAITS else None
+        if spec is not None and spec.origin is not None:
+            spec.loader = _Loader(name, spec.origin)
+        return spec
+
+
+if __name__ == "sitecustomize":
+    sys.meta_path.insert(0, _Finder())
