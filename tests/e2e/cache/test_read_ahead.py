@@ -76,7 +76,8 @@ def test_columns_of_the_next_files(site: Site, sent_bytes: Callable[[], int]) ->
 
 
 def test_columns_of_the_next_row_groups(site: Site, sent_bytes: Callable[[], int]) -> None:
-    client = python(site)
+    # The buffer of `fs.open` splits the read of a chunk. That earns read-ahead, which the next seek may cancel in time.
+    client = fsspec(site)
     with client.library.open(f"{client.top}/groups", "rb") as file:
         table = pq.ParquetFile(file)
         for number in range(5):
