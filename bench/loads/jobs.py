@@ -161,7 +161,8 @@ def jobs(site: Site, way: Way, load: str, layout: Layout) -> Iterator[Cell]:
             in_threads(1, lambda name, use=read: use.write(f"{name}.new", bytes(2 * PART_BYTES)), OTHER_LARGE)
         read.table(OTHER_FILE, ["id"])
         os.sync()
-        touch_memory(site, site.scaled(3 * 10**9))
+        if load in ("model", "save"):
+            touch_memory(site, site.scaled(2 * 10**9))
         cost = cost_of(partial(run, read))
         site.require_same(load, cost.result)
         yield Cell(title, column, cost.wall_s, table="job")

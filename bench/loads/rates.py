@@ -31,9 +31,9 @@ PARALLEL_RCLONE = (
 class Sizes(NamedTuple):
     """What `--set` changes, as in `pass_costs.Settings`."""
 
-    files: int = 640
+    files: int = 320
     large_mb: int = 256
-    passes: int = 5
+    passes: int = 3
     workers: int = 2
 
 
@@ -60,7 +60,8 @@ def timed(site: Site, access: Access, threads: ThreadPoolExecutor, table: str, f
     if table == HIT and access.folder:  # hits of the page cache must not count as those of the cache
         drop_pages(access.folder / key for key in files)
     os.sync()
-    touch_memory(site, 3 * sum(map(len, files.values())))
+    if table != HIT:
+        touch_memory(site, 2 * sum(map(len, files.values())))
     began_s = time.perf_counter()
     list(threads.map(access.write if table == WRITE else partial(pass_costs.read, access), files, files.values()))
     if table == WRITE:
