@@ -69,10 +69,7 @@ def all_parts() -> dict[str, Part]:
     }
     for name in ("kubernetes", "kubernetes-rare"):  # further processes would only wait for the one node
         parts[name] = Part([*parts[name].words, "-n0"])
-    churn = ["-rP", "tests/e2e/storage/test_churn.py"]
-    for number in (1, 2, 3):
-        parts[f"churn-{number}"] = Part(churn, {"PYALLUXIO_CHURN_S": "1200", "PYALLUXIO_CHURN_WITHOUT": ""})
-    parts["churn-quorum"] = Part(churn, {"PYALLUXIO_CHURN_S": "600", "PYALLUXIO_CHURN_MASTERS": "3"})
+    parts["soak"] = Part([*parts["soak"].words, "-n0", "-s"])
     settings = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["pytest"]["ini_options"]
     for name in ("lowest", "newest"):  # at the size of the gate
         words = [*settings["testpaths"], *USING_OTHER_LIBRARIES]

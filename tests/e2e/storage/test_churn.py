@@ -2,10 +2,10 @@
 
     SEED=7 bin/test tests/e2e/storage/test_churn.py                               the same schedule again
     PYALLUXIO_CHURN_S=3600 bin/test --timeout 0 tests/e2e/storage/test_churn.py    for an hour
-    PYALLUXIO_CHURN_MASTERS=3 bin/test tests/e2e/storage/test_churn.py             with fail-overs
     PYALLUXIO_CHURN_WITHOUT=persist,kill_master bin/test ...               without these operations and faults; "": all
 
 A failure prints what happened to the directory, in order. The model is in `tests/support/churn/model.py`.
+This test has folders as storages, and damages blocks; `tests/e2e/soak` runs its operations on five hosts and a bucket.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import os
 import random
 import tempfile
 import time
-from collections.abc import Awaitable, Iterator, Mapping
+from collections.abc import Awaitable, Mapping
 from pathlib import Path
 
 import pytest
@@ -28,14 +28,12 @@ from tests.support.churn.log import Log
 from tests.support.churn.operations import mix_without
 from tests.support.churn.place import Break, Place, together
 from tests.support.churn.rest import check_at_rest
-from tests.support.e2e import cluster, quorum
-from tests.support.e2e.cluster import Cluster, ServerProcess
+from tests.support.e2e import cluster
 from tests.support.waiting import pace
 
 pytestmark = pytest.mark.e2e
 
 SECONDS = float(os.environ.get("PYALLUXIO_CHURN_S") or 15)
-MASTERS = int(os.environ.get("PYALLUXIO_CHURN_MASTERS") or 1)
 PLACES = 6
 WORKERS = 2
 MASTER = {"alluxio.master.worker.connect.wait.time": "1s"}
@@ -53,7 +51,7 @@ async def test_every_read_agrees_with_what_was_acknowledged(tmp_path: Path) -> N
     rng, log = random.Random(seed), Log()
     with (
         tempfile.TemporaryDirectory(dir="/dev/shm") as memory,
-        _masters(tmp_path / "cluster") as (running, masters),
+        cluster.running(tmp_path / "cluster", workers=0, master=MASTER) as running,
     ):
         for number in range(WORKERS):
             running.add_worker({**WORKER, TIER: f"{memory}/{number}"})
@@ -71,7 +69,7 @@ async def test_every_read_agrees_with_what_was_acknowledged(tmp_path: Path) -> N
                 own = random.Random(rng.getrandbits(32))
                 places.append(Place(path, folder, clients, own, log, storage.lock, pauses))
             own = random.Random(rng.getrandbits(32))
-            scene = Scene(masters, running.workers, clients[0], places, (root, mounted), own, log, pauses)
+            scene = Scene([running.master], running.workers, clients[0], places, (root, mounted), own, log, pauses)
             stop = asyncio.Event()
             await together(
                 _stop_later(stop),
@@ -85,24 +83,6 @@ async def test_every_read_agrees_with_what_was_acknowledged(tmp_path: Path) -> N
         async with contextlib.AsyncExitStack() as stack:
             fresh = await _clients(stack, running.client)
             await together(*(_explained(place, check_at_rest(place, fresh)) for place in places))
-
-
-@contextlib.contextmanager
-def _masters(folder: Path) -> Iterator[tuple[Cluster, list[ServerProcess]]]:
-    """Start a cluster without workers; return it with its masters."""
-    if MASTERS == 1:
-        with cluster.running(folder, workers=0, master=MASTER) as running:
-            yield running, [running.master]
-        return
-    with quorum.running(folder, count=MASTERS, properties=MASTER) as several:
-        running = Cluster(folder, several.client, several.masters[0])
-        try:
-            yield running, several.masters
-        finally:
-            for worker in running.workers:
-                print(f"--- {worker.home.name}\n{worker.last_words(30)}")
-                if worker.is_running:
-                    worker.kill()
 
 
 async def _clients(stack: contextlib.AsyncExitStack, properties: Mapping[str, str]) -> list[AsyncFileSystem]:

@@ -142,6 +142,7 @@ class Place:
     unfinished: set[str] = field(default_factory=set)  # files that a writer left behind while no master was there
     gone: list[Call] = field(default_factory=list)  # reads of files that were there when they were opened
     changes: list[Call] = field(default_factory=list)
+    interruptions: list[str] = field(default_factory=list)  # the errors of this round that only a fault explains
     present: set[tuple[str, int]] = field(default_factory=set)  # versions that are there or written in this round
 
     @property
@@ -176,20 +177,23 @@ class Place:
     async def run(self, stop: asyncio.Event, mix: Mix) -> None:
         """Work in rounds until `stop` is set. AssertionError: something is wrong with a file; the log says how."""
         while not stop.is_set():
-            quick = self.rng.choices(mix.quick, k=self.rng.randint(1, QUICK_MAX))
-            slow = self.rng.choices(mix.slow, k=self.rng.randint(0, 2)) if mix.slow else []
-            if mix.outside and self.rng.random() < OUTSIDE_SHARE:
-                quick, slow = [self.rng.choice(mix.outside)], [self.rng.choice(mix.readers)] * self.rng.randint(0, 2)
-            async with self.pauses.round():
-                try:
-                    async with asyncio.timeout(ROUND_S):
-                        await self.round(quick, slow)
-                except TimeoutError:
-                    raise Unanswered(f"{self.root}: a call has not ended for {ROUND_S:g} s") from None
+            await self.next_round(mix)
+
+    async def next_round(self, mix: Mix) -> None:
+        quick = self.rng.choices(mix.quick, k=self.rng.randint(1, QUICK_MAX))
+        slow = self.rng.choices(mix.slow, k=self.rng.randint(0, 2)) if mix.slow else []
+        if mix.outside and self.rng.random() < OUTSIDE_SHARE:
+            quick, slow = [self.rng.choice(mix.outside)], [self.rng.choice(mix.readers)] * self.rng.randint(0, 2)
+        async with self.pauses.round():
+            try:
+                async with asyncio.timeout(ROUND_S):
+                    await self.round(quick, slow)
+            except TimeoutError:
+                raise Unanswered(f"{self.root}: a call has not ended for {ROUND_S:g} s") from None
 
     async def round(self, quick: Sequence[Operation], slow: Sequence[Operation]) -> None:
         self.turns = Turns(len(quick))
-        self.calls, self.changes, self.gone = [], [], []
+        self.calls, self.changes, self.gone, self.interruptions = [], [], [], []
         self.present = {file for state in self.states for file in state}
         names = [operation.__name__ for operation in (*quick, *slow)]
         self.log.add(self.root, f"--- round {self.rounds}: {' '.join(names)}")
@@ -312,6 +316,7 @@ class Place:
             effect = absent
             if error.status in INTERRUPTED:
                 effect, is_answered = interrupted, False
+                self.interruptions.append(f"{running.what}: {running.found}")
             elif error.status in REFUSED:
                 effect = model.nothing if refused is None else refused(str(error))
                 is_answered = False

@@ -12,7 +12,7 @@ import sys
 import sysconfig
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -81,11 +81,14 @@ class Site:
 
 
 @contextlib.contextmanager
-def site_before(endpoint: str, ports: Iterable[int]) -> Iterator[Site]:
-    """Provide a network without hosts, in which an S3 server on this machine's loopback is at `S3_ADDRESS`."""
+def site_before(endpoint: str, ports: Iterable[int], more: Mapping[str, Path] | None = None) -> Iterator[Site]:
+    """Provide a network without hosts, in which an S3 server on this machine's loopback is at `S3_ADDRESS`.
+
+    more  further folders that the hosts can read, by their names below /mnt
+    """
     compileall.compile_dir(SOURCE / "pyalluxio", quiet=2)  # the hosts cannot write there
     exposed = {"python": Path(sys.base_prefix), "source": SOURCE, "libraries": Path(sysconfig.get_path("purelib"))}
-    with Network([], exposed) as network:
+    with Network([], exposed | dict(more or {})) as network:
         network.ip("link set switch address 02:00:00:00:00:fa")  # or it would change with the hosts
         network.ip(f"address add {S3_ADDRESS[0]}/24 dev switch")
         site = Site(network, ports)

@@ -1,0 +1,1 @@
+"""The soak: a team works on five hosts while their parts fail."""

@@ -1,0 +1,72 @@
+"""Two users run their jobs on five hosts in front of SeaweedFS, while one part after another fails.
+
+    PYALLUXIO_SOAK_MINUTES=60 bin/test -s tests/e2e/soak/test_soak.py     for an hour, as `make full` does
+    SEED=7 PYALLUXIO_SOAK_FAULTS=kill,pause bin/test -s ...               a certain schedule, of these faults only
+
+It prints each event, error and slow step as it happens, and keeps the hosts' logs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import time
+from collections import Counter
+
+import pytest
+
+from tests.support.churn.place import together
+from tests.support.scale import rounds
+from tests.support.soak import faults, jobs, resources
+from tests.support.soak.rest import check_at_rest
+from tests.support.soak.team import TABLES, team_before
+
+MINUTES = rounds("PYALLUXIO_SOAK_MINUTES", 2, 60)
+STEPS = {"read", "names", "query", "write", "rename", "delete", "close_log", "count", "delta", "churn"}
+
+pytestmark = [
+    pytest.mark.hosts,
+    pytest.mark.seaweedfs,
+    pytest.mark.alone,
+    pytest.mark.timeout(60 * MINUTES + 900),
+    pytest.mark.skipif(
+        not TABLES.exists() and not os.environ.get("CI"), reason="needs `sh tests/peer/fetch_tables.sh .peer/tables`"
+    ),
+]
+
+
+def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path):
+    """Each feature has its own tests, but most faults lie between two of them."""
+    seed = int(os.environ.get("SEED") or random.SystemRandom().getrandbits(32))
+    only = os.environ.get("PYALLUXIO_SOAK_FAULTS", "").replace(",", " ").split()
+    print(f"SEED={seed}; logs in {tmp_path}")
+    contents, samples = jobs.fill(seaweedfs, random.Random(seed)), {}
+
+    async def soak():
+        team.contents, team.ends_s = contents, time.monotonic() + 60 * MINUTES
+        await together(
+            faults.run(team, random.Random(seed), only),
+            resources.watch(team, samples),
+            *(job(team, random.Random(f"{seed} {job.__name__}")) for job in jobs.JOBS),
+        )
+        report(team, samples)
+        await check_at_rest(team)
+
+    with team_before(seaweedfs, tmp_path) as team:
+        asyncio.run(soak())
+    for process, uses in samples.items():
+        team.findings += [f"{process}: {phrase}" for phrase in resources.excesses(uses)]
+    assert not team.findings, "\n".join(team.findings[:10])
+    assert team.steps.keys() >= STEPS
+    assert {role for _, role, _ in samples} == dict(resources.ROLES.values()).keys()
+
+
+def report(team, samples):
+    print(dict(team.steps), "\n| event | times | longest read | longest write | errors |")
+    for name, count in sorted(Counter(event.name for event in team.events).items()):
+        read_s, write_s = team.longest_s[name, "read"], team.longest_s[name, "write"]
+        print(f"| {name} | {count} | {read_s:.1f} s | {write_s:.1f} s | {team.errors[name]} |")
+    for process, uses in sorted(samples.items()):
+        if process[0] in faults.LASTING and len(uses) >= 3:
+            print(process, len(uses), *(tuple(map(round, use)) for use in resources.thirds(uses)))

@@ -1,0 +1,45 @@
+"""Which errors docs/operate/guarantees.md allows, and during which events. Every other error is a finding."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+
+# What an event does to the cluster.
+MASTER, WORKER, BUCKET, MOUNT, ENDPOINT, NETWORK = "master", "worker", "bucket", "mount", "endpoint", "network"
+KILLED = "killed"  # the process had no time to abort its uploads
+# For so long after an event, processes may still find their connections dead.
+AFTERMATH_S = 10.0
+READS = ("read", "names", "query")
+_IN_PYTHON = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
+# How each interface says that a part has failed. `bucket` is the door of a program that bypasses the cache.
+FAILED = {
+    "python": _IN_PYTHON,
+    "fsspec": _IN_PYTHON,
+    "mount": ("EIO",),
+    "endpoint": ("503",),
+    "bucket": ("disconnected",),
+}
+
+
+@dataclass(slots=True)
+class Event:
+    name: str
+    host: str
+    failing: tuple[str, ...]
+    began_s: float
+    ended_s: float = math.inf
+
+    def overlaps(self, began_s: float, ended_s: float) -> bool:
+        return self.began_s <= ended_s and began_s <= self.ended_s + AFTERMATH_S
+
+    def explains(self, host: str, door: str, step: str, kind: str) -> bool:
+        """Return whether a step on some host may fail with this kind of error meanwhile."""
+        own = self.failing if host == self.host else ()
+        if (door, kind) == ("endpoint", "disconnected"):  # an answer that has begun can only be broken off
+            return ENDPOINT in own or NETWORK in own or BUCKET in self.failing
+        if kind not in FAILED[door]:
+            return False
+        if BUCKET in self.failing or (NETWORK in own and door in ("endpoint", "bucket")):
+            return True
+        return step not in READS and (WORKER in self.failing or NETWORK in own or (MOUNT in own and door == "mount"))

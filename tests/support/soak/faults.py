@@ -1,0 +1,144 @@
+"""What happens to the hosts, one function each. One event follows another, and ends when the cluster is whole again."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import random
+import signal
+import subprocess
+import time
+from collections.abc import AsyncIterator, Sequence
+
+from tests.support.hosts.users import S3_ADDRESS
+from tests.support.soak import errors
+from tests.support.soak.errors import BUCKET, ENDPOINT, MASTER, MOUNT, NETWORK, WORKER, Event
+from tests.support.soak.resources import processes_of
+from tests.support.soak.team import CACHE, COLLEAGUE, HOSTS, MASTERS, OWNER, WORKERS, Team
+from tests.support.waiting import pace, until_answered
+
+# After the first rolling restart the processes of these hosts live on, so that a leak has time to show.
+LASTING = ("h1", COLLEAGUE)
+MORTAL = MASTERS[1:]
+DURATIONS_S = (2, 5, 12, 30)
+RECOVERY_S = 240.0
+
+
+async def kill(team: Team, rng: random.Random) -> None:
+    """The supervisors of `up` and of the mount start a new process."""
+    role = rng.choice((MASTER, WORKER, WORKER, ENDPOINT, MOUNT))
+    host = rng.choice({MASTER: MORTAL, WORKER: (*MORTAL, OWNER)}.get(role, (OWNER,)))
+    async with _event(team, f"killed {role}", host, role, *[errors.KILLED] * (role in (MASTER, WORKER))):
+        pids = _pids(team, host, role)
+        os.kill(pid := pids[-1] if role == MOUNT else pids[0], signal.SIGKILL)
+        await until_answered(lambda: asyncio.to_thread(lambda: set(_pids(team, host, role)) - {pid, *pids}), RECOVERY_S)
+
+
+async def pause(team: Team, rng: random.Random) -> None:
+    role = rng.choice((MASTER, WORKER))
+    host = await _leader(team) if role == MASTER else rng.choice(WORKERS)
+    async with _event(team, "paused leader" if role == MASTER else "paused worker", host, role):
+        for pid in (pids := _pids(team, host, role)):
+            os.kill(pid, signal.SIGSTOP)
+        await pace(rng.choice(DURATIONS_S))
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+
+
+async def cut_power(team: Team, rng: random.Random) -> None:
+    async with _event(team, "power cut", host := rng.choice(MORTAL), MASTER, WORKER, errors.KILLED):
+        await asyncio.to_thread(team.site.host(host).power_off)
+        await pace(rng.choice(DURATIONS_S))
+        team.site.host(host).power_on()
+        team.site.open_only(host, team.site.ports)
+        await team.type(host, "alluxio up")
+
+
+async def cut_network(team: Team, rng: random.Random) -> None:
+    host = rng.choice((await _leader(team), *HOSTS))
+    async with _event(team, "cut network", host, NETWORK, *[WORKER] * (host in WORKERS)):
+        team.site.host(host).unplug()
+        await pace(rng.choice(DURATIONS_S))
+        team.site.host(host).plug_in()
+
+
+async def fill_disk(team: Team, rng: random.Random) -> None:
+    """Another program takes all space of a host, also what is freed meanwhile."""
+    async with _event(team, "full disk", host := rng.choice(WORKERS)):
+        filler = team.disk(host) / "filler"
+        for _ in range(rng.choice(DURATIONS_S[1:])):
+            await team.type(host, "cat /dev/zero >> .local/filler 2> /dev/null; sleep 1")
+        filler.unlink()
+
+
+async def stop_bucket(team: Team, rng: random.Random) -> None:
+    def filter_with(rules: str) -> None:
+        subprocess.run([*team.site.network.enter(), "nft", "-f", "-"], input=rules, text=True, check=True)
+
+    rule = f"tcp dport {S3_ADDRESS[1]} {rng.choice(('drop', 'reject with tcp reset'))}"
+    async with _event(team, "outage of the bucket", rule, BUCKET):
+        filter_with(f"table inet outage {{\nchain input {{\ntype filter hook input priority 0;\n{rule}\n}}\n}}\n")
+        await pace(rng.choice(DURATIONS_S))
+        filter_with("delete table inet outage\n")
+
+
+async def restart_in_turn(team: Team, rng: random.Random) -> None:
+    """A host's own user stops working for that, since `down` unmounts the folder."""
+    is_first = all(event.name != "rolling restart" for event in team.events)
+    hosts = [host for host in HOSTS if is_first or host not in LASTING]
+    async with _event(team, "rolling restart", ""):
+        for host in rng.sample(hosts, len(hosts)):
+            async with team.breaks[host].rest():
+                await team.type(
+                    host, "AWS_SECRET_ACCESS_KEY=none; " * (host == COLLEAGUE) + "alluxio down && alluxio up"
+                )
+
+
+async def leave_and_join(team: Team, rng: random.Random) -> None:
+    async with _event(team, "a host leaves and joins", host := rng.choice(MORTAL)):
+        team.keep_logs(host)
+        await team.type(host, f"alluxio leave && alluxio join {team.master_token} --master {CACHE}")
+
+
+FAULTS = (kill, kill, kill, pause, pause, cut_power, cut_network, cut_network, fill_disk, stop_bucket)
+FAULTS += (restart_in_turn, leave_and_join)
+
+
+async def run(team: Team, rng: random.Random, only: Sequence[str]) -> None:
+    """Draw from a shuffled deck of all faults, or of the named ones, until the time is up; then end the jobs."""
+    faults, deck = [fault for fault in FAULTS if not only or fault.__name__ in only], []
+    await pace(5.0)
+    while time.monotonic() < team.ends_s:
+        deck = deck or rng.sample(faults, len(faults))
+        await deck.pop()(team, rng)
+        await pace(errors.AFTERMATH_S + rng.uniform(0, 3))
+    team.is_over = True
+
+
+async def status(team: Team) -> dict:
+    return json.loads(await team.type("h1", "alluxio status --json 2> /dev/null; true"))
+
+
+@contextlib.asynccontextmanager
+async def _event(team: Team, name: str, host: str, *failing: str) -> AsyncIterator[None]:
+    async def is_whole() -> bool:
+        survives = (await status(team))["survives"] or {}
+        return (survives.get("masters"), survives.get("workers")) == (1, len(WORKERS) - 1)
+
+    team.events.append(event := Event(name, host, failing, time.monotonic()))
+    team.note(f"=== {name}: {host}")
+    yield
+    team.note("--- over")
+    await until_answered(is_whole, RECOVERY_S, f"the recovery from: {name}")
+    event.ended_s = time.monotonic()
+
+
+async def _leader(team: Team) -> str:
+    addresses = [each["host"] for each in (await status(team))["masters"] if each["state"] == "leader"]
+    return next((name for name in MASTERS if team.site.host(name).address in addresses), MASTERS[0])
+
+
+def _pids(team: Team, host: str, role: str) -> list[int]:
+    return [pid for pid, found in processes_of(team.site.host(host)) if found == role]

@@ -1,0 +1,269 @@
+"""What the team does, one function for each job. Each runs until the soak is over, and checks every answer."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import itertools
+import math
+import random
+import time
+from collections import defaultdict
+from collections.abc import AsyncIterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import numpy as np
+import pyarrow
+import pyarrow.parquet
+
+from tests.support.churn.place import together
+from tests.support.soak import errors
+from tests.support.soak.programs import DOORS, content, digest
+from tests.support.soak.team import COLLEAGUE, OWNER, USERS, StepFailed, Team
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import pace
+
+# 350 MB in 1,500 files, for a cache of 256 MB and 500 inodes.
+FOLDERS, SAMPLES, SAMPLE_BYTES_MAX, SHARDS, SHARD_BYTES = 5, 300, 150_000, 3, 14_000_000
+TABLES, COLUMNS, ROWS = 4, "abcdefgh", 100_000
+CHECKPOINT_BYTES = (30_000, 700_000, 6_000_000, 18_000_000)
+COMMITS_OF_A_WRITER = 8
+FILE_AGE_S = 60.0 + 1.0  # the default, and the timeout of a mount
+COUNTER, LOG = "counter/number", "logs/job.log"
+
+
+def fill(s3: S3Server, rng: random.Random) -> dict[str, set[str | None]]:
+    """Create the bucket; return the digests of its objects."""
+
+    def put(key: str, data: bytes) -> None:
+        s3.put("lake", key, data)
+        contents[key] = {digest(data)}
+
+    s3.client.create_bucket(Bucket="lake")
+    contents: dict[str, set[str | None]] = {}
+    lengths = {
+        f"samples/{folder}/{number}": SHARD_BYTES if number < SHARDS else rng.randrange(SAMPLE_BYTES_MAX)
+        for folder in range(FOLDERS)
+        for number in range(SAMPLES)
+    }
+    with ThreadPoolExecutor(4) as threads:
+        list(threads.map(lambda key: put(key, content(key, lengths[key])), lengths))
+    for number in range(TABLES):
+        table = pyarrow.table({name: np.frombuffer(_column(number, name), "int64") for name in COLUMNS})
+        pyarrow.parquet.write_table(table, file := io.BytesIO(), row_group_size=ROWS // 2, use_dictionary=False)
+        put(f"events/{number}.parquet", file.getvalue())
+    for folder in ("logs", "churn", "inbox", *(f"checkpoints/{host}" for host in USERS)):
+        put(f"{folder}/README", b"")
+    put(COUNTER, b"0")
+    return contents
+
+
+def _column(table: int, name: str) -> bytes:
+    return content(f"{table}{name}", 8 * ROWS)
+
+
+async def _turns(team: Team, rng: random.Random, pause_s: float) -> AsyncIterator[int]:
+    """Count until the soak is over, with so long a pause on average."""
+    for number in itertools.count():
+        if team.is_over:
+            return
+        yield number
+        await pace(rng.uniform(0, 2 * pause_s))
+
+
+async def compare(team: Team, host: str, door: str, key: str) -> None:
+    """Read a file that nobody changes meanwhile."""
+    with suppress(StepFailed):
+        found = await team.step(host, "read", door, key)
+        team.check(found in team.contents[key], f"{host} read {found} of {key} by {door}, not {team.contents[key]}")
+
+
+async def epochs(team: Team, rng: random.Random) -> None:
+    """A loader at each interface of each user; those of a user share one shuffled epoch after another."""
+    keys = [key for key in sorted(team.contents) if key.startswith("samples/")]
+
+    async def load(host: str, door: str, epoch: list[str]) -> None:
+        async for number in _turns(team, rng, 0.3):
+            if not epoch:
+                epoch.extend(rng.sample(keys, len(keys)))
+            await compare(team, host, door, epoch.pop())
+            if number % 100 == 50:
+                with suppress(StepFailed):
+                    names = await team.step(host, "names", door, f"samples/{rng.randrange(FOLDERS)}")
+                    team.check(names == sorted(map(str, range(SAMPLES))), f"{host} listed {names} by {door}")
+
+    remaining: dict[str, list[str]] = defaultdict(list)
+    await together(*(load(host, door, remaining[host]) for host in USERS for door in DOORS))
+
+
+async def query(team: Team, rng: random.Random) -> None:
+    async for _ in _turns(team, rng, 2.0):
+        host, door, table = rng.choice(USERS), rng.choice(DOORS[:3]), rng.randrange(TABLES)
+        names = rng.sample(COLUMNS, 2)
+        with suppress(StepFailed):
+            found = await team.step(host, "query", door, f"events/{table}.parquet", names)
+            wanted = [digest(_column(table, name)) for name in names]
+            team.check(found == wanted, f"{host} read wrong columns {names} of table {table} by {door}")
+
+
+async def checkpoints(team: Team, rng: random.Random) -> None:
+    """Each user saves files, replaces `latest`, and deletes old ones. Bucket and other user see that at once."""
+
+    async def change(host: str, results: dict[str, str | None], *step: object) -> None:
+        for key, result in results.items():
+            team.contents.setdefault(key, {None}).add(result)
+        await team.step(host, *step)
+        for key, result in results.items():
+            team.contents[key] = {result}
+            stored = await asyncio.to_thread(team.stored, key)
+            found = None if stored is None else digest(stored)
+            team.check(found == result, f"after {step} on {host}, the bucket has {found} at {key}, not {result}")
+            await compare(team, COLLEAGUE if host == OWNER else OWNER, rng.choice(DOORS), key)
+
+    async def write(host: str, door: str, key: str) -> str:
+        seed, length = str(rng.random()), rng.choice(CHECKPOINT_BYTES) + rng.randrange(1000)
+        written = digest(content(seed, length))
+        await change(host, {key: written}, "write", door, key, seed, length)
+        return written
+
+    async def save(host: str) -> None:
+        folder, kept = f"checkpoints/{host}", []
+        async for number in _turns(team, rng, 4.0):
+            door, key = rng.choice(DOORS), f"{folder}/step-{number}"
+            first = key if door == "endpoint" or rng.random() < 0.5 else f"{key}.tmp"
+            kept += {key, first}
+            try:
+                written = await write(host, door, first)
+                if first != key:
+                    await change(host, {first: None, key: written}, "rename", door, first, key)
+                await write(host, rng.choice(DOORS), f"{folder}/latest")
+                while len(kept) > 4:
+                    await change(host, {kept[0]: None}, "delete", rng.choice(DOORS), kept[0])
+                    del team.contents[kept.pop(0)]
+            except StepFailed:
+                await team.repeat(host, "abort_uploads", "endpoint", folder)
+
+    await together(*map(save, USERS))
+
+
+async def logs(team: Team, rng: random.Random) -> None:
+    """Both users append to one log, and rotate it. A line is acknowledged with the next `close`."""
+    written: set[str] = set()
+    acknowledged: set[str] = set()
+    disturbed: set[str] = set()  # a failure during a rotation may leave these in both files
+
+    async def append(host: str) -> None:
+        async for batch in _turns(team, rng, 0.5):
+            lines, began_s = [f"{host} {batch} {number}" for number in range(rng.randint(1, 40))], time.monotonic()
+            written.update(lines)
+            async with team.breaks[host].round():
+                with suppress(StepFailed):
+                    try:
+                        for line in lines:
+                            await team.step_in_break(host, "log_line", "mount", LOG, line)
+                            await pace(0.2)
+                    finally:
+                        await team.step_in_break(host, "close_log", "mount")
+                    acknowledged.update(lines)
+            if any(event.failing for event in team.events_since(began_s)):
+                disturbed.update(lines)
+
+    async def rotate() -> None:
+        async for number in _turns(team, rng, 1.0):
+            if number % 20 == 19 and await asyncio.to_thread(team.stored, LOG):
+                with suppress(StepFailed):
+                    await team.step(rng.choice(USERS), "rename", rng.choice(DOORS[:3]), LOG, f"{LOG}.{number}")
+
+    await together(rotate(), *map(append, USERS))
+    places = defaultdict(list)
+    for key in team.objects(LOG):
+        team.contents[key] = {digest(data := team.stored(key))}
+        for line in data.decode().splitlines():
+            places[line].append(key)
+    twice = {line: keys for line, keys in places.items() if len(keys) > (len(set(keys)) if line in disturbed else 1)}
+    team.check(not twice, f"lines are stored twice: {twice}")
+    team.check(acknowledged <= places.keys(), f"lines are lost: {sorted(acknowledged - places.keys())}")
+    team.check(places.keys() <= written, f"nobody wrote these lines: {sorted(places.keys() - written)}")
+
+
+async def counter(team: Team, rng: random.Random) -> None:
+    seen, attempts = {0}, 0
+
+    async def count(host: str) -> None:
+        nonlocal attempts
+        async for _ in _turns(team, rng, 1.0):
+            before, attempts = max(seen), attempts + 1
+            with suppress(StepFailed):
+                number = await team.step(host, "count", "mount", COUNTER)
+                team.check(
+                    before < number <= attempts and number not in seen, f"{host} counted {number} after {before}"
+                )
+                seen.add(number)
+
+    await together(*map(count, USERS))
+    team.contents[COUNTER] = {digest(b"%d" % number) for number in range(max(seen), attempts + 1)}
+
+
+async def delta(team: Team, rng: random.Random) -> None:
+    """Two writers at endpoints and one at the bucket share a table, and then begin the next."""
+
+    async def commit(table: str, host: str, door: str) -> None:
+        async for turn in _turns(team, rng, 4.0):
+            if turn == COMMITS_OF_A_WRITER:
+                return
+            tried.add(number := len(tried))
+            with suppress(StepFailed):
+                await team.step(host, "delta", door, table, "append", number)
+                acknowledged.add(number)
+
+    async for turn in _turns(team, rng, 0.0):
+        table, tried, acknowledged, began_s = f"tables/{turn}", set(), set(), time.monotonic()
+        with suppress(StepFailed):
+            await team.step(OWNER, "delta", "bucket", table, "create")
+            await together(*(commit(table, host, "endpoint") for host in USERS), commit(table, OWNER, "bucket"))
+            rows = await team.repeat(OWNER, "delta", "bucket", table, "numbers")
+            team.check(acknowledged <= set(rows) <= tried, f"{table} has {sorted(rows)}, not {acknowledged}")
+            # If the answer to a commit is lost, delta-rs takes its own file for another's, and commits again.
+            may_repeat = any(event.failing for event in team.events_since(began_s))
+            team.check(len(rows) == len(set(rows)) or may_repeat, f"{table} has rows twice: {sorted(rows)}")
+    team.contents |= {key: {digest(team.stored(key))} for key in team.objects("tables/")}
+
+
+async def outsider(team: Team, rng: random.Random) -> None:
+    """A program adds, replaces and deletes objects in the bucket. No reader gets one that is older than its age."""
+    ends_s: dict[str, dict[str | None, float]] = {}  # when each version of a key was replaced
+    async for number in _turns(team, rng, 1.0):
+        recent = list(ends_s)[-30:]
+        key = f"inbox/{number}" if number % 4 == 0 else rng.choice(recent)
+        if number % 2 == 0 and time.monotonic() < team.ends_s - FILE_AGE_S:  # the end finds all changes known
+            data = None if key in ends_s and rng.random() < 0.3 else rng.randbytes(rng.choice((1000, 400_000)))
+            if data is None:
+                await asyncio.to_thread(team.s3.client.delete_object, Bucket="lake", Key=key)
+            else:
+                await asyncio.to_thread(team.s3.put, "lake", key, data)
+            earlier = {each: min(end_s, time.monotonic()) for each, end_s in ends_s.get(key, {}).items()}
+            ends_s[key] = earlier | {data and digest(data): math.inf}
+            team.contents[key] = {data and digest(data)}
+        elif key not in ends_s:
+            continue
+        host, door, began_s = rng.choice(USERS), rng.choice(DOORS), time.monotonic()
+        with suppress(StepFailed):
+            found = await team.step(host, "read", door, key)
+            outages_s = [event.began_s for event in team.events_since(began_s) if errors.BUCKET in event.failing]
+            age_s = min([began_s, *outages_s]) - ends_s[key].get(found, -math.inf)
+            team.check(age_s <= FILE_AGE_S, f"{host} read {found} of {key} by {door}, outdated for {age_s:.0f} s")
+
+
+async def churn(team: Team, rng: random.Random) -> None:
+    """Racing writes of every type, renames and deletions, against the model of `tests/support/churn`."""
+    files, seed = {}, rng.getrandbits(32)
+    with suppress(StepFailed):  # the model is of no use after a finding
+        async for _ in _turns(team, rng, 1.0):
+            began_s = time.monotonic()
+            files, interruptions = await team.step(OWNER, "churn", "python", "churn", seed)
+            team.check(not interruptions or team.events_since(began_s), f"without any event: {interruptions}")
+    team.contents |= {key: {found} for key, found in files.items()}
+
+
+JOBS = (epochs, query, checkpoints, logs, counter, delta, outsider, churn)

@@ -1,0 +1,162 @@
+"""Five hosts as the manual sets them up, two users who work on them, and the record of what they have seen."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import re
+import subprocess
+import time
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from tests.support.churn.place import Break
+from tests.support.hosts.network import HOME, UID
+from tests.support.hosts.users import Site, site_before
+from tests.support.soak.errors import KILLED, READS, Event
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import pace, wait_until
+
+ROOT = Path(__file__).parents[3]
+TABLES = ROOT / ".peer/tables"
+MASTERS, OWNER, COLLEAGUE = ("h1", "h2", "h3"), "g1", "c1"
+WORKERS, USERS = (*MASTERS, OWNER), (OWNER, COLLEAGUE)
+HOSTS = (*WORKERS, COLLEAGUE)
+PORTS = (19998, 19200, 19201, 29999)
+STATE = "state/pyalluxio/up"  # on a host's disk, which is its ~/.local
+CACHE = "--cache-size 64MB"
+SETTINGS = "-Dalluxio.master.metastore.inode.budget=500 -Dalluxio.master.metastore.inode.grace.period=1min"
+# No event lasts a minute, so a step that takes this long hangs.
+STEP_S = 300.0
+
+
+class StepFailed(Exception):
+    """A step has got an error, which is judged already. It may have taken place."""
+
+
+@dataclass
+class Team:
+    """contents  for each key that a job knows, the digests that it may have; None stands for a missing file"""
+
+    site: Site
+    s3: S3Server
+    master_token: str
+    logs: Path
+    events: list[Event] = field(default_factory=list)
+    findings: list[str] = field(default_factory=list)
+    contents: dict[str, set[str | None]] = field(default_factory=dict)
+    steps: Counter[str] = field(default_factory=Counter)
+    errors: Counter[str] = field(default_factory=Counter)  # by the event that explains them
+    longest_s: dict[tuple[str, str], float] = field(default_factory=lambda: defaultdict(float))  # by event and step
+    breaks: dict[str, Break] = field(default_factory=lambda: defaultdict(Break))  # of each user
+    may_have_uploads: set[object] = field(default_factory=set)  # keys that were changed while a server was killed
+    ends_s: float = 0.0  # no event begins after that
+    is_over: bool = False
+
+    def disk(self, host: str) -> Path:
+        return self.site.network.root / "mnt/shared" / host
+
+    def note(self, text: str) -> None:
+        print(time.strftime("%H:%M:%S"), text, flush=True)
+
+    def check(self, holds: object, finding: str) -> None:
+        if not holds:
+            self.findings.append(finding)
+            self.note(f"FINDING: {finding}")
+
+    def events_since(self, began_s: float) -> list[Event]:
+        return [event for event in self.events if event.overlaps(began_s, time.monotonic())]
+
+    async def type(self, host: str, line: str) -> str:
+        return await asyncio.to_thread(self.site.run, host, line)
+
+    async def step(self, host: str, name: str, door: str, *arguments: object) -> Any:
+        """Return the result of a method of `Programs` on a host. Raises StepFailed."""
+        async with self.breaks[host].round():
+            return await self.step_in_break(host, name, door, *arguments)
+
+    async def step_in_break(self, host: str, name: str, door: str, *arguments: object) -> Any:
+        began_s, what = time.monotonic(), f"{host}: {name} by {door} {arguments}"
+        reader, writer = await asyncio.open_unix_connection(self.disk(host) / "programs")
+        with contextlib.closing(writer):
+            writer.write(json.dumps([name, door, *arguments]).encode() + b"\n")
+            try:
+                reply = json.loads(await asyncio.wait_for(reader.read(), STEP_S))
+            except TimeoutError:
+                raise AssertionError(f"{what} hangs") from None
+        events, took_s = self.events_since(began_s), time.monotonic() - began_s
+        if took_s > 10:
+            self.note(f"{what} took {took_s:.0f} s")
+        if name not in READS and any(KILLED in event.failing for event in events):
+            self.may_have_uploads.update(arguments[:2])
+        cause = events[0].name if events else "none"
+        self.longest_s[cause, name] = max(took_s, self.longest_s[cause, name])
+        if "result" in reply:
+            self.steps[name] += 1
+            return reply["result"]
+        reasons = [event.name for event in events if event.explains(host, door, name, reply["kind"])]
+        self.errors.update(reasons[:1])
+        self.note(f"{what}: {reply['kind']}, {reply['text'].strip().splitlines()[-1][:300]}")
+        self.check(reasons, f"{what} failed during {[event.name for event in events]}:\n{reply['text']}")
+        await pace(1.0)
+        raise StepFailed(what)
+
+    async def repeat(self, host: str, name: str, door: str, *arguments: object) -> Any:
+        """Repeat a step until it succeeds."""
+        async with asyncio.timeout(STEP_S):
+            while True:
+                with contextlib.suppress(StepFailed):
+                    return await self.step(host, name, door, *arguments)
+
+    def stored(self, key: str) -> bytes | None:
+        try:
+            return self.s3.client.get_object(Bucket="lake", Key=key)["Body"].read()
+        except self.s3.client.exceptions.NoSuchKey:
+            return None
+
+    def objects(self, prefix: str = "") -> dict[str, int]:
+        """Return the lengths of the bucket's objects, without the markers of folders."""
+        pages = self.s3.client.get_paginator("list_objects_v2").paginate(Bucket="lake", Prefix=prefix)
+        return {
+            each["Key"]: each["Size"] for page in pages for each in page.get("Contents", ()) if each["Key"][-1] != "/"
+        }
+
+    def keep_logs(self, host: str) -> None:
+        for file in (*self.disk(host).rglob("*.log"), *self.disk(host).rglob("*.out")):
+            with (self.logs / f"{host}-{file.name}").open("ab") as kept:
+                kept.write(file.read_bytes())
+
+
+@contextlib.contextmanager
+def team_before(s3: S3Server, logs: Path) -> Iterator[Team]:
+    """Provide a running cluster in front of the bucket `lake`. At the end, its logs are in `logs`."""
+    exposed = {"tests": ROOT / "tests", "tables": next(TABLES.glob("lib/*/site-packages"))}
+    with site_before(s3.endpoint, PORTS, exposed) as site:
+        for name in HOSTS:  # disks that can fill up one by one
+            disk = ["-t", "tmpfs", "-o", f"X-mount.mkdir,size=1g,mode=700,uid={UID}", "tmpfs", f"/mnt/shared/{name}"]
+            subprocess.run([*site.network.enter(), "mount", *disk], check=True)
+            site.host(name).mount_at(f"{HOME}/.local", f"/mnt/{name}")
+        printed = site.run("h1", f"alluxio up s3://lake --share {CACHE} {SETTINGS}")
+        printed += site.run("h1", "alluxio invite client ann --path /lake --writable")
+        tokens = {role: token for token, role in re.findall(r"(alxj_([a-z]+)_[\w-]+)", printed)}
+        team = Team(site, s3, tokens["master"], logs)
+        try:
+            for name in MASTERS[1:]:
+                site.run(name, f"alluxio join {tokens['master']} --master {CACHE}")
+            start = (
+                "PYTHONPATH=/mnt:/mnt/libraries:/mnt/tables "
+                "setsid -f python -m tests.support.soak.programs .local/programs > .local/programs.log 2>&1"
+            )
+            site.run(OWNER, f"alluxio join {tokens['worker']} --mount ~/lake {CACHE} && {start}")
+            site.run(
+                COLLEAGUE, f"AWS_SECRET_ACCESS_KEY=none; alluxio join {tokens['client']} --mount ~/lake && {start}"
+            )
+            wait_until(lambda: all((team.disk(name) / "programs").exists() for name in USERS), 120, "the programs")
+            yield team
+        finally:
+            for name in HOSTS:
+                team.keep_logs(name)
