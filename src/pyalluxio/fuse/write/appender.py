@@ -46,7 +46,10 @@ from pyalluxio.fuse.write.tail import Tail
 logger = logging.getLogger(__name__)
 
 # An append is repeated for so long while other clients get ahead of it, with random pauses up to the second number.
-TIMEOUT_S, PAUSE_S = 60.0, 0.03
+# That outlasts the session of a dead host, which may have left the log incomplete.
+TIMEOUT_S, PAUSE_S = 120.0, 0.03
+# An attempt counts for at most so long: beyond that it has waited for the cluster, which has a deadline of its own.
+ATTEMPT_S = 2.0
 
 # Stores a copy of a node's version with the first bytes of a tail after it, for masters that cannot append.
 Rewrite = Callable[[Node, Tail, int], Awaitable[Version]]
@@ -146,15 +149,17 @@ class Appender:
 
         Raises:  ESTALE: no file can take them.  Unimplemented: that needs `rewrite`.
         """
-        log, ends_s = self.log, monotonic() + TIMEOUT_S
+        log, spent_s = self.log, 0.0
         goal, is_base_current = log.mark.sequence + count, not log.unsettled_bytes
         while log.mark.sequence < goal:
-            if monotonic() > ends_s:
+            began_s = monotonic()
+            if spent_s > TIMEOUT_S:
                 raise Refused(errno.EBUSY, f'Other clients have kept writing "{self._node.name}" for {TIMEOUT_S:g} s.')
             if is_base_current or await self._find_base():
                 is_base_current = await self._send(goal - log.mark.sequence, rewrite)
             if not is_base_current and log.mark.sequence < goal:
                 await asyncio.sleep(random.uniform(0, PAUSE_S))
+            spent_s += min(monotonic() - began_s, ATTEMPT_S)
 
     async def catch_up(self) -> None:
         """Store the finished writes if other bytes have come first, or at least stop showing the file without those."""
