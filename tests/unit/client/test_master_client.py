@@ -150,6 +150,27 @@ async def test_an_answer_that_comes_while_the_other_masters_are_asked_counts(
     assert called == ["m1:1"]
 
 
+async def test_a_leader_that_answers_other_calls_is_not_suspected(
+    opened: dict[str, SlowToHangUp], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each slow call cost a busy leader a TLS handshake, which made further calls slow."""
+    asked, now_s = [], 0.0
+
+    async def leads(address: str) -> None:
+        asked.append(address)
+
+    async def answer(*_: Any, **__: Any) -> Any:
+        return pb.ExistsPResponse(exists=True)
+
+    monkeypatch.setattr(SlowToHangUp, "unary", answer)
+    finder = LeaderFinder(["m1:1", "m2:2"], leads, concurrent=False)
+    client = MasterClient(finder, ChannelOptions(), clock=lambda: now_s)
+    await client.call(EXISTS, REQUEST)
+    assert (await client._is_still("m1:1"), len(asked)) == (True, 1)
+    now_s += client.suspect_after_s
+    assert (await client._is_still("m1:1"), len(asked)) == (True, 2)
+
+
 async def test_a_closed_channel_leaves_no_call_behind() -> None:
     """The end of such a call came after `asyncio.run`, and gRPC printed a traceback: Event loop is closed."""
     async with small_cluster() as cluster:

@@ -157,6 +157,9 @@ class LeaderFinder:
         """
         if self._leader is not None:
             return self._leader
+        return await self._shared_round()
+
+    async def _shared_round(self) -> str:
         if self._round is None or self._round.done():
             self._round = quiet_task(self._ask_all())
         # Shielded: the round serves other callers too when this one is cancelled.
@@ -178,13 +181,15 @@ class LeaderFinder:
     async def is_still(self, address: str) -> bool | None:
         """Ask all masters whether `address` still leads. False: another master does. None: no leader was found.
 
-        Updates the cached leader.
+        Other callers keep it meanwhile, and for as long as a standby names it: a busy leader still answers on their
+        connection when a new one takes too long.
         """
         if self.is_only_one:
             return True
-        self.forget(address)
+        if self._leader not in (None, address):
+            return False
         try:
-            return await self.leader() == address
+            return await self._shared_round() == address
         except NoLeader:
             return None
 
@@ -216,6 +221,8 @@ class LeaderFinder:
             if (answer := answers.get(found)) and answer.status is Status.UNAVAILABLE and not is_unreachable(answer):
                 self.refusal = _no_leader(self.addresses, answers)
         if found is None:
+            if not any(isinstance(each, StandsBy) and each.leader == self._leader for each in answers.values()):
+                self._leader = None
             raise _no_leader(self.addresses, answers)
         self.is_only_one = self.is_only_one and found in self.addresses
         self._leader = found

@@ -86,13 +86,14 @@ class OwnChanges:
 
 
 class _Lease:
-    """A channel and the number of calls on it."""
+    """A channel, the number of calls on it, and when one has last succeeded."""
 
-    __slots__ = ("channel", "users")
+    __slots__ = ("answered_s", "channel", "users")
 
     def __init__(self, channel: Channel) -> None:
         self.channel = channel
         self.users = 0
+        self.answered_s = float("-inf")
 
 
 class MasterClient:
@@ -202,6 +203,7 @@ class MasterClient:
                         if not self.answer_count and self.patience is not None:
                             self.patience.note_answer()
                         self.answer_count += 1
+                        lease.answered_s = self._clock()
                         return reply
                     finally:
                         self._release(lease)
@@ -261,7 +263,7 @@ class MasterClient:
         """End a call's time as soon as another master than the one at `address` leads."""
         again_s = self.suspect_after_s
         try:
-            while (is_still := await self.finder.is_still(address)) is not False:
+            while (is_still := await self._is_still(address)) is not False:
                 if is_still:
                     search.found()
                 else:
@@ -273,6 +275,13 @@ class MasterClient:
             raise
         search.looks()
         limit.reschedule(0)
+
+    async def _is_still(self, address: str) -> bool | None:
+        """Like `LeaderFinder.is_still`, whose handshakes a leader is spared while it answers other calls."""
+        lease = self._lease
+        if lease and lease.channel.address == address and self._clock() - lease.answered_s < self.suspect_after_s / 2:
+            return True
+        return await self.finder.is_still(address)
 
     async def _wait_or_raise(
         self, rpc: Method, retry: Retry, search: Search, error: AlluxioError, address: str | None
