@@ -23,8 +23,11 @@ _NO_IMPERSONATION = ("_NONE_", "_HDFS_USER_")
 _RECONNECT = (
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 1_000),
-    ("grpc.min_reconnect_backoff_ms", 2_000),
 )
+# Despite its name, this option is the time for making a connection. At a busy leader, a TLS handshake waits for its
+# host's turn, and giving it up only puts another one into that line. Commands still end after their 5 s.
+_CONNECT_TIMEOUT = "grpc.min_reconnect_backoff_ms"
+CONNECT_MS, HANDSHAKE_MS = 2_000, 5_000
 
 # Block data comes in messages of 1 MB. Frames and a window of their size mean fewer wake-ups for each: 10 to 20 % less
 # processor time a gigabyte, measured on reads of 256 MB from an official worker.
@@ -63,6 +66,8 @@ def channel_options(configuration: Configuration, *, streaming: bool = False, to
             "alluxio.security.authentication.type is KERBEROS, which is not supported; use SIMPLE, CUSTOM or NOSASL."
         )
     group = f"alluxio.user.network.{'streaming' if streaming else 'rpc'}"
+    tls = Tls.of(configuration)
+    connect_ms = CONNECT_MS if tls is None or streaming else HANDSHAKE_MS
     return ChannelOptions(
         user=login_user(configuration),
         impersonated=impersonated_user(configuration),
@@ -72,7 +77,7 @@ def channel_options(configuration: Configuration, *, streaming: bool = False, to
         inbound_message_bytes_max=min(configuration.size_bytes(f"{group}.max.inbound.message.size"), INT32_MAX),
         keepalive_time_ms=min(configuration.duration_ms(f"{group}.keepalive.time"), INT32_MAX),
         keepalive_timeout_ms=min(configuration.duration_ms(f"{group}.keepalive.timeout"), INT32_MAX),
-        tls=Tls.of(configuration),
+        tls=tls,
         direct_calls=configuration.boolean("alluxio.network.direct.calls.enabled"),
-        extra=(*_RECONNECT, *(_DATA if streaming else ())),
+        extra=(*_RECONNECT, (_CONNECT_TIMEOUT, connect_ms), *(_DATA if streaming else ())),
     )
