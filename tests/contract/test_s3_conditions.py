@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import until
 
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration
@@ -161,6 +162,23 @@ async def test_a_lost_reply_to_the_probe_does_not_turn_conditions_off(
     await store.write("/f", b"1", condition=ABSENT)
     assert odd.seen(lambda request: request.path.endswith("/f") and "if-none-match" in request.headers)
     assert s3.keys(bucket) == ["f"]
+
+
+async def test_what_an_outage_leaves_is_removed_after_it(odd: OddService, s3: S3Server, bucket: str) -> None:
+    """The parts of every write that an outage had failed stayed in the bucket, and were billed."""
+    options = s3.options | {"alluxio.underfs.s3.endpoint": odd.endpoint, "alluxio.underfs.s3.max.error.retry": "0"}
+    objects, is_away = S3Objects(of_s3(bucket, Configuration().with_mount_options(options))), True
+    odd.answer(lambda each: is_away and (each.method == "DELETE" or "?delete" in each.target), s3_error(500, "Away"))
+
+    def counts() -> tuple[int, int]:
+        return len(s3.keys(bucket)), len(s3.client.list_multipart_uploads(Bucket=bucket).get("Uploads", ()))
+
+    await objects.abort_upload("large", await objects.begin_upload("large"))
+    await objects.put("small", b"probed", condition=ABSENT)
+    assert counts() == (2, 1)
+    is_away = False
+    await until(lambda: counts() == (1, 0), 60)
+    await objects.close()
 
 
 async def test_an_upload_that_ends_with_an_empty_etag(store: Ufs, odd: OddService, s3: S3Server, bucket: str) -> None:

@@ -12,7 +12,7 @@ from functools import cache, partial
 from typing import Any
 
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, UfsError
+from pyalluxio.errors import UfsError
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.gcs.credentials import fetch_token, hidden_from_obstore
 from pyalluxio.ufs.gcs.kms_upload import KmsUpload
@@ -21,6 +21,7 @@ from pyalluxio.ufs.gcs.uploads import GcsWriter
 from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects.hedged_requests import LISTING
 from pyalluxio.ufs.objects.http_connections import sender
+from pyalluxio.ufs.objects.leftovers import Leftovers
 from pyalluxio.ufs.objects.md5_check import md5_of_bytes
 from pyalluxio.ufs.objects.network import READ_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.object_errors import Place, listed
@@ -46,6 +47,7 @@ class GcsObjects(ObstoreObjects):
 
     def __init__(self, bucket: str, conf: Configuration) -> None:
         self._bucket = bucket
+        self._leftovers = Leftovers(bucket)
         self._account = conf.text_or_none(ACCOUNT)
         self._endpoint = gcs_endpoint(conf)
         self._network = cache(partial(Network.of_environment, self._endpoint))
@@ -115,10 +117,8 @@ class GcsObjects(ObstoreObjects):
         return GcsWriter(self, self._keys, key, attributes)
 
     async def abort_upload(self, key: str, upload_id: str) -> None:
-        try:
-            await self._keys.send("DELETE", key, {"uploadId": upload_id})
-        except AlluxioError as error:
-            log.warning("Parts of %s stay in the bucket %s until a rule removes them: %s", key, self._bucket, error)
+        abort = partial(self._keys.send, "DELETE", key, {"uploadId": upload_id})
+        await self._leftovers.remove(f"An upload of {key}", abort)
 
     async def create_grown(
         self, key: str, length_bytes: int | None, attributes: Attributes, old_hash: str
@@ -180,4 +180,5 @@ class GcsObjects(ObstoreObjects):
         await self._keys.copy(source, target, overwrite=overwrite)
 
     async def close(self) -> None:
+        self._leftovers.close()
         self._keys.close()

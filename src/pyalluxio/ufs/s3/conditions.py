@@ -21,7 +21,6 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import logging
 import secrets
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
@@ -34,8 +33,6 @@ from pyalluxio.ufs.objects.objects import Objects
 from pyalluxio.ufs.objects.parted_writer import WHOLE_BYTES_MAX
 from pyalluxio.ufs.s3.handlers import HARMLESS_ATTEMPTS
 from pyalluxio.ufs.s3.multipart import UploadConflict
-
-log = logging.getLogger(__name__)
 
 CONFLICT_RETRIES = RetryPolicy.counted(6, 50, 1_000)
 _CONFLICTS = ("ConditionalRequestConflict", "OperationAborted")
@@ -78,12 +75,14 @@ class ConditionalWrites:
         send: Send,
         reason: Callable[[Exception, str], AlluxioError],
         encryption: dict[str, str],
+        drop_probe: Callable[[str], Awaitable[None]],
     ) -> None:
         self._objects = objects
         self._bucket = bucket
         self._send = send
         self._reason = reason
         self._encryption = encryption
+        self._drop_probe = drop_probe
         self.is_trusted = False  # the service is known to decide all conditions
         self._support: dict[tuple[str, str], _Support] = {}  # by operation and header
         self._has_versions = self._is_ceph = False
@@ -238,6 +237,8 @@ class ConditionalWrites:
                 reply = await self._send(request, Key=key, **arguments, **self._encryption)
             except Exception as error:
                 reason = self._reason(error, beside)
+                if isinstance(reason, UfsError):  # only its reply may be lost
+                    stored.add(key)
                 if not value or not isinstance(reason, (AlreadyExists, UfsFileDoesNotExist)):
                     raise reason from None
                 if _was_repeated(error):
@@ -258,15 +259,9 @@ class ConditionalWrites:
             return unknown
         finally:
             for key in stored:
-                await self._delete(key)
+                await self._drop_probe(key)
         # A repeated request may have failed because of its own first attempt.
         return unknown if was_repeated and not support.is_decided else support
-
-    async def _delete(self, key: str) -> None:
-        try:
-            await self._objects.delete([key])
-        except AlluxioError as error:
-            log.warning("The empty object %s stays in the bucket %s: %s", key, self._bucket, error)
 
 
 def probe_key(beside: str) -> str:

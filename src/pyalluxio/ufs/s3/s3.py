@@ -36,6 +36,7 @@ from pyalluxio.ufs.digest import Digest, digest_from
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.leftovers import Leftovers
 from pyalluxio.ufs.objects.object_errors import ErrorReply, NotOffered, code_of, foreign_reply, listed, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Page, Permissions, Stored, is_marker, is_unchanged
 from pyalluxio.ufs.objects.obstore_objects import ObjectReader, ObstoreObjects
@@ -99,7 +100,8 @@ class S3Objects(ObstoreObjects):
         if settings.are_etags_md5 is False or settings.expects_kms or settings.bucket.endswith(EXPRESS):
             self._md5_check.disable()
         self.encryption = dict(settings.encryption)
-        self._writes = ConditionalWrites(self, settings.bucket, self._ask, self._reason, self.encryption)
+        self._leftovers = Leftovers(settings.bucket)
+        self._writes = ConditionalWrites(self, self._bucket, self._ask, self._reason, self.encryption, self._drop_probe)
 
     async def decides_conditions(self, key: str, length_bytes: int | None) -> bool:
         await self._store()  # the conditions depend on the service
@@ -565,7 +567,7 @@ class S3Objects(ObstoreObjects):
             try:
                 is_default = _key_at_google(await self.head_reply(probe)) == kms_key
             finally:
-                await self.delete([probe])
+                await self._drop_probe(probe)
             if not is_default:
                 raise StorageRefused(
                     f"An append to {self._settings.bucket}/{key} would drop its KMS key. Mount the bucket with "
@@ -773,12 +775,14 @@ class S3Objects(ObstoreObjects):
             log.warning("%s is stored in the bucket %s, but may lack its tags: %s", key, self._bucket, error)
 
     async def abort_upload(self, key: str, upload_id: str) -> None:
-        try:
-            await self.ask("abort_multipart_upload", key, Key=key, UploadId=upload_id)
-        except AlluxioError as error:
-            log.warning("Parts of %s stay in the bucket %s until a rule removes them: %s", key, self._bucket, error)
+        abort = functools.partial(self.ask, "abort_multipart_upload", key, Key=key, UploadId=upload_id)
+        await self._leftovers.remove(f"An upload of {key}", abort)
+
+    async def _drop_probe(self, key: str) -> None:
+        await self._leftovers.remove(f"The empty object {key}", functools.partial(self.delete, [key]))
 
     async def close(self) -> None:
+        self._leftovers.close()
         self._listed_etags.close()
         if self._connection is not None and self._connection.direct is not None:
             self._connection.direct.close()
