@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import json
 import re
@@ -14,7 +15,15 @@ import fsspec
 import pytest
 from botocore.exceptions import ClientError
 
-from pyalluxio.errors import ObjectArchived, StorageRefused, StorageUnavailable, UfsAccessDenied, UfsRefused
+from pyalluxio.errors import (
+    AlluxioError,
+    NotFound,
+    ObjectArchived,
+    StorageRefused,
+    StorageUnavailable,
+    UfsAccessDenied,
+    UfsRefused,
+)
 from tests.peer.shells import OfficialShells
 from tests.support.e2e import mounted, proxy
 from tests.support.e2e.cluster import Cluster, running
@@ -112,6 +121,29 @@ def test_kinds_of_outages(setting: Setting, s3: S3Server, name: str, answer: Ans
         fs.persist(f"/{name}/unlisted/new", wait_s=60)
         wait_until(lambda: answers(lambda: fs.exists(f"/{name}/unlisted/f")), 30, "the end of the outage")
     assert s3.client.get_object(Bucket=outage.bucket, Key="unlisted/new")["Body"].read() == b"new"
+
+
+def test_a_writer_can_give_up_its_file_in_an_outage(setting: Setting, caplog: pytest.LogCaptureFixture) -> None:
+    """Its error came only after a further wait, and the hidden file kept its space and its folder for 11 minutes."""
+    outage, path = setting.new_outage("left"), "/left/listed/cached"
+    with setting.cluster.file_system() as fs:
+        file = fs.create_file(path, overwrite=True, write_type="CACHE_THROUGH", length_bytes=3)
+        file.write(b"new")
+        outage.begin(s3_error(500, "InternalError"))
+        away = f"{outage.bucket}/ is unavailable"
+        wait_until(lambda: fs.exists(path) and away in setting.cluster.master.log_text(), 60, "the master's probe")
+        with pytest.raises(AlluxioError):
+            file.close()
+        assert "could not be deleted" not in caplog.text
+        outage.ended.set()
+
+        def is_deleted() -> bool:
+            with contextlib.suppress(NotFound):
+                return not fs._run(fs._core.context.master.file_path(file._core.status.file_id))
+            return True
+
+        wait_until(is_deleted, 90, "the deletion of the hidden file")
+        assert fs.read_bytes(path) == b"listed/cached"
 
 
 def answers(call: Callable[[], bool]) -> bool:

@@ -627,6 +627,9 @@ class FileSystemMaster:
             listed = await self._do(planned.listings, change)
             stored = {file for file in planned.unfinished.items() if self.published.own_at(*file)}
             steps, prepared = await asyncio.to_thread(planned.steps, listed, lambda *file: file in stored)
+            if is_given_up and steps and (health := self.under_storages.health(steps[0].mount_id)).is_away:
+                await self._delete_here(user, request, UfsOutcome(failed={request.path: health.reason}), change)
+                return
             work = self._delete_in_both(user, request, planned, steps, prepared, change)
             await self._to_the_end(work, lock)
 
