@@ -33,10 +33,10 @@ soak: ## the simulator for long: SEEDS fresh runs of whole masters and of the co
 	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py tests/sim/cluster/test_mutants.py
 	$(MAKE) soak-failover soak-catch-up soak-backup
 
-soak-failover: ## real masters killed, stopped, paused under clients for about 20 minutes; writes docs/reliability.md (needs Java)
+soak-failover: ## real masters killed, stopped, paused under clients for about 20 minutes (needs Java and an idle machine)
 	PYALLUXIO_LEADER_KILLS=100 PYALLUXIO_LEADER_STOPS=20 PYALLUXIO_LEADER_ELECTIONS=20 \
 	PYALLUXIO_LEADER_PAUSES=10 PYALLUXIO_LEADER_PAUSE_S=30 PYALLUXIO_COLD_STARTS=6 \
-	PYALLUXIO_RELIABILITY_PAGE=docs/reliability.md CI=1 bin/test --timeout 0 -rP tests/e2e/quorum/test_failover.py tests/e2e/quorum/test_cold_start.py \
+	PYALLUXIO_IDLE=1 CI=1 bin/test --timeout 0 -rP tests/e2e/quorum/test_failover.py tests/e2e/quorum/test_cold_start.py \
 	tests/e2e/quorum/test_empty_disks.py
 
 soak-catch-up: ## masters that missed 200,000 changes, or lost their disk, catch up under a writing client (6 minutes)

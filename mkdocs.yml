@@ -131,7 +131,7 @@ nav:
           - Backup and recovery: operate/recovery.md
           - Copies of files: operate/replication.md
           - Slow workers and requests: operate/stragglers.md
-          - Measured fail-overs: reliability.md
+          - Reliability: reliability.md
   - Reference:
       - Commands: reference/commands.md
       - File system commands: reference/fs.md

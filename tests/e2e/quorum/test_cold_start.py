@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.alone]
 
 ORDERS = rounds("PYALLUXIO_COLD_STARTS", 1, full=2)
 # Ten times what is aimed at, since machines that run tests are busy, but for the soak on an idle one.
-COLD_START_MAX_S = 3.0 if os.environ.get("PYALLUXIO_RELIABILITY_PAGE") else 30.0
+COLD_START_MAX_S = 3.0 if os.environ.get("PYALLUXIO_IDLE") else 30.0
 FILES = 200
 
 

@@ -2,7 +2,7 @@
 
 One cluster and one load serve all tests here (tests/support/e2e/failover.py); each test adds its faults, and the last
 ones look at what the clients saw. PYALLUXIO_LEADER_KILLS and its like make it long (`make soak-failover`), and
-PYALLUXIO_RELIABILITY_PAGE names the page into which the figures are written.
+PYALLUXIO_IDLE=1 holds the times to their targets.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ import os
 import random
 import time
 from collections.abc import AsyncIterator
-from pathlib import Path
 
 import pytest
 import pytest_asyncio
@@ -29,32 +28,21 @@ PAUSES = rounds("PYALLUXIO_LEADER_PAUSES", 1, full=2)
 # Longer than it takes to elect another leader and to forget the old one's lease.
 PAUSE_S = float(rounds("PYALLUXIO_LEADER_PAUSE_S", 4))
 SEED = rounds("PYALLUXIO_FAILOVER_SEED", random.SystemRandom().getrandbits(31))
-PAGE = os.environ.get("PYALLUXIO_RELIABILITY_PAGE", "")
+IS_IDLE = bool(os.environ.get("PYALLUXIO_IDLE"))
 # Many times what is aimed at: machines that run tests are busy. The figures are printed, and judged on an idle one.
-# Who writes the page needs one, and there the targets themselves hold.
 KILL_GAP_MAX_S, HANDOVER_GAP_MAX_S, PAUSE_GAP_MAX_S, OFFICIAL_CALL_MAX_S = (
-    (2.0, 0.2, 4.0, 5.0) if PAGE else (8.0, 3.0, 15.0, 20.0)
+    (2.0, 0.2, 4.0, 5.0) if IS_IDLE else (8.0, 3.0, 15.0, 20.0)
 )
-BEGIN, END = "<!-- written by make soak-failover -->", "<!-- end -->"
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def trial(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> AsyncIterator[Trial]:
+async def trial(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Trial]:
     began_s = time.monotonic()
     print(f"PYALLUXIO_FAILOVER_SEED={SEED}")
     async with failover.trial(tmp_path_factory.mktemp("failover"), SEED) as running:
         print(f"set up in {time.monotonic() - began_s:.1f} s")
         yield running
         print(f"{time.monotonic() - began_s:.1f} s in all\n{running.table()}\n\n{running.facts()}")
-        if PAGE and running.checked and not request.session.testsfailed:
-            write_page(Path(PAGE), running)
-
-
-def write_page(page: Path, running: Trial) -> None:
-    """Replace the figures of the last run; the text around them stays."""
-    before, _, rest = page.read_text().partition(BEGIN)
-    _, _, after = rest.partition(END)
-    page.write_text(f"{before}{BEGIN}\n{running.table()}\n\n{running.facts()}\n{END}{after}")
 
 
 async def test_killed_leader_is_replaced(trial: Trial) -> None:

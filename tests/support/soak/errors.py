@@ -11,6 +11,8 @@ KILLED = "killed"  # the process had no time to abort its uploads
 # For so long after an event, processes may still find their connections dead.
 AFTERMATH_S = 10.0
 READS = ("read", "names", "query")
+# "A reader gets one version of a file, or an error": the one that it has opened is no longer in the bucket.
+REPLACED = ("OUT_OF_RANGE", "ESTALE")
 _IN_PYTHON = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
 # How each interface says that a part has failed. `bucket` is the door of a program that bypasses the cache.
 FAILED = {

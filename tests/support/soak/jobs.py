@@ -248,11 +248,12 @@ async def outsider(team: Team, rng: random.Random) -> None:
         elif key not in ends_s:
             continue
         host, door, began_s = rng.choice(USERS), rng.choice(DOORS), time.monotonic()
+        outages_s = [event.began_s for event in team.events_since(began_s) if errors.BUCKET in event.failing]
+        valid = {each for each, end_s in ends_s[key].items() if end_s >= min([began_s, *outages_s]) - FILE_AGE_S}
+        team.outdated = {key} if len(valid) > 1 else set()
         with suppress(StepFailed):
             found = await team.step(host, "read", door, key)
-            outages_s = [event.began_s for event in team.events_since(began_s) if errors.BUCKET in event.failing]
-            age_s = min([began_s, *outages_s]) - ends_s[key].get(found, -math.inf)
-            team.check(age_s <= FILE_AGE_S, f"{host} read {found} of {key} by {door}, outdated for {age_s:.0f} s")
+            team.check(found in valid, f"{host} read {found} of {key} by {door} at {began_s}; it had {ends_s[key]}")
 
 
 async def churn(team: Team, rng: random.Random) -> None:

@@ -206,7 +206,11 @@ def answer(programs: Programs, connection: socket.socket) -> None:
         try:
             reply = {"result": getattr(programs, name)(*arguments)}
         except Exception as error:
-            reply = {"kind": kind_of(error), "text": "".join(traceback.format_exception(error, limit=3))}
+            reply = {
+                "kind": kind_of(error),
+                "message": str(error),
+                "text": "".join(traceback.format_exception(error, limit=3)),
+            }
         json.dump(reply, stream)
 
 

@@ -17,7 +17,7 @@ from typing import Any
 from tests.support.churn.place import Break
 from tests.support.hosts.network import HOME, UID
 from tests.support.hosts.users import Site, site_before
-from tests.support.soak.errors import KILLED, READS, Event
+from tests.support.soak.errors import KILLED, READS, REPLACED, Event
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import pace, wait_until
 
@@ -54,6 +54,7 @@ class Team:
     longest_s: dict[tuple[str, str], float] = field(default_factory=lambda: defaultdict(float))  # by event and step
     breaks: dict[str, Break] = field(default_factory=lambda: defaultdict(Break))  # of each user
     may_have_uploads: set[object] = field(default_factory=set)  # keys that were changed while a server was killed
+    outdated: set[str] = field(default_factory=set)  # keys of which the cluster may know an older version
     ends_s: float = 0.0  # no event begins after that
     is_over: bool = False
 
@@ -99,8 +100,10 @@ class Team:
             self.steps[name] += 1
             return reply["result"]
         reasons = [event.name for event in events if event.explains(host, door, name, reply["kind"])]
+        if name == "read" and reply["kind"] in REPLACED and arguments[0] in self.outdated:
+            reasons = ["a replaced object"]
         self.errors.update(reasons[:1])
-        self.note(f"{what}: {reply['kind']}, {reply['text'].strip().splitlines()[-1][:300]}")
+        self.note(f"{what}: {reply['kind']}, {reply['message'][:300]!r}")
         self.check(reasons, f"{what} failed during {[event.name for event in events]}:\n{reply['text']}")
         await pace(1.0)
         raise StepFailed(what)
