@@ -147,19 +147,6 @@ async def test_a_hung_master_does_not_keep_the_others_from_being_asked_again() -
     assert masters.asked.count("m1:1") == 2, "the open question is not asked twice"
 
 
-async def test_a_busy_leader_is_kept_while_its_standbys_name_it() -> None:
-    """One slow call would stop all others until the leader had time for a new connection."""
-    follows = StandsBy("m1:1", ClusterInfo())
-    masters = Masters(m1=None, m2=follows, m3=follows)
-    finder = LeaderFinder(MASTERS, masters.probe)
-    assert await finder.leader() == "m1:1"
-    masters.answers["m1"] = asyncio.Event()
-    assert await asyncio.gather(finder.is_still("m1:1"), finder.leader()) == [None, "m1:1"]
-    assert await finder.leader() == "m1:1"
-    masters.answers["m3"] = None
-    assert (await finder.is_still("m1:1"), await finder.leader()) == (False, "m3:3")
-
-
 async def test_an_answer_that_comes_between_two_rounds_counts() -> None:
     """A master that answers slower than the pause between rounds would never be found."""
     slow = asyncio.Event()

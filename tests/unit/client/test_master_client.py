@@ -18,7 +18,7 @@ from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import method
 from tests.support.client.small_cluster import small_cluster
-from tests.support.waiting import until
+from tests.support.waiting import pace, until
 
 EXISTS = method(FILES, "Exists")
 REQUEST = pb.ExistsPRequest(path="/a")
@@ -150,25 +150,34 @@ async def test_an_answer_that_comes_while_the_other_masters_are_asked_counts(
     assert called == ["m1:1"]
 
 
-async def test_a_leader_that_answers_other_calls_is_not_suspected(
+async def test_a_leader_that_answers_calls_but_no_probe_is_kept(
     opened: dict[str, SlowToHangUp], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each slow call cost a busy leader a TLS handshake, which made further calls slow."""
-    asked, now_s = [], 0.0
+    """After one slow call, all others waited until a busy leader had time for a handshake, and added further ones."""
+    is_suspected, durations_s, asked = asyncio.Event(), [0.2, 0.0], []
 
     async def leads(address: str) -> None:
         asked.append(address)
+        if address != "m1:1":
+            raise NotLeader("m1:1 leads.")
+        if len(durations_s) < 2:
+            is_suspected.set()
+            await asyncio.Event().wait()
 
     async def answer(*_: Any, **__: Any) -> Any:
+        await pace(durations_s.pop())
+        await is_suspected.wait()
         return pb.ExistsPResponse(exists=True)
 
     monkeypatch.setattr(SlowToHangUp, "unary", answer)
-    finder = LeaderFinder(["m1:1", "m2:2"], leads, concurrent=False)
-    client = MasterClient(finder, ChannelOptions(), clock=lambda: now_s)
-    await client.call(EXISTS, REQUEST)
-    assert (await client._is_still("m1:1"), len(asked)) == (True, 1)
-    now_s += client.suspect_after_s
-    assert (await client._is_still("m1:1"), len(asked)) == (True, 2)
+    finder = LeaderFinder(["m1:1", "m2:2"], leads)
+    client = MasterClient(finder, ChannelOptions(), suspect_after_s=0.01, clock=lambda: 0.0)
+    async with asyncio.timeout(30):
+        await client.call(EXISTS, REQUEST)
+        asked.clear()
+        await client.call(EXISTS, REQUEST)
+    assert (asked, await finder.leader()) == ([], "m1:1")
+    await finder.close()
 
 
 async def test_a_closed_channel_leaves_no_call_behind() -> None:

@@ -157,9 +157,6 @@ class LeaderFinder:
         """
         if self._leader is not None:
             return self._leader
-        return await self._shared_round()
-
-    async def _shared_round(self) -> str:
         if self._round is None or self._round.done():
             self._round = quiet_task(self._ask_all())
         # Shielded: the round serves other callers too when this one is cancelled.
@@ -172,6 +169,12 @@ class LeaderFinder:
         """
         if self._leader == address and (has_refused or not self.is_only_one):
             self._leader = None
+            if self._round is not None and self._round.done():  # after `note_answer`, old replies may be left
+                self._asked = {each: question for each, question in self._asked.items() if not question.done()}
+
+    def note_answer(self, address: str) -> None:
+        """Trust a suspected leader again, since it has answered a call. A busy one may take longer for a probe."""
+        self._leader = self._leader or address
 
     def look_again(self) -> None:
         """Forget the leader; the next caller asks all masters."""
@@ -181,15 +184,13 @@ class LeaderFinder:
     async def is_still(self, address: str) -> bool | None:
         """Ask all masters whether `address` still leads. False: another master does. None: no leader was found.
 
-        Other callers keep it meanwhile, and for as long as a standby names it: a busy leader still answers on their
-        connection when a new one takes too long.
+        Updates the cached leader.
         """
         if self.is_only_one:
             return True
-        if self._leader not in (None, address):
-            return False
+        self.forget(address)
         try:
-            return await self._shared_round() == address
+            return await self.leader() == address
         except NoLeader:
             return None
 
@@ -221,8 +222,6 @@ class LeaderFinder:
             if (answer := answers.get(found)) and answer.status is Status.UNAVAILABLE and not is_unreachable(answer):
                 self.refusal = _no_leader(self.addresses, answers)
         if found is None:
-            if not any(isinstance(each, StandsBy) and each.leader == self._leader for each in answers.values()):
-                self._leader = None
             raise _no_leader(self.addresses, answers)
         self.is_only_one = self.is_only_one and found in self.addresses
         self._leader = found

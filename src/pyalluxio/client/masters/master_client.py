@@ -248,7 +248,10 @@ class MasterClient:
         )
         try:
             async with limit:
-                return await answer
+                reply = await answer
+            if watches:
+                self.finder.note_answer(address)
+            return reply
         except TimeoutError:
             if not limit.expired():
                 raise
@@ -263,7 +266,7 @@ class MasterClient:
         """End a call's time as soon as another master than the one at `address` leads."""
         again_s = self.suspect_after_s
         try:
-            while (is_still := await self._is_still(address)) is not False:
+            while (is_still := await self._is_still(search, address)) is not False:
                 if is_still:
                     search.found()
                 else:
@@ -276,11 +279,14 @@ class MasterClient:
         search.looks()
         limit.reschedule(0)
 
-    async def _is_still(self, address: str) -> bool | None:
-        """Like `LeaderFinder.is_still`, whose handshakes a leader is spared while it answers other calls."""
-        lease = self._lease
-        if lease and lease.channel.address == address and self._clock() - lease.answered_s < self.suspect_after_s / 2:
-            return True
+    async def _is_still(self, search: Search, address: str) -> bool | None:
+        """Ask the masters, but not while that one answers other calls: the handshakes would slow it down further."""
+        quiet_s = self.suspect_after_s / 2
+        while (
+            (lease := self._lease) and lease.channel.address == address and self._clock() < lease.answered_s + quiet_s
+        ):
+            search.found()
+            await asyncio.sleep(quiet_s / 4)
         return await self.finder.is_still(address)
 
     async def _wait_or_raise(
