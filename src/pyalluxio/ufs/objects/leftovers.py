@@ -31,14 +31,25 @@ class Leftovers:
         self._bucket = bucket
         self._waiting: deque[tuple[str, Removal, Retry]] = deque()
         self._task: asyncio.Task[None] | None = None
+        self._is_closed = False
 
     async def remove(self, what: str, removal: Removal) -> None:
         """Try a removal now, and again later if the bucket is away. A warning names `what` if it has to stay."""
-        pause_s = await self._attempt(what, removal, Retry(RETRIES))
-        if self._waiting and (self._task is None or self._task.done()):
-            self._task = asyncio.create_task(self._repeat(pause_s), context=contextvars.Context())
+        pause_s, retry = 0.0, Retry(RETRIES)
+        try:
+            pause_s = await self._attempt(what, removal, retry)
+        except asyncio.CancelledError:  # the caller's deadline may end before that of a silent bucket
+            if len(self._waiting) < WAITING_MAX:
+                self._waiting.append((what, removal, retry))
+            raise
+        finally:
+            if self._is_closed:
+                self.close()
+            elif self._waiting and (self._task is None or self._task.done()):
+                self._task = asyncio.create_task(self._repeat(pause_s), context=contextvars.Context())
 
     def close(self) -> None:
+        self._is_closed = True
         if self._task is not None:
             self._task.cancel()
         while self._waiting:
