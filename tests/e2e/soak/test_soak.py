@@ -3,7 +3,8 @@
     PYALLUXIO_SOAK_MINUTES=60 bin/test -s tests/e2e/soak/test_soak.py     for an hour, as `make full` does
     SEED=7 PYALLUXIO_SOAK_FAULTS=kill,pause bin/test -s ...               a certain schedule, of these faults only
 
-It prints each event, error and slow step as it happens, and keeps the hosts' logs.
+It prints each event, error and slow step as it happens, and keeps the hosts' logs. The gate's two minutes always have
+the same schedule, so that they take the same time.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ pytestmark = [
 
 def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path):
     """Each feature has its own tests, but most faults lie between two of them."""
-    seed = int(os.environ.get("SEED") or random.SystemRandom().getrandbits(32))
+    seed = int(os.environ.get("SEED") or (random.SystemRandom().getrandbits(32) if MINUTES > 2 else 1))
     only = os.environ.get("PYALLUXIO_SOAK_FAULTS", "").replace(",", " ").split()
     print(f"SEED={seed}; logs in {tmp_path}")
     contents, samples = jobs.fill(seaweedfs, random.Random(seed)), {}

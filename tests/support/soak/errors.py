@@ -10,9 +10,9 @@ MASTER, WORKER, BUCKET, MOUNT, ENDPOINT, NETWORK = "master", "worker", "bucket",
 KILLED = "killed"  # the process had no time to abort its uploads
 # For so long after an event, processes may still find their connections dead.
 AFTERMATH_S = 10.0
-READS = ("read", "names", "query")
+READS, APPENDS = ("read", "names", "query"), ("log_line", "close_log")
 # "A reader gets one version of a file, or an error": the one that it has opened is no longer in the bucket.
-REPLACED = ("OUT_OF_RANGE", "ESTALE")
+REPLACED = ("OUT_OF_RANGE", "ESTALE", "503", "disconnected")
 _IN_PYTHON = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
 # How each interface says that a part has failed. `bucket` is the door of a program that bypasses the cache.
 FAILED = {
@@ -40,7 +40,9 @@ class Event:
         own = self.failing if host == self.host else ()
         if (door, kind) == ("endpoint", "disconnected"):  # an answer that has begun can only be broken off
             return ENDPOINT in own or NETWORK in own or BUCKET in self.failing
-        if kind not in FAILED[door]:
+        if step in APPENDS and self.failing == (MOUNT,):  # the bytes of a log survive the mount's process
+            return False
+        if kind not in FAILED[door] and not (kind == "ESTALE" and step in APPENDS):  # a failure during a rotation
             return False
         if BUCKET in self.failing or (NETWORK in own and door in ("endpoint", "bucket")):
             return True

@@ -179,6 +179,9 @@ async def logs(team: Team, rng: random.Random) -> None:
     places = defaultdict(list)
     for key in team.objects(LOG):
         team.contents[key] = {digest(data := team.stored(key))}
+        for host in USERS:
+            own = [[*map(int, line.split()[1:])] for line in data.decode().splitlines() if line.startswith(host)]
+            team.check(own == sorted(own), f"the lines of {host} in {key} are out of order")
         for line in data.decode().splitlines():
             places[line].append(key)
     twice = {line: keys for line, keys in places.items() if len(keys) > (len(set(keys)) if line in disturbed else 1)}
@@ -235,7 +238,7 @@ async def outsider(team: Team, rng: random.Random) -> None:
     ends_s: dict[str, dict[str | None, float]] = {}  # when each version of a key was replaced
     async for number in _turns(team, rng, 1.0):
         recent = list(ends_s)[-30:]
-        key = f"inbox/{number}" if number % 4 == 0 else rng.choice(recent)
+        key = f"inbox/{number}" if number % 4 == 0 or not recent else rng.choice(recent)
         if number % 2 == 0 and time.monotonic() < team.ends_s - FILE_AGE_S:  # the end finds all changes known
             data = None if key in ends_s and rng.random() < 0.3 else rng.randbytes(rng.choice((1000, 400_000)))
             if data is None:
@@ -243,6 +246,8 @@ async def outsider(team: Team, rng: random.Random) -> None:
             else:
                 await asyncio.to_thread(team.s3.put, "lake", key, data)
             earlier = {each: min(end_s, time.monotonic()) for each, end_s in ends_s.get(key, {}).items()}
+            if not earlier and any(errors.BUCKET in each.failing for each in team.events_since(time.monotonic())):
+                earlier = {None: time.monotonic()}  # in an outage, a known listing answers for missing names
             ends_s[key] = earlier | {data and digest(data): math.inf}
             team.contents[key] = {data and digest(data)}
         elif key not in ends_s:
@@ -262,7 +267,7 @@ async def churn(team: Team, rng: random.Random) -> None:
     with suppress(StepFailed):  # the model is of no use after a finding
         async for _ in _turns(team, rng, 1.0):
             began_s = time.monotonic()
-            files, interruptions = await team.step(OWNER, "churn", "python", "churn", seed)
+            files, team.only_cached, interruptions = await team.step(OWNER, "churn", "python", "churn", seed)
             team.check(not interruptions or team.events_since(began_s), f"without any event: {interruptions}")
     team.contents |= {key: {found} for key, found in files.items()}
 

@@ -155,7 +155,7 @@ class Programs:
         return getattr(table, verb)(*arguments)
 
     def churn(self, door, key, seed):
-        """Run a round of the churn test, which has its own model. Return the files' digests, and the calls' errors."""
+        """Run a round of the churn test. Return the files' digests, those that are only cached, and the errors."""
         return asyncio.run_coroutine_threadsafe(self._churn(f"/lake/{key}", seed), self.loop).result()
 
     async def _churn(self, root, seed):
@@ -170,7 +170,10 @@ class Programs:
             raise AssertionError("\n".join([str(error), *place.log.last(root, 4)])) from error
         (state,) = place.states
         files = {path.removeprefix("/lake/"): digest(churned(each, place.lengths[each])) for path, each in state}
-        return files, place.interruptions
+        cached = [
+            path.removeprefix("/lake/") for path, each in state if place.versions[each].write_type == "MUST_CACHE"
+        ]
+        return files, cached, place.interruptions
 
     def inodes(self, door):
         """Return the files that the leader knows, without a look at the bucket."""

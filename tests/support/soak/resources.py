@@ -16,7 +16,6 @@ from tests.support.waiting import pace
 INTERVAL_S = 5.0
 # Caches and pools fill during a shorter life, which is only held to `CEILINGS`.
 SAMPLES_MIN = 240
-GROWTH_MAX = 1.1
 # By words of the command line: the role, and the names of its logs.
 ROLES = {
     "run master": (MASTER, "master*.log*"),
@@ -37,7 +36,7 @@ class Use(NamedTuple):
 
 
 CEILINGS = Use(1000, 500, 200, 2000)
-NOISE = Use(10, 10, 5, 2)
+NOISE = Use(10, 8, 4, 1)
 Samples = dict[tuple[str, str, int], list[Use]]  # by host, role and process
 
 
@@ -84,5 +83,5 @@ def excesses(uses: Sequence[Use]) -> Iterator[str]:
             yield f"{name} reached {max(values):g}"
     if len(uses) >= SAMPLES_MIN:
         for name, first, second, third, noise in zip(Use._fields, *thirds(uses), NOISE, strict=True):
-            if second > first and third > second * GROWTH_MAX + noise:
+            if min(second - first, third - second) > noise:
                 yield f"{name} grew from {first:g} over {second:g} to {third:g}"

@@ -27,8 +27,8 @@ async def check_at_rest(team: Team) -> None:
     team.check(not found, f"after {REST_S:g} s at rest: {found}")
     objects = team.objects()
     for number, key in enumerate(sorted(team.contents)):
-        if key in objects:
-            stored = digest(team.stored(key))
+        if key in objects or key not in team.only_cached:
+            stored = digest(team.stored(key)) if key in objects else None
             team.check(stored in team.contents[key], f"the bucket has {stored} at {key}, not {team.contents[key]}")
             team.contents[key] = {stored}
         if not key.startswith("samples/"):  # the epochs have read those
@@ -44,7 +44,7 @@ async def _differences(team: Team) -> list[str]:
     found = [f"no job knows the object {key}" for key in objects.keys() - team.contents.keys()]
     for inode in inodes:
         key, state = inode["path"].removeprefix("/lake/"), inode["persistence_state"]
-        if inode["is_completed"] and state == "NOT_PERSISTED" and key.startswith("churn/"):
+        if inode["is_completed"] and state == "NOT_PERSISTED" and key in team.only_cached:
             objects[key] = inode["length"]
         elif not inode["is_completed"] or state != "PERSISTED":
             found.append(f"unfinished: {inode}")

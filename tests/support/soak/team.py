@@ -55,6 +55,7 @@ class Team:
     breaks: dict[str, Break] = field(default_factory=lambda: defaultdict(Break))  # of each user
     may_have_uploads: set[object] = field(default_factory=set)  # keys that were changed while a server was killed
     outdated: set[str] = field(default_factory=set)  # keys of which the cluster may know an older version
+    only_cached: list[str] = field(default_factory=list)  # keys that were written with MUST_CACHE
     ends_s: float = 0.0  # no event begins after that
     is_over: bool = False
 
