@@ -152,7 +152,7 @@ class SaslService:
         except StopAsyncIteration:
             raise Unauthenticated("The SASL stream ended before its first message.") from None
         except TimeoutError:
-            raise Unauthenticated(f"No SASL message came within {FIRST_MESSAGE_TIMEOUT_S:.0f} s.") from None
+            raise Unavailable(f"No SASL message came within {FIRST_MESSAGE_TIMEOUT_S:.0f} s.") from None
         login = await self._authenticator.log_in(first, call.caller)
         channel_id, can_renew, success = first.clientId, first.canRenew, self._success(first)
         del first  # this call lasts as long as the login
