@@ -29,7 +29,10 @@ HOSTS = (*WORKERS, COLLEAGUE)
 PORTS = (19998, 19200, 19201, 29999)
 STATE = "state/pyalluxio/up"  # on a host's disk, which is its ~/.local
 CACHE = "--cache-size 64MB"
-SETTINGS = "-Dalluxio.master.metastore.inode.budget=500 -Dalluxio.master.metastore.inode.grace.period=1min"
+SETTINGS = (
+    "-Dalluxio.master.metastore.inode.budget=500 -Dalluxio.master.metastore.inode.grace.period=1min "
+    "-Dalluxio.master.periodic.block.integrity.check.interval=30s"  # a block can arrive after its file's deletion
+)
 # No event lasts a minute, so a step that takes this long hangs.
 STEP_S = 300.0
 
