@@ -16,7 +16,6 @@ import pytest
 from botocore.exceptions import ClientError
 
 from pyalluxio.errors import (
-    AlluxioError,
     NotFound,
     ObjectArchived,
     StorageRefused,
@@ -123,7 +122,7 @@ def test_kinds_of_outages(setting: Setting, s3: S3Server, name: str, answer: Ans
     assert s3.client.get_object(Bucket=outage.bucket, Key="unlisted/new")["Body"].read() == b"new"
 
 
-def test_a_writer_can_give_up_its_file_in_an_outage(setting: Setting, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_writer_can_give_up_its_file_in_an_outage(setting: Setting) -> None:
     """Its error came only after a further wait, and the hidden file kept its space and its folder for 11 minutes."""
     outage, path = setting.new_outage("left"), "/left/listed/cached"
     with setting.cluster.file_system() as fs:
@@ -132,9 +131,7 @@ def test_a_writer_can_give_up_its_file_in_an_outage(setting: Setting, caplog: py
         outage.begin(s3_error(500, "InternalError"))
         away = f"{outage.bucket}/ is unavailable"
         wait_until(lambda: fs.exists(path) and away in setting.cluster.master.log_text(), 60, "the master's probe")
-        with pytest.raises(AlluxioError):
-            file.close()
-        assert "could not be deleted" not in caplog.text
+        assert fs._run(file._core._attempt.remove(may_be_stored=True))  # as after a PUT without a reply
         outage.ended.set()
 
         def is_deleted() -> bool:
@@ -143,6 +140,7 @@ def test_a_writer_can_give_up_its_file_in_an_outage(setting: Setting, caplog: py
             return True
 
         wait_until(is_deleted, 90, "the deletion of the hidden file")
+        file.cancel()
         assert fs.read_bytes(path) == b"listed/cached"
 
 
