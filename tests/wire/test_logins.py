@@ -285,3 +285,14 @@ async def test_a_flood_of_invented_tokens_is_bounded_and_spares_certificates():
     await certificate
     errors = await asyncio.gather(*flood, return_exceptions=True)
     assert sum(isinstance(error, Unavailable) for error in errors) == 10
+
+
+async def test_a_login_that_times_out_may_be_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a pause of its host, a client would take this for a final refusal, and the endpoint would answer 403."""
+
+    async def silence():
+        yield await asyncio.Event().wait()
+
+    monkeypatch.setattr(sasl_service, "FIRST_MESSAGE_TIMEOUT_S", 0.01)
+    with pytest.raises(Unavailable, match="No SASL message"):
+        await anext(sasl_service.SaslService(None, None).authenticate(silence(), None))
