@@ -25,7 +25,7 @@ S3_ADDRESS = ("10.77.0.250", 8333)
 SOURCE = Path(pyalluxio.__file__).parents[1]
 _CLONE_NEWNET = 0x40000000
 _SHELL = (
-    f"export PATH=/opt/env/bin:$PATH AWS_ACCESS_KEY_ID={KEY_ID} AWS_SECRET_ACCESS_KEY={SECRET} "
+    f"export PATH=/opt/env/bin:$PATH LD_LIBRARY_PATH=/opt/lib AWS_ACCESS_KEY_ID={KEY_ID} AWS_SECRET_ACCESS_KEY={SECRET} "
     f"AWS_EC2_METADATA_DISABLED=true AWS_ENDPOINT_URL=http://{S3_ADDRESS[0]}:{S3_ADDRESS[1]}\n"
 )
 _INSTALL = """set -e
@@ -35,6 +35,8 @@ ln -s /mnt/python/bin/python{version} /opt/env/bin/python
 printf '/mnt/source\\n/mnt/libraries\\n' > {packages}/checkout.pth
 printf '#!/bin/sh\\nexec /opt/env/bin/python -P -m pyalluxio "$@"\\n' > /opt/env/bin/alluxio
 chmod -R a+rX /opt/env && chmod 755 /opt/env/bin/alluxio
+# A Python with a shared library may look for it in a closed home folder, and then take that of the distribution.
+mkdir /opt/lib && find /mnt/python/lib -maxdepth 1 -name 'libpython*.so.*' -exec ln -s {{}} /opt/lib ';'
 mknod -m 666 /run/fuse c 10 229 && mount --bind /run/fuse /dev/fuse  # with the mode that distributions give it
 """
 
