@@ -3,8 +3,8 @@
     PYALLUXIO_SOAK_MINUTES=60 bin/test -s tests/e2e/soak/test_soak.py     for an hour, as `make full` does
     SEED=7 PYALLUXIO_SOAK_FAULTS=kill,pause bin/test -s ...               a certain schedule, of these faults only
 
-It prints each event, error and slow step as it happens, and keeps the hosts' logs. Without a variable it runs two minutes,
-always of the same schedule.
+It prints each event, error and slow step as it happens, and keeps the hosts' logs. Without a variable it runs two
+minutes, always of the same schedule.
 """
 
 from __future__ import annotations

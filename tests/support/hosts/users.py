@@ -25,7 +25,8 @@ S3_ADDRESS = ("10.77.0.250", 8333)
 SOURCE = Path(pyalluxio.__file__).parents[1]
 _CLONE_NEWNET = 0x40000000
 _SHELL = (
-    f"export PATH=/opt/env/bin:$PATH LD_LIBRARY_PATH=/opt/lib AWS_ACCESS_KEY_ID={KEY_ID} AWS_SECRET_ACCESS_KEY={SECRET} "
+    f"export PATH=/opt/env/bin:$PATH LD_LIBRARY_PATH=/opt/lib "
+    f"AWS_ACCESS_KEY_ID={KEY_ID} AWS_SECRET_ACCESS_KEY={SECRET} "
     f"AWS_EC2_METADATA_DISABLED=true AWS_ENDPOINT_URL=http://{S3_ADDRESS[0]}:{S3_ADDRESS[1]}\n"
 )
 _INSTALL = """set -e
