@@ -218,6 +218,21 @@ def test_the_next_holder_sees_other_files_despite_long_timeouts(site: Site) -> N
         assert seen.stat().st_size == 6 and new_file[1].read_text() == "new" and new_folder[1].is_dir()
 
 
+@pytest.mark.parametrize(("mode", "content"), [("w+b", b"pid"), ("r+b", b""), ("ab", b"")])
+def test_a_lock_file_is_unlinked_between_lookup_and_open(site: Site, mode: str, content: bytes) -> None:
+    """The open failed with ESTALE. As on a local disk it gets the deleted file, and leaves the next one alone."""
+    (path := site.first.here / f"gone-{mode}.lock").write_bytes(content)
+    with contextlib.ExitStack() as stack:
+        stack.callback(os.close, looked_up := os.open(path, os.O_PATH))
+        path.unlink()
+        path.write_bytes(b"next")
+        lock = stack.enter_context(Path(f"/proc/self/fd/{looked_up}").open(mode))
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        assert os.fstat(lock.fileno()).st_nlink == 0
+        lock.write(b"late")
+    assert (site.second.here / path.name).read_bytes() == b"next"
+
+
 @pytest.mark.parametrize("way", COUNTING)
 def test_programs_count_under_a_lock(site: Site, way: str) -> None:
     """Two ranks on each of two hosts begin without a counter or a lock file, as in a shared HF_HOME."""

@@ -687,10 +687,14 @@ class Files:
         try:
             await self._check_writable(node, replaces=replaces, reads=reads)
         except (Refused, NotFound) as error:
-            if not (is_stale(error) or isinstance(error, NotFound)) or node.is_deleted:
+            if not (is_stale(error) or isinstance(error, NotFound)):
                 raise
             if not is_last:
                 raise self.restart_open(node.last_parent, node.name, pid) from None
+            if node.is_deleted:  # by this mount, since the lookup; its content is gone
+                if replaces or not node.attributes.size_bytes:
+                    return
+                raise
             with contextlib.suppress(NotFound):
                 await self._check_access(self._tree.nodes.last_path(node), reads=reads)
             if replaces and not node.is_dirty:

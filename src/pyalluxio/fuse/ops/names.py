@@ -110,13 +110,14 @@ class Names:
         self, parent: Node, name: str, flags: int, mode: int, caller: Request, umask: int = 0
     ) -> tuple[Node, int]:
         """Create and open a file; return its node and handle. The master decides between clients that use O_EXCL."""
+        is_last = self._files.is_restarted(parent, name, caller.pid)
         for _ in range(CREATIONS_MAX):
             try:
                 return await self._create(parent, name, flags, mode, caller, umask)
             except AlreadyExists:
                 if flags & os.O_EXCL:
                     raise
-            if not (flags & os.O_APPEND or self._files.is_restarted(parent, name, caller.pid)):
+            if not (flags & os.O_APPEND or is_last):
                 break
             if (opened := await self._open_existing(parent, name, flags, caller)) is not None:
                 return opened
