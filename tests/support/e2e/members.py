@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import re
 import signal
@@ -22,6 +21,7 @@ from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.methods import method
 from tests.support.e2e.cluster import ServerProcess
 from tests.support.e2e.quorum import Quorum
+from tests.support.master import state_digest
 from tests.support.waiting import until, until_answered, wait_until
 
 GROUP = "raft/02511d47-d67c-49a3-9011-abb3109a44c1"
@@ -115,17 +115,11 @@ def digest(master: ServerProcess) -> str:
     """Return a digest of every table of the state of a master that does not run."""
     assert not master.is_running
     store = LmdbStore(store_folder(master), is_read_only=True)
-    found = hashlib.sha256()
     try:
         with store.read() as view:
-            for table in TABLES:
-                # How far it is is compared by itself; the members as of then are the journal's.
-                if table is not META:
-                    for row in view.scan(table):
-                        found.update(repr((table.name, row)).encode())
+            return state_digest.digest(view)
     finally:
         store.close()
-    return found.hexdigest()
 
 
 def _pause_at_one_index(masters: Sequence[ServerProcess]) -> bool:
