@@ -59,7 +59,9 @@ def test_one_setting_lets_the_endpoint_read_but_not_change(s3: S3Server, tmp_pat
         cluster = stack.enter_context(clusters.running(tmp_path, workers=0, master=of_master))
         with cluster.file_system(user_ufs_fallback_enabled="false") as fs:
             bucket = mounted_bucket(fs, s3, read_only=False)
-        endpoint = stack.enter_context(proxy.running(tmp_path / "proxy", cluster.client | OF_CLIENTS))
+        # This also limits the first direct read, which has to import the storage's libraries.
+        patient = OF_CLIENTS | {"alluxio.user.rpc.retry.max.duration": "8s"}
+        endpoint = stack.enter_context(proxy.running(tmp_path / "proxy", cluster.client | patient))
         before = answers(endpoint.s3("ann"), bucket)
         cluster.master.kill()
         newcomer = endpoint.s3("bob")
