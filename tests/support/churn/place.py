@@ -142,7 +142,8 @@ class Place:
     unfinished: set[str] = field(default_factory=set)  # files that a writer left behind while no master was there
     gone: list[Call] = field(default_factory=list)  # reads of files that were there when they were opened
     changes: list[Call] = field(default_factory=list)
-    interruptions: list[str] = field(default_factory=list)  # the errors of this round that only a fault explains
+    # The errors of this round that only a fault explains: call, status and message.
+    interruptions: list[tuple[str, str, str]] = field(default_factory=list)
     present: set[tuple[str, int]] = field(default_factory=set)  # versions that are there or written in this round
 
     @property
@@ -316,7 +317,7 @@ class Place:
             effect = absent
             if error.status in INTERRUPTED:
                 effect, is_answered = interrupted, False
-                self.interruptions.append(f"{running.what}: {running.found}")
+                self.interruptions.append((running.what, error.status.name, str(error)))
             elif error.status in REFUSED:
                 effect = model.nothing if refused is None else refused(str(error))
                 is_answered = False

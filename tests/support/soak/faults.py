@@ -22,7 +22,7 @@ from tests.support.waiting import pace, until_answered
 # After the first rolling restart the processes of these hosts live on, so that a leak has time to show.
 LASTING = ("h1", COLLEAGUE)
 MORTAL = MASTERS[1:]
-DURATIONS_S = (2, 5, 12, 30)
+DURATIONS_S = (2, 5, 12, 30, 70)  # the last outlasts sessions and the maximum age
 RECOVERY_S = 240.0
 
 
@@ -42,7 +42,7 @@ async def pause(team: Team, rng: random.Random) -> None:
     async with _event(team, "paused leader" if role == MASTER else "paused worker", host, role):
         for pid in (pids := _pids(team, host, role)):
             os.kill(pid, signal.SIGSTOP)
-        await pace(rng.choice(DURATIONS_S))
+        await pace(_duration_s(team, rng))
         for pid in pids:
             os.kill(pid, signal.SIGCONT)
 
@@ -50,7 +50,7 @@ async def pause(team: Team, rng: random.Random) -> None:
 async def cut_power(team: Team, rng: random.Random) -> None:
     async with _event(team, "power cut", host := rng.choice(MORTAL), MASTER, WORKER, errors.KILLED):
         await asyncio.to_thread(team.site.host(host).power_off)
-        await pace(rng.choice(DURATIONS_S))
+        await pace(_duration_s(team, rng))
         team.site.host(host).power_on()
         team.site.open_only(host, team.site.ports)
         await team.type(host, "alluxio up")
@@ -60,7 +60,7 @@ async def cut_network(team: Team, rng: random.Random) -> None:
     host = rng.choice((await _leader(team), *HOSTS))
     async with _event(team, "cut network", host, NETWORK, *[WORKER] * (host in WORKERS)):
         team.site.host(host).unplug()
-        await pace(rng.choice(DURATIONS_S))
+        await pace(_duration_s(team, rng))
         team.site.host(host).plug_in()
 
 
@@ -68,7 +68,7 @@ async def fill_disk(team: Team, rng: random.Random) -> None:
     """Another program takes all space of a host, also what is freed meanwhile."""
     async with _event(team, "full disk", host := rng.choice(WORKERS)):
         filler = team.disk(host) / "filler"
-        for _ in range(rng.choice(DURATIONS_S[1:])):
+        for _ in range(rng.choice(DURATIONS_S[1:-1])):
             await team.type(host, "cat /dev/zero >> .local/filler 2> /dev/null; sleep 1")
         filler.unlink()
 
@@ -80,7 +80,7 @@ async def stop_bucket(team: Team, rng: random.Random) -> None:
     rule = f"tcp dport {S3_ADDRESS[1]} {rng.choice(('drop', 'reject with tcp reset'))}"
     async with _event(team, "outage of the bucket", rule, BUCKET):
         filter_with(f"table inet outage {{\nchain input {{\ntype filter hook input priority 0;\n{rule}\n}}\n}}\n")
-        await pace(rng.choice(DURATIONS_S))
+        await pace(_duration_s(team, rng))
         filter_with("delete table inet outage\n")
 
 
@@ -133,6 +133,11 @@ async def _event(team: Team, name: str, host: str, *failing: str) -> AsyncIterat
     team.note("--- over")
     await until_answered(is_whole, RECOVERY_S, f"the recovery from: {name}")
     event.ended_s = time.monotonic()
+
+
+def _duration_s(team: Team, rng: random.Random) -> float:
+    """Return how long an outage lasts. In a short run it leaves time for others."""
+    return min(rng.choice(DURATIONS_S), max(DURATIONS_S[0], (team.ends_s - time.monotonic()) / 10))
 
 
 async def _leader(team: Team) -> str:

@@ -268,7 +268,8 @@ async def churn(team: Team, rng: random.Random) -> None:
         async for _ in _turns(team, rng, 1.0):
             began_s = time.monotonic()
             files, team.only_cached, interruptions = await team.step(OWNER, "churn", "python", "churn", seed)
-            team.check(not interruptions or team.events_since(began_s), f"without any event: {interruptions}")
+            for call, kind, message in interruptions:
+                team.judge(began_s, OWNER, "python", call.split()[0], kind, f"churn, {call}: {message}")
     team.contents |= {key: {found} for key, found in files.items()}
 
 

@@ -33,7 +33,7 @@ SETTINGS = (
     "-Dalluxio.master.metastore.inode.budget=500 -Dalluxio.master.metastore.inode.grace.period=1min "
     "-Dalluxio.master.periodic.block.integrity.check.interval=30s"  # a block can arrive after its file's deletion
 )
-# No event lasts a minute, so a step that takes this long hangs.
+# No outage lasts much more than a minute, so a step that takes this long hangs.
 STEP_S = 300.0
 
 
@@ -103,14 +103,20 @@ class Team:
         if "result" in reply:
             self.steps[name] += 1
             return reply["result"]
-        reasons = [event.name for event in events if event.explains(host, door, name, reply["kind"])]
         if name == "read" and reply["kind"] in REPLACED and arguments[0] in self.outdated:
-            reasons = ["a replaced object"]
-        self.errors.update(reasons[:1])
-        self.note(f"{what}: {reply['kind']}, {reply['message'][:300]!r}")
-        self.check(reasons, f"{what} failed during {[event.name for event in events]}:\n{reply['text']}")
+            self.errors["a replaced object"] += 1
+        else:
+            self.judge(began_s, host, door, name, reply["kind"], f"{what}: {reply['message']!r}\n{reply['text']}")
         await pace(1.0)
         raise StepFailed(what)
+
+    def judge(self, began_s: float, host: str, door: str, step: str, kind: str, text: str) -> None:
+        """Count an error for the event that explains it; without one it is a finding."""
+        events = self.events_since(began_s)
+        reasons = [event.name for event in events if event.explains(host, door, step, kind)]
+        self.errors.update(reasons[:1])
+        self.note(f"{kind}: {text.splitlines()[0][:400]}")
+        self.check(reasons, f"{kind} during {[event.name for event in events]}: {text}")
 
     async def repeat(self, host: str, name: str, door: str, *arguments: object) -> Any:
         """Repeat a step until it succeeds."""
