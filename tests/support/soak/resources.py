@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import statistics
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -23,6 +24,7 @@ ROLES = {
     "serving_process": (WORKER, "worker*.log*"),
     "run proxy": (ENDPOINT, "proxy*.log*"),
     "fuse mount": (MOUNT, "fuse*.log*"),
+    "fuse continue": (MOUNT, "fuse*.log*"),
     "up.supervisor": ("supervisor", "supervisor*.out"),
     "soak.programs": ("jobs", "programs.log"),
 }
@@ -56,10 +58,11 @@ async def watch(team: Team, samples: Samples) -> None:
     logs, sizes = dict(ROLES.values()), {}
     while not team.is_over:
         for host in HOSTS:
+            files = [Path(at, name) for at, _, names in os.walk(team.disk(host)) for name in names if name[0].isalpha()]
             for pid, role in processes_of(team.site.host(host)):
                 with contextlib.suppress(OSError, KeyError):  # it has just ended
                     status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-                    size = sum(file.stat().st_size for file in team.disk(host).rglob(logs[role]))
+                    size = sum(file.stat().st_size for file in files if file.match(logs[role]))
                     logged, sizes[pid] = max(0, size - sizes.get(pid, size)), size
                     memory_kb, descriptors = (
                         int(status["RssAnon"].split()[0]),
