@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import ssl
+import time
 import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -20,6 +21,7 @@ from pyalluxio.client.write.attempt import Attempt
 from pyalluxio.client.write.block_writer import put_file
 from pyalluxio.client.write.small import SmallWrite
 from pyalluxio.errors import PermissionDenied
+from pyalluxio.wire.auth.grants import NEW_BLOCK_VALID_MS
 from tests.support.e2e import secure
 from tests.support.e2e.cluster import HOST
 from tests.support.e2e.older_program import source_of
@@ -130,10 +132,16 @@ def test_the_next_leader_completes_them(
     with site.file_system("alice") as fs, ThreadPoolExecutor(len(files)) as threads:
         writes = [threads.submit(write, fs, path, *how) for path, how in files.items()]
         wait_until(lambda: len(arrived) == len(files), 60)
+        paused_s = time.monotonic()
         master.kill()
         master.source = older if successor == "old" else None
-        has_changed.set()
         master.start()
+        # By then the grants for reserved blocks are void, and the leader's first request to the bucket is behind it.
+        wait_until(fs.workers, 60)
+        with pytest.raises(FileNotFoundError):
+            fs.get_status(f"/bucket/{successor}-absent", sync_interval_ms=-1)
+        wait_until(lambda: time.monotonic() - paused_s > NEW_BLOCK_VALID_MS / 1000, 60)
+        has_changed.set()
         assert [each.exception() for each in writes if each.exception()] == []
         assert [fs.read_bytes(path).decode() for path in files] == list(files)
     master.source = None

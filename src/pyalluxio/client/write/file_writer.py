@@ -22,7 +22,7 @@ from pyalluxio.client.write.placement import PATIENCE_S
 from pyalluxio.client.write.plan import Plan, is_small
 from pyalluxio.client.write.small import NeedsStream, SmallWrite
 from pyalluxio.client.write.streamed import StreamedWrite
-from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, InvalidFileSize, Unavailable
+from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, InvalidFileSize, NotFound, Unavailable
 from pyalluxio.ids import BLOCKS_MAX
 
 log = logging.getLogger(__name__)
@@ -299,6 +299,9 @@ class AsyncFileWriter:
             content_hash = await (self._plan or self._streamed()).finish()
         except AlreadyExists as error:
             raise self._attempt.lost_race(error) from None
+        except NotFound:  # a secure worker asks the leader, and a new one knows no reservation
+            self._attempt.is_refused = self._attempt.file.is_deferred
+            raise
         await self._attempt.complete(self._length_bytes, content_hash, self._xattr)
 
     # --- ending -----------------------------------------------------------------------------------------------------

@@ -79,7 +79,7 @@ class SmallWrite:
             return await self._send()
         except (NotFound, PermissionDenied) as error:
             is_missing = isinstance(error, NotFound)
-            if is_missing and attempt.file.is_deferred and attempt.options.is_through:
+            if is_missing and attempt.file.is_deferred:
                 attempt.is_refused = True
                 raise
             may_help = not self.may_be_stored if is_missing else UNLISTED_BLOCK in str(error)
