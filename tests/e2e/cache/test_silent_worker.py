@@ -111,6 +111,18 @@ async def test_it_gets_no_new_files_until_it_answers_again(served: Cluster, fs: 
         await until_answered(goes_to_first, WITHIN_S)
 
 
+@pytest.mark.parametrize("write_type", ["THROUGH", "CACHE_THROUGH"])
+async def test_a_reader_learns_that_its_file_has_left_the_storage(served, fs, write_type):
+    """After the other worker had not found it, the reader waited three minutes for the silent one."""
+    path = f"/deleted-{write_type}"
+    await fs.write_bytes(path, LARGE[: 2 << 20], write_type=write_type, policy=FirstWorker(served))
+    async with await fs.open_file(path) as file:
+        (served.ufs / path[1:]).unlink()
+        with paused(served), pytest.raises(FileNotFoundError):
+            async with asyncio.timeout(WITHIN_S):
+                await file.pread(1 << 20, 1000)
+
+
 @pytest.mark.parametrize("is_positioned", [False, True])
 async def test_a_stored_file_is_read_through_the_other_worker(
     served: Cluster, fs: AsyncFileSystem, is_positioned: bool

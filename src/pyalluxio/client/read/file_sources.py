@@ -191,11 +191,13 @@ class FileSources(Sources):
             return LocalFileSource(self.files, read.block, read.offset)
         if context.clock() > self.expires_at_s:
             await self._refresh()
-        workers = await context.answering_workers(self.failed, settings.ufs_read_policy)
+        # For a stored file a silent worker is no last resort: what has failed the others is the storage, or a change.
+        ruled_out = () if is_in_ufs(self.status) else self.failed
+        workers = await context.answering_workers(ruled_out, settings.ufs_read_policy)
         block = self.block_at(read.block.offset)  # with the latest locations
         if not self._has_listed_workers and self._is_on_unlisted_worker(block):
             self._has_listed_workers = True
-            workers = await context.answering_workers(self.failed, settings.ufs_read_policy, fresh=True)
+            workers = await context.answering_workers(ruled_out, settings.ufs_read_policy, fresh=True)
         if read.is_window and not read.is_positioned and not self._has_workers_with_pages():
             read.end, read.is_window = block.length, False  # they were not known yet
         fetching = self.fetching_workers.get(block.block_id) if self.fetching_workers else None
@@ -311,7 +313,7 @@ class FileSources(Sources):
 
     def _can_take_over(self, read: BlockRead, other: WorkerAddress) -> bool:
         has_replica = any(location.address == other for location in self.block_at(read.block.offset).locations)
-        return other not in self.failed and (has_replica or is_in_ufs(self.status))
+        return is_in_ufs(self.status) or (has_replica and other not in self.failed)
 
     def _can_do_without_workers(self) -> bool:
         return False
