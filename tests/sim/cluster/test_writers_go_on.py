@@ -164,3 +164,32 @@ def test_a_write_waits_for_the_only_worker(write_type: str, with_master: bool, a
         assert await admin.read_whole(PATH) == data
 
     Scripted(script).run()
+
+
+@pytest.mark.parametrize(("length_bytes", "is_noticed"), [(1000, False), (1000, True), (300_000, True)])
+@pytest.mark.parametrize("exists", [False, True])
+@pytest.mark.parametrize("outage_s", [12.0, 60.0])
+def test_a_write_outlasts_a_short_outage_of_the_bucket(length_bytes, exists, is_noticed, outage_s):
+    """It failed within seconds, while readers, and programs without a cache, went on."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        if exists:
+            await cluster.write(admin, "CACHE_THROUGH")
+        data, began_s = cluster.new_version(length_bytes), now_s()
+        cluster.bucket.is_away = True
+        cluster.after(outage_s, setattr, cluster.bucket, "is_away", False)
+        if is_noticed:
+            await admin.fs.get_status("/b/0", sync_interval_ms=0)
+            await asyncio.sleep(3.0)
+        with (
+            pytest.raises(Unavailable) if outage_s > 20 else ExitStack(),
+            admin.making(cluster.history.begin(PATH, "CACHE_THROUGH", Content(data, True))),
+        ):
+            await admin.fs.write_bytes(PATH, data, write_type="CACHE_THROUGH", overwrite=True)
+        assert now_s() - began_s < 45
+        assert outage_s > 20 or cluster.bucket.content(KEY) == data
+        await asyncio.sleep(outage_s)
+
+    cluster = Scripted(script, worker_count=2)
+    del cluster.properties["alluxio.master.ufs.outage.wait"]
+    cluster.run()

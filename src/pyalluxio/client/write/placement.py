@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 from pyalluxio.client.policy import LocalFirst, PathOwner, Policy, worker_for_block
-from pyalluxio.errors import AlluxioError, Status, from_status
+from pyalluxio.errors import AlluxioError, Status, StorageUnavailable, from_status
 from pyalluxio.retry import RESTARTING, TRANSIENT, Retry, RetryPolicy, is_retryable
 
 if TYPE_CHECKING:
@@ -34,7 +34,11 @@ T = TypeVar("T")
 RESTARTS = RetryPolicy.counted(4, 2_000, 3_000)
 # A silent worker may just be paused. So a writer that cannot start over waits for a second unanswered probe.
 PATIENCE_S = 15.0
-_ANOTHER_WORKER = RESTARTING | TRANSIENT
+
+
+def _is_fault_of_worker(error: AlluxioError) -> bool:
+    """Return whether another worker may do better. For a storage that is away, the leader has waited already."""
+    return is_retryable(error, RESTARTING | TRANSIENT) and not isinstance(error, StorageUnavailable)
 
 
 def lacks_descriptors(error: AlluxioError) -> bool:
@@ -124,7 +128,7 @@ class Placement:
                 with self._context.silent.waiting(self._path, address, self._settings.write_timeout_s, self._is_usable):
                     opened = await open_on(address)
             except AlluxioError as error:
-                if not is_retryable(error, _ANOTHER_WORKER):
+                if not _is_fault_of_worker(error):
                     raise
                 log.info("The worker at %s cannot take %s: %s", address, self._path, error)
                 # Of the errors in one round, a lack of descriptors counts most: it is the one that will pass.
@@ -208,6 +212,6 @@ class Placement:
             with self._context.silent.waiting(self._path, address, timeout_s, can_take_over):
                 yield
         except AlluxioError as error:
-            if is_retryable(error, _ANOTHER_WORKER):
+            if _is_fault_of_worker(error):
                 self.failed.add(address)
             raise

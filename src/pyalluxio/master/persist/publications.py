@@ -19,7 +19,7 @@ import secrets
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
@@ -51,6 +51,8 @@ from pyalluxio.wire.blocks.small_blocks import LENGTH_AS_STORED
 from pyalluxio.wire.gen import publication_pb2 as pb
 
 log = logging.getLogger(__name__)
+
+T = TypeVar("T")
 
 # Workers renew their lease several times within this time.
 SILENT_S = 6.0
@@ -161,6 +163,13 @@ class Publications:
         if_file_id = step.ifFileId if step.HasField("ifFileId") else None
         return entry, TargetWrite(step.fileId, path, target, step.onlyNew, if_file_id)
 
+    async def _for_writer(self, publication: Publication, look: Callable[[Publication], Awaitable[T]]) -> T:
+        """Look at a key. A write through outlasts a short outage; a file that is persisted is tried again anyway."""
+        if publication.entry.kind == Kind.PERSISTED:
+            return await look(publication)
+        health = self._master.under_storages.health(publication.entry.mount_id)
+        return await health.insist(partial(look, publication), now_s())
+
     def _is_bucket(self, entry: PublicationEntry) -> bool:
         return self._master.under_storages.of_mount(entry.mount_id).is_object_store
 
@@ -227,7 +236,7 @@ class Publications:
         if publication is not None:
             publication.on(event, stored)
             if gone is not None or report.kind != Kind.HIDDEN:  # CompleteFile settles a hidden file
-                await self._reconciler.look(publication)
+                await self._for_writer(publication, self._reconciler.look)
         if gone is not None and report.kind != Kind.PERSISTED:
             raise gone
 
@@ -343,7 +352,8 @@ class Publications:
         is_blind = entry.may_overwrite and entry.length >= 0 and not self._is_fenced(entry)
         if not (earlier or asks_again or (is_blind and not paths.is_temporary(entry.path))):
             return None
-        there = content_of(await self._published.settled(entry.path, await self._reconciler.status(publication), lock))
+        found = await self._for_writer(publication, self._reconciler.status)
+        there = content_of(await self._published.settled(entry.path, found, lock))
         is_left_over = any(each.awaited_id == entry.file_id and not each.entry.is_final for each in earlier)
         may_replace = entry.kind == Kind.HIDDEN or entry.may_overwrite or is_left_over
         return None if not may_replace else "" if there is None else there.content_hash
@@ -416,7 +426,7 @@ class Publications:
             await asyncio.wait([lease.task])
         if publication is not None and master.settings.is_secure and completion.file_id is not None:
             if publication.state is State.UNKNOWN:  # its report may have gone to the previous leader
-                await self._reconciler.look(publication)
+                await self._for_writer(publication, self._reconciler.look)
             is_reported = publication.state is State.STORED and publication.entry.length == completion.ufs_length
             completion = replace(completion, is_reported=is_reported)
 
@@ -489,7 +499,7 @@ class Publications:
                 await shield(master.run_in_background(finish(found, lease.lock), "complete-hidden"))
                 return
         async with master.locks.hold(locked, LOCK_TIMEOUT_S) as lock:
-            found = await self._reconciler.status(publication)
+            found = await self._for_writer(publication, self._reconciler.status)
             is_current = content_of(found) == Content(completion.ufs_length, completion.content_hash or "")
             await finish(found if is_current else None, lock)
         if not is_current:

@@ -19,6 +19,7 @@ from pyalluxio.master.ops.set_attribute import SetAttributeRequest
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs, attributes, fingerprint
 from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE, HEADERS, TAGS, WRITTEN
 
@@ -73,17 +74,18 @@ class ObjectAttributes:
             found = self._object(context, path, lookup(context.tx, path).inode)
         if found is None:
             return
+        if rules.state_of(found.inode) == rules.TAGS_CHANGED:
+            ask = partial(self._send_changed, found)
+        else:
+            ask = partial(self._load, found, with_tags=with_tags or bool((found.inode.xattr or {}).get(TAGS)))
+        if are_needed or (with_tags and rules.are_unknown(found.inode)):
+            await self._master.under_storages.health(found.mount_id).insist(ask, now_s())
+            return
         try:
-            if rules.state_of(found.inode) == rules.TAGS_CHANGED:
-                await self._send_changed(found)
-            else:
-                needs_tags = with_tags or bool((found.inode.xattr or {}).get(TAGS))
-                await self._load(found, with_tags=needs_tags)
+            await ask()
         except NotLeader:
             raise
         except AlluxioError as error:
-            if are_needed or (with_tags and rules.are_unknown(found.inode)):
-                raise
             log.info("%s keeps the attributes that are known: %s", path, error)
 
     async def _load(self, found: _Object, *, with_tags: bool) -> None:

@@ -19,7 +19,7 @@ async def load_if_sticky(master: FileSystemMaster, metadata: Metadata, user: str
         found = lookup(context.tx, path)
         if found.is_complete or not found.deepest.is_sticky or checks.has_all_rights(context):
             return
-    await metadata.load_path(path, Wanted())
+    await metadata.insist(path, lambda: metadata.load_path(path, Wanted()))
 
 
 async def load_overwritten(master: FileSystemMaster, metadata: Metadata, user: str, request: CreateFileRequest) -> None:

@@ -156,6 +156,10 @@ class Metadata:
         with self._master.view() as context:
             return self._master.under_storages.health(context.mounts.mount_of(path).mount_id)
 
+    async def insist(self, path: str, attempt: Callable[[], Awaitable[object]]) -> object:
+        """Repeat an attempt during a short outage of a path's storage. Raises StorageFailed."""
+        return await self._health(path).insist(attempt, now_s())
+
     def knows_all_names(self, context: ReadContext, path: str) -> bool:
         """Return whether all names were loaded once in a directory, or in the deepest one above a missing path."""
         return self._known.has_all(lookup(context.tx, path))
@@ -883,8 +887,7 @@ class Metadata:
                 wanted.note(error)
                 return False
 
-        is_there = await self._health(path).insist(load, now_s())
-        if not is_there:
+        if not await self.insist(path, load):
             raise FileDoesNotExist.at(path)
 
 

@@ -262,6 +262,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         with self._master.view(user) as context:
             mount_id = context.mounts.mount_of(request.path).mount_id
             is_known = create_file.has_stored_file(context, request)
+        with suppress(StorageFailed):  # it may still be back before the file is closed
+            await self._master.under_storages.health(mount_id).until_back(request.path)
         is_bucket = self._master.under_storages.of_mount(mount_id).is_object_store
         if is_bucket and is_known:
             if not request.overwrite:
@@ -277,10 +279,14 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         with self._master.view(user) as context:
             if not create_file.may_be_stored(context, request):
                 return
+        await self._before_writing_through(request.path, partial(self._metadata.load_path, request.path, wanted))
+
+    async def _before_writing_through(self, path: str, ask: Callable[[], Awaitable[object]]) -> object:
+        """Return the storage's answer about a path. Raises StorageFailed, after a wait."""
         try:
-            await self._metadata.load_path(request.path, wanted)
+            return await self._metadata.insist(path, ask)
         except StorageFailed as error:
-            raise StorageFailed(f'File "{request.path}" cannot be written through: {error}') from error
+            raise StorageFailed(f'File "{path}" cannot be written through: {error}') from error
 
     async def _is_only_here(self, user: str, request: CreateFileRequest) -> bool:
         """Return whether the file to overwrite was never stored: another program's file may appear at its path.
@@ -302,10 +308,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                 if not create_file.may_hide_another(context, request):
                     return False
                 ufs_path = context.mounts.resolve(request.path).ufs_path
-            try:
-                found = await self._metadata.status_of(request.path)
-            except StorageFailed as error:
-                raise StorageFailed(f'File "{request.path}" cannot be written through: {error}') from error
+            found = await self._before_writing_through(request.path, partial(self._metadata.status_of, request.path))
         if found is not None:
             raise hidden_files.refusal(request.path, ufs_path)
         return True
