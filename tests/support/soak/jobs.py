@@ -236,6 +236,14 @@ async def delta(team: Team, rng: random.Random) -> None:
 async def outsider(team: Team, rng: random.Random) -> None:
     """A program adds, replaces and deletes objects in the bucket. No reader gets one that is older than its age."""
     ends_s: dict[str, dict[str | None, float]] = {}  # when each version of a key was replaced
+    created_s: dict[str, float] = {}
+
+    def valid_versions(key: str, began_s: float) -> set[str | None]:
+        outages_s = [event.began_s for event in team.events_since(began_s) if errors.BUCKET in event.failing]
+        missing = {None: created_s[key]} if outages_s else {}  # only then does a listing answer for an open
+        oldest_s = min([began_s, *outages_s]) - FILE_AGE_S
+        return {each for each, end_s in (missing | ends_s[key]).items() if end_s >= oldest_s}
+
     async for number in _turns(team, rng, 1.0):
         recent = list(ends_s)[-30:]
         key = f"inbox/{number}" if number % 4 == 0 or not recent else rng.choice(recent)
@@ -246,19 +254,17 @@ async def outsider(team: Team, rng: random.Random) -> None:
             else:
                 await asyncio.to_thread(team.s3.put, "lake", key, data)
             earlier = {each: min(end_s, time.monotonic()) for each, end_s in ends_s.get(key, {}).items()}
-            if not earlier and any(errors.BUCKET in each.failing for each in team.events_since(time.monotonic())):
-                earlier = {None: time.monotonic()}  # in an outage, a known listing answers for missing names
+            created_s.setdefault(key, time.monotonic())
             ends_s[key] = earlier | {data and digest(data): math.inf}
             team.contents[key] = {data and digest(data)}
         elif key not in ends_s:
             continue
         host, door, began_s = rng.choice(USERS), rng.choice(DOORS), time.monotonic()
-        outages_s = [event.began_s for event in team.events_since(began_s) if errors.BUCKET in event.failing]
-        valid = {each for each, end_s in ends_s[key].items() if end_s >= min([began_s, *outages_s]) - FILE_AGE_S}
-        team.outdated = {key} if len(valid) > 1 else set()
+        team.outdated = {key} if len(valid_versions(key, began_s)) > 1 else set()
         with suppress(StepFailed):
             found = await team.step(host, "read", door, key)
-            team.check(found in valid, f"{host} read {found} of {key} by {door} at {began_s}; it had {ends_s[key]}")
+            finding = f"{host} read {found} of {key} by {door} at {began_s}; it had {ends_s[key]}"
+            team.check(found in valid_versions(key, began_s), finding)
 
 
 async def churn(team: Team, rng: random.Random) -> None:

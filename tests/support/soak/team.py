@@ -161,6 +161,7 @@ def team_before(s3: S3Server, logs: Path) -> Iterator[Team]:
             for name in MASTERS[1:]:
                 site.run(name, f"alluxio join {tokens['master']} --master {CACHE}")
             start = (
+                "MALLOC_MMAP_THRESHOLD_=2000000 "  # or each thread would keep the largest buffers that it has freed
                 "PYTHONPATH=/mnt:/mnt/libraries:/mnt/tables "
                 "setsid -f python -m tests.support.soak.programs .local/programs > .local/programs.log 2>&1"
             )
