@@ -17,6 +17,8 @@ from tests.support.soak.resources import Use, excesses
         (MOUNT, ("g1", "mount", "write", "EIO"), True),
         (MOUNT, ("c1", "mount", "write", "EIO"), False),
         (BUCKET, ("c1", "endpoint", "read", "503"), True),
+        (WORKER, ("c1", "endpoint", "write", "unanswered"), False),
+        (WORKER, ("c1", "mount", "count", "ESTALE"), False),
         (BUCKET, ("c1", "mount", "names", "ENOENT"), False),
     ],
 )

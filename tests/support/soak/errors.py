@@ -40,6 +40,8 @@ class Event:
         own = self.failing if host == self.host else ()
         if (door, kind) == ("endpoint", "disconnected"):  # an answer that has begun can only be broken off
             return ENDPOINT in own or NETWORK in own or BUCKET in self.failing
+        if kind == "unanswered":  # the endpoint waits for the bucket longer than its client
+            return BUCKET in self.failing
         if step in APPENDS and self.failing == (MOUNT,):  # the bytes of a log survive the mount's process
             return False
         if (step, kind) == ("count", "ESTALE"):  # the holder of a lock has lost its session

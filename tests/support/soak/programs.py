@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import fcntl
 import hashlib
 import json
 import os
 import random
 import socket
+import subprocess
 import sys
 import threading
 import traceback
@@ -140,14 +140,11 @@ class Programs:
             os.close(descriptor)
 
     def count(self, door, key):
-        """Add one to the number in a file, under its lock; return the sum."""
-        with (self.folder / key).open("r+b", buffering=0) as file:
-            fcntl.flock(file, fcntl.LOCK_EX)
-            number = int(file.read()) + 1
-            file.seek(0)
-            file.write(b"%d" % number)
-            fcntl.flock(file, fcntl.LOCK_UN)
-        return number
+        command = [sys.executable, "-IS", Path(__file__).with_name("counting.py"), self.folder / key]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise OSError(done.returncode, done.stderr or os.strerror(done.returncode))
+        return int(done.stdout)
 
     def delta(self, door, key, verb, *arguments):
         address = ENDPOINT if door == "endpoint" else os.environ["AWS_ENDPOINT_URL"]
@@ -193,7 +190,9 @@ def kind_of(error: BaseException) -> str:
         return error.status.name
     if isinstance(error, botocore.exceptions.ClientError):
         return str(error.response["ResponseMetadata"]["HTTPStatusCode"])
-    if isinstance(error, broken) and not isinstance(error, botocore.exceptions.ReadTimeoutError):
+    if isinstance(error, botocore.exceptions.ReadTimeoutError) and error.kwargs["endpoint_url"]:  # none within a body
+        return "unanswered"
+    if isinstance(error, broken):
         return "disconnected"
     if isinstance(error, OSError) and error.errno:
         return errno.errorcode[error.errno]
