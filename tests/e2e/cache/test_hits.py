@@ -158,7 +158,7 @@ def test_every_way_of_reading_counts_once(site: Site) -> None:
 
 def test_top_shows_a_file_that_is_still_open(site: Site) -> None:
     """A model server keeps its files open for days, and reads them by short circuit."""
-    site.admin.write_bytes("/open/f", b"x" * SMALL, recursive=True)
+    site.admin.write_bytes("/open/f", b"x" * LARGE, recursive=True)  # a small one would come with its open
     with site.admin.open_file("/open/f") as file, ThreadPoolExecutor(1) as pool:
         running = pool.submit(site.servers.alluxio, "top", "--json", "--interval", "2.5")
         wait_until(lambda: file.pread(0, 1000) and running.done(), TIMEOUT_S, "top")
