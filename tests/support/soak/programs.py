@@ -189,6 +189,8 @@ def kind_of(error: BaseException) -> str:
     if isinstance(error, pyalluxio.errors.AlluxioError):
         return error.status.name
     if isinstance(error, botocore.exceptions.ClientError):
+        if error.response["Error"]["Code"] == "ServiceUnavailable":  # a long completion has sent its status before
+            return "503"
         return str(error.response["ResponseMetadata"]["HTTPStatusCode"])
     if isinstance(error, botocore.exceptions.ReadTimeoutError) and error.kwargs["endpoint_url"]:  # none within a body
         return "unanswered"
