@@ -27,7 +27,6 @@ MINUTES = rounds("PYALLUXIO_SOAK_MINUTES", 2, 60)
 STEPS = {"read", "names", "query", "write", "rename", "delete", "close_log", "count", "delta", "churn"}
 
 pytestmark = [
-    pytest.mark.full,
     pytest.mark.hosts,
     pytest.mark.seaweedfs,
     pytest.mark.alone,
