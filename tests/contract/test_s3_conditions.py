@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
+import threading
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 
@@ -162,6 +164,24 @@ async def test_a_lost_reply_to_the_probe_does_not_turn_conditions_off(
     await store.write("/f", b"1", condition=ABSENT)
     assert odd.seen(lambda request: request.path.endswith("/f") and "if-none-match" in request.headers)
     assert s3.keys(bucket) == ["f"]
+
+
+async def test_a_cancelled_write_leaves_no_probe(store, odd, s3, bucket):
+    """The empty object stayed among the user's files."""
+    is_stored, may_answer = threading.Event(), threading.Event()
+
+    def answer_late(request, answer):
+        is_stored.set()
+        may_answer.wait(60)
+        return answer
+
+    odd.change(is_probe, answer_late, times=1)
+    writing = asyncio.create_task(store.write("/f", b"1", condition=ABSENT))
+    await until(is_stored.is_set, 60)
+    writing.cancel()
+    await asyncio.wait([writing], timeout=60)
+    may_answer.set()
+    await until(lambda: not s3.keys(bucket), 30)
 
 
 async def test_what_an_outage_leaves_is_removed_after_it(odd: OddService, s3: S3Server, bucket: str) -> None:

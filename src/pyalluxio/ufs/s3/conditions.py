@@ -27,6 +27,7 @@ from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, AlreadyExists, UfsAccessDenied, UfsError, UfsFileDoesNotExist
 from pyalluxio.retry import Retry, RetryPolicy
+from pyalluxio.shielding import shield
 from pyalluxio.ufs.interface import ABSENT, Condition, warn_of_gap
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of
 from pyalluxio.ufs.objects.objects import Objects
@@ -87,6 +88,7 @@ class ConditionalWrites:
         self._support: dict[tuple[str, str], _Support] = {}  # by operation and header
         self._has_versions = self._is_ceph = False
         self._probing = asyncio.Lock()
+        self._prober: asyncio.Task[None] | None = None
         self._refused: set[tuple[str, str]] = set()  # operations and headers
 
     async def write(
@@ -215,10 +217,17 @@ class ConditionalWrites:
         beside  a key that may be written; policies often allow only some prefixes
         """
         if (operation, header) not in self._support:
-            async with self._probing:
-                if (operation, header) not in self._support:
-                    self._support[operation, header] = await self._probe(operation, header, beside)
+            await self._probing.acquire()
+            # Without its caller, too: a cancelled request would still store its object, and nobody would delete that.
+            self._prober = asyncio.create_task(self._learn(operation, header, beside))
+            self._prober.add_done_callback(lambda _: self._probing.release())
+            self._prober.add_done_callback(lambda task: task.cancelled() or task.exception())
+            await shield(self._prober)
         return self._support[operation, header]
+
+    async def _learn(self, operation: str, header: str, beside: str) -> None:
+        if (operation, header) not in self._support:
+            self._support[operation, header] = await self._probe(operation, header, beside)
 
     async def _probe(self, operation: str, header: str, beside: str) -> _Support:
         source, target = probe_key(beside), probe_key(beside)
