@@ -65,6 +65,22 @@ async def is_served(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) 
     return False
 
 
+@pytest.mark.hosts  # for its right to close a socket without a word
+@on_uvloop
+async def test_a_connection_ends_that_its_peer_has_forgotten(monkeypatch):
+    """After each cut of the network, a master kept the old connections of its clients for two hours."""
+    monkeypatch.setattr("pyalluxio.wire.server.listener.PROBE_EVERY_S", 1)
+    tcp_repair = 19
+    async with echoing(connections_max=3, idle_s=600) as (listener, connect):
+        silent, (reader, writer) = await connect(), await connect()
+        assert await is_served(*silent) and await is_served(reader, writer)
+        for option in (socket.TCP_QUICKACK, tcp_repair):  # an unacknowledged byte would be sent again
+            writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, option, 1)
+        writer.transport.abort()
+        await until(lambda: len(listener.slots) == 1, 30)
+        assert await is_served(*silent)
+
+
 @on_uvloop
 async def test_a_new_connection_replaces_the_oldest_silent_one_and_never_a_busy_one() -> None:
     """Port scans would lock the clients out, or cut their calls off."""

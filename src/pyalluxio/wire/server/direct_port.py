@@ -48,7 +48,7 @@ from pyalluxio.wire.server.engine import Gate, ServerOptions
 from pyalluxio.wire.server.free_port import must_choose_again
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.http2.listening import listening_sockets, peer_name
-from pyalluxio.wire.server.listener import Listener, Slot
+from pyalluxio.wire.server.listener import PROBE_EVERY_S, Listener, Slot
 
 log = logging.getLogger(__name__)
 
@@ -196,7 +196,8 @@ class _Link(asyncio.Protocol):
     def connection_made(self, transport: Any) -> None:
         port, options = self._port, self._port.options
         self._peer = peer_name(transport.get_extra_info("peername"))
-        self._socket = FrameSocket(transport, options.keepalive_time_ms, options.keepalive_timeout_ms)
+        silence_ms = min(options.keepalive_time_ms, 1000 * PROBE_EVERY_S)
+        self._socket = FrameSocket(transport, silence_ms, options.keepalive_timeout_ms)
         if (shares := port.dispatcher.shares) is not None:
             self._intake = Intake(shares.of_host(self), self._take_frame, attrgetter("is_full"), self._follow_intake)
         self._slot.attach(transport.abort)

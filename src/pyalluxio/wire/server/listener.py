@@ -29,6 +29,9 @@ log = logging.getLogger(__name__)
 
 BACKLOG: Final = 4096
 ACCEPTS_PER_STEP: Final = 32
+# The kernel probes a silent connection. A peer that has given it up during a cut of the network then resets it, and a
+# paused process is not disturbed. A host that stays away has longer than a paused writer.
+PROBE_EVERY_S, PROBES_MAX = 60, 15
 TAKEN_PER_FREE_MAX: Final = 3
 # Before the next attempt, if not even a refusal is possible for lack of descriptors or memory.
 PAUSE_S: Final = 0.1
@@ -128,6 +131,7 @@ class Listener:
         self._timer = self.loop.call_later(idle_s, self._dismiss_expired)
         for each in sockets:
             each.setblocking(False)
+            _probe_silent_peers(each)
             each.listen(BACKLOG)
             self._watch(each)
         _listeners.add(self)
@@ -256,3 +260,12 @@ class Listener:
                 "files. If that limit is the reason, raise it (`ulimit -Hn`, or LimitNOFILE in systemd).",
                 *(self.port, len(self.slots), self.connections_max, open_files.limit()),
             )
+
+
+def _probe_silent_peers(listening: socket.socket) -> None:
+    """Its connections inherit these options."""
+    if listening.family in (socket.AF_INET, socket.AF_INET6):
+        listening.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, PROBE_EVERY_S)
+        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, PROBE_EVERY_S)
+        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, PROBES_MAX)
