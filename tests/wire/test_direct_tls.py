@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import random
 import ssl
+import weakref
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from pathlib import Path
@@ -86,6 +88,24 @@ async def test_calls_of_any_size_pass_and_show_the_certificate(serve: Any, alice
         assert [(reply.fileInfo.path, reply.fileInfo.owner) for reply in replies] == [(path, name) for path in some]
     replies = await asyncio.gather(*(channel.unary(GET_STATUS, status_request(f"/{n}"), 30) for n in range(200)))
     assert [reply.fileInfo.path for reply in replies] == [f"/{n}" for n in range(200)]
+
+
+async def test_closed_connections_free_their_buffers_without_the_collector(serve, alice, monkeypatch, request):
+    """A server collects old cycles rarely, and each such connection kept up to 100 kB until then."""
+    wrap, accepted = ssl.SSLContext.wrap_bio, weakref.WeakSet()
+
+    def noting(*arguments):
+        if (session := wrap(*arguments)).server_side:
+            accepted.add(session)
+        return session
+
+    monkeypatch.setattr(ssl.SSLContext, "wrap_bio", noting)
+    request.addfinalizer(gc.enable)
+    gc.disable()
+    channel = await linked(alice(await serve()))
+    assert accepted
+    await channel.close()
+    await until(lambda: not accepted, 30)
 
 
 @pytest.mark.parametrize("wrong", ["name", "authority"])

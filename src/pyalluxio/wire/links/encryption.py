@@ -112,10 +112,16 @@ class TlsSession:
         self._collect()
 
     def release(self) -> None:
-        """Give the memory of the handshake back to the budget; the owner calls this when the connection is lost."""
+        """Give the memory of the handshake back to the budget."""
         if self.handshake is not None:
             self.handshake.close()
             self.handshake = None
+
+    def discard(self) -> None:
+        """Free all but `auth_context` when the connection is lost; its owner may wait long for the collector."""
+        self.release()
+        self.is_established = False
+        del self._ssl, self._incoming, self._outgoing
 
     def take_output(self) -> list[bytes]:
         """Return the bytes for the socket, and forget them."""

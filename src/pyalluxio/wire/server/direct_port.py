@@ -212,7 +212,7 @@ class _Link(asyncio.Protocol):
         self._slot.release()
         self._account.close()
         if self._socket.session is not None:
-            self._socket.session.release()
+            self._socket.session.discard()
         self._port.links.discard(self)
         if self._intake is not None:
             self._intake.close()
@@ -263,7 +263,7 @@ class _Link(asyncio.Protocol):
         if socket.session is None and not socket.transport.is_closing():
             socket.session = accept(contexts, self._port.budget, self.drop)
         try:
-            return b"" if socket.session is None else socket.decrypt(data)
+            return b"" if socket.session is None or socket.transport.is_closing() else socket.decrypt(data)
         except ssl.SSLError as error:
             self.drop(f"TLS has failed ({error})")
             return b""

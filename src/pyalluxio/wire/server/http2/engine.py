@@ -427,7 +427,7 @@ class _TlsClient(_Client):
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self._session is not None:
-            self._session.release()
+            self._session.discard()
         super().connection_lost(exc)
 
     def drop(self, why: str) -> None:
