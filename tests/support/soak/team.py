@@ -98,7 +98,8 @@ class Team:
             self.note(f"{what} took {took_s:.0f} s")
         if name not in READS and any(KILLED in event.failing for event in events):
             self.may_have_uploads.update(arguments[:2])
-        cause = events[0].name if events else "none"
+        shared_s = {each.name: min(each.ended_s, began_s + took_s) - max(each.began_s, began_s) for each in events}
+        cause = max(shared_s, key=shared_s.get, default="none")
         self.longest_s[cause, name] = max(took_s, self.longest_s[cause, name])
         if "result" in reply:
             self.steps[name] += 1
