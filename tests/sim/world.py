@@ -197,6 +197,8 @@ class World(ABC):
                 self.fail(error, "simulation")
             finally:
                 self._close()
+        if isinstance(self.failure, KeyboardInterrupt):
+            raise self.failure
         if self.failure is not None:
             raise Violation(self.report()) from self.failure
 
