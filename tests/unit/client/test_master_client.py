@@ -78,15 +78,18 @@ async def test_a_new_leader_is_called_while_the_old_channel_still_hangs(opened: 
 
 
 @pytest.mark.parametrize("is_known", [True, False])
+@pytest.mark.parametrize(
+    "answer", ["GetServiceVersion is not supported on standby master", "Cannot reach m1:1: refused"]
+)
 async def test_a_single_official_master_is_awaited_until_it_leads(
-    opened: dict[str, SlowToHangUp], monkeypatch: pytest.MonkeyPatch, is_known: bool
+    opened: dict[str, SlowToHangUp], monkeypatch: pytest.MonkeyPatch, is_known: bool, answer: str
 ) -> None:
     """It starts as a standby without methods. Only the same answer of a leader means that a method is unknown."""
     standby_answers = iter(range(12))
 
     async def leads(address: str) -> None:
         if next(standby_answers, None) is not None:
-            raise Unavailable("GetServiceVersion is not supported on standby master")
+            raise Unavailable(answer)
 
     async def unary(*_: Any, **__: Any) -> Any:
         if next(standby_answers, None) is not None or not is_known:

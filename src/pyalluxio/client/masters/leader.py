@@ -219,7 +219,7 @@ class LeaderFinder:
         self.refusal = None
         if found is None and self.is_only_one:
             found = self.addresses[0]
-            if (answer := answers.get(found)) and answer.status is Status.UNAVAILABLE and not is_unreachable(answer):
+            if (answer := answers.get(found)) and answer.status in (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED):
                 self.refusal = _no_leader(self.addresses, answers)
         if found is None:
             raise _no_leader(self.addresses, answers)

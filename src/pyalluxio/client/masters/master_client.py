@@ -293,6 +293,7 @@ class MasterClient:
         self, rpc: Method, retry: Retry, search: Search, error: AlluxioError, address: str | None
     ) -> None:
         search.looks()
+        has_refused = not is_unreachable(error)
         if error.status is Status.UNIMPLEMENTED:  # an official master knows no methods until it leads
             error = self.finder.refusal or error
         if self.patience is not None:
@@ -304,7 +305,7 @@ class MasterClient:
             raise _final(error, retry) from error
         log.debug("Attempt %d failed, next in %.2f s: %s", retry.attempts, delay_s, error)
         if address is not None:
-            self.finder.forget(address, has_refused=not is_unreachable(error))
+            self.finder.forget(address, has_refused=has_refused)
         await asyncio.sleep(delay_s)
 
     def _acquire(self, address: str) -> _Lease:
