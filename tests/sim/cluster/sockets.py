@@ -308,6 +308,8 @@ class _Datagrams(End):
 class SimSocket:
     """One descriptor, with the part of the interface of a socket that the product uses. It never blocks."""
 
+    family = socket.AF_INET
+
     def __init__(self, end: End) -> None:
         if not end.process.has_free_descriptors:
             end.sockets.cluster.count("fault: no descriptor for a connection")
