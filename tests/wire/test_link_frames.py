@@ -64,7 +64,8 @@ def test_a_body_in_tiny_pieces_takes_little_more_than_its_bytes() -> None:
     try:
         for _ in range(10_000):
             reader.feed(bytes(2))
-        held_bytes = tracemalloc.get_traced_memory()[0]
+        traces = tracemalloc.take_snapshot().traces
     finally:
         tracemalloc.stop()
-    assert held_bytes < 2 * 20_000
+    files = (__file__, FrameReader.feed.__code__.co_filename)  # threads of earlier tests allocate, too
+    assert 20_000 <= sum(each.size for each in traces if each.traceback[0].filename in files) < 2 * 20_000
