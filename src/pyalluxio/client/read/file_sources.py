@@ -191,7 +191,7 @@ class FileSources(Sources):
             return LocalFileSource(self.files, read.block, read.offset)
         if context.clock() > self.expires_at_s:
             await self._refresh()
-        # For a stored file a silent worker is no last resort: what has failed the others is the storage, or a change.
+        # If all other workers fail to read a stored file, ask the master again instead of waiting for a silent one.
         ruled_out = () if is_in_ufs(self.status) else self.failed
         workers = await context.answering_workers(ruled_out, settings.ufs_read_policy)
         block = self.block_at(read.block.offset)  # with the latest locations

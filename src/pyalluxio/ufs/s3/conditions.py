@@ -218,7 +218,7 @@ class ConditionalWrites:
         """
         if (operation, header) not in self._support:
             await self._probing.acquire()
-            # Without its caller, too: a cancelled request would still store its object, and nobody would delete that.
+            # The probe continues if its caller is cancelled, so that it can delete its object.
             self._prober = asyncio.create_task(self._learn(operation, header, beside))
             self._prober.add_done_callback(lambda _: self._probing.release())
             self._prober.add_done_callback(lambda task: task.cancelled() or task.exception())
