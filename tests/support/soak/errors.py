@@ -44,8 +44,8 @@ class Event:
             return BUCKET in self.failing
         if step in APPENDS and self.failing == (MOUNT,):  # the bytes of a log survive the mount's process
             return False
-        if (step, kind) == ("count", "ESTALE"):  # a lost session, or a crash in the open of a file that others change
-            return NETWORK in own or MOUNT in own
+        if (step, kind) == ("count", "ESTALE"):  # the holder of a lock has lost its session
+            return NETWORK in own
         if kind not in FAILED[door] and not (kind == "ESTALE" and step in APPENDS):  # a failure during a rotation
             return False
         if BUCKET in self.failing or (NETWORK in own and door in ("endpoint", "bucket")):
