@@ -46,6 +46,7 @@ from pyalluxio.fuse.read.holds import Holder
 from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.rules import drafts, logs, versions
 from pyalluxio.fuse.rules.drafts import AtClose, Write
+from pyalluxio.fuse.rules.restarts import RESTARTED_S, Open, Restarts
 from pyalluxio.fuse.rules.versions import NO_FILE_ID, AfterLock
 from pyalluxio.fuse.write import admission, rotation
 from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget
@@ -62,8 +63,6 @@ WRITERS_MAX = 8
 READERS_WAIT_S = 2.0
 # An appender waits so long for a file that another client is creating, as `echo line >> file` does in a moment.
 CREATION_WAIT_S, CREATION_POLL_S = 2.0, 0.02
-# Opens that the kernel was told to start again are remembered for so long, and so many of them.
-RESTARTED_S, RESTARTED_MAX = 10.0, 1024
 _NOT_REPEATED = "A signal has interrupted a write, and the program has not repeated it."
 
 
@@ -92,7 +91,7 @@ class Files:
         self._continued_s = -math.inf  # when this process took the mount over
         self._drafts: dict[Node, Draft] = {}
         self._writes: dict[int, Write] = {}  # the running ones, by the id of their request
-        self._restarted: dict[tuple[int, Node | None, str], float] = {}  # by thread, directory and name
+        self.restarts = Restarts()
         self._holder = Holder(self._read_from_cluster)
         self._page_cache = tree.page_cache
         self._readers: dict[int, tuple[float, int]] = {}  # by handle: when it was opened, and its node's `read_bytes`
@@ -160,7 +159,7 @@ class Files:
 
     def open_created(self, node: Node, writer: AsyncFileWriter | None, pid: int) -> int:
         """Return the handle of a file that was just created."""
-        self._restarted.pop((pid, node.parent, node.name), None)
+        self.restarts.end(_open_of(node.parent, node.name, pid))
         self._drafts[node] = Draft(self._tree, node, self._budget, writer)
         reading, draft = Reading(self._tree, node), self._join_draft(node)
         return self._add(Handle(node, reading, draft, self._tree.acting, pid, [], set()))
@@ -287,15 +286,12 @@ class Files:
 
     def restart_open(self, directory: Node | None, name: str, pid: int) -> Refused:
         """Return the error on which the kernel looks a name up and opens it again, which it does only once."""
-        self._restarted.pop((pid, directory, name), None)
-        self._restarted[pid, directory, name] = monotonic()
-        if len(self._restarted) > RESTARTED_MAX:
-            del self._restarted[next(iter(self._restarted))]
+        self.restarts.note(_open_of(directory, name, pid), monotonic())
         return stale()
 
     def is_restarted(self, directory: Node | None, name: str, pid: int) -> bool:
         """Return whether an open is the kernel's second and last attempt."""
-        return monotonic() - self._restarted.get((pid, directory, name), -RESTARTED_S) < RESTARTED_S
+        return self.restarts.is_last(_open_of(directory, name, pid), monotonic())
 
     def content_at(self, handle_id: int, offset: int, count: int) -> memoryview | None:
         """Return what `read` would, if the file's content has come with its open; else None."""
@@ -683,7 +679,7 @@ class Files:
         # Threads outside the pid namespace share the id 0, so for them it is only a guess.
         is_last = (bool(pid) or appends) and self.is_restarted(node.last_parent, node.name, pid)
         if pid:
-            self._restarted.pop((pid, node.last_parent, node.name), None)
+            self.restarts.end(_open_of(node.last_parent, node.name, pid))
         try:
             await self._check_writable(node, replaces=replaces, reads=reads)
         except (Refused, NotFound) as error:
@@ -699,7 +695,7 @@ class Files:
                 await self._check_access(self._tree.nodes.last_path(node), reads=reads)
             if replaces and not node.is_dirty:
                 node.parent = node.last_parent
-        # Only a lookup gives the kernel the new end. But the mount's last process may have used up the second attempt.
+        # Only a lookup gives the kernel the new end. But a process of 0.4 may have used up the second attempt.
         if appends and node.shown_bytes is not None and not is_last and monotonic() > self._continued_s + RESTARTED_S:
             raise self.restart_open(node.last_parent, node.name, pid)
 
@@ -845,3 +841,7 @@ class Files:
 def is_writing(flags: int) -> bool:
     """Return whether the flags of open(2) ask for changes."""
     return bool(flags & (os.O_ACCMODE | os.O_TRUNC))
+
+
+def _open_of(directory: Node | None, name: str, pid: int) -> Open:
+    return pid, 0 if directory is None else directory.id, name

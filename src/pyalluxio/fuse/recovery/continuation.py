@@ -42,6 +42,7 @@ from pyalluxio.fuse.ops.locks import LockCall, Locks, SavedLock, SavedLocks, nam
 from pyalluxio.fuse.read.passthrough import Passthrough
 from pyalluxio.fuse.recovery import repeated
 from pyalluxio.fuse.rules.logs import Log
+from pyalluxio.fuse.rules.restarts import Restart
 from pyalluxio.fuse.rules.versions import NO_FILE_ID
 from pyalluxio.wire.sessions import LAST_BYTE, Range
 
@@ -105,6 +106,7 @@ class _Record(Struct, omit_defaults=True, gc=False):
     closed_directory: int = 0
     reply: Reply | None = None
     locks: list[SavedLock] = []
+    restarts: list[Restart] = []
 
 
 class Continuation:
@@ -174,6 +176,7 @@ class Continuation:
         self._note_handles(record, request, number, result)
         if op not in _READING and op not in protocol.WITHOUT_REPLY:
             record.reply = Reply(request.id, number, result)
+            record.restarts = self._files.restarts.reply_to(request.pid)
         elif not (unsaved or record.files):
             return
         self._log(record)
@@ -235,9 +238,9 @@ class Continuation:
         nodes = [self._saved(node) for node in self._nodes]
         directories = [_saved_directory(*each) for each in self._listings.open.items()]
         locks = [self._locks.saved(claim) for claim in self._locks.links]
-        self._memory.restart_log(
-            self._encode(_Record(nodes, [*self._open_files.values()], directories, reply=reply, locks=locks))
-        )
+        record = _Record(nodes, [*self._open_files.values()], directories, reply=reply, locks=locks)
+        record.restarts = self._files.restarts.all()
+        self._memory.restart_log(self._encode(record))
         self._nodes.unsaved.clear()
 
     def _saved(self, node: Node) -> _Node:
@@ -348,6 +351,7 @@ class Continuation:
             files.update((file.id, file) for file in record.files)
             directories.update((directory.id, directory) for directory in record.directories)
             locks.update(((lock.name, lock.is_flock), lock) for lock in record.locks)
+            self._files.restarts.apply(record.restarts)
             for node_id in record.dropped_nodes:
                 nodes.pop(node_id, None)
             files.pop(record.closed_file, None)
