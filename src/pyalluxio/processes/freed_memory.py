@@ -1,13 +1,18 @@
-"""Memory that a worker's process has freed: kept while chunks follow each other, and given back when they stop."""
+"""Memory that a server no longer uses: kept while chunks follow each other, and given back when they stop."""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import ctypes
+import gc
 import os
+import threading
 import time
+from collections.abc import Awaitable
+from typing import TypeVar
 
-from pyalluxio.worker.disk.disk import in_own_thread
+T = TypeVar("T")
 
 # M_TRIM_THRESHOLD, M_TOP_PAD, M_MMAP_THRESHOLD (32 MB is its maximum), M_ARENA_MAX of <malloc.h>. Only the first
 # arena can be given back completely.
@@ -17,6 +22,9 @@ CHECK_INTERVAL_S = 2.0
 QUIET_SHARE = 0.05
 # An idle process has nothing to give back.
 TRIM_AFTER_CPU_S = 0.1
+# Python collects old cycles by the count of new objects, which takes hours under a steady load. Meanwhile the errors
+# of closed connections hold on to their buffers. A collection stops the process, so it gets only a share of the time.
+COLLECT_INTERVAL_MIN_S, COLLECT_SHARE = 120.0, 0.0005
 
 
 def keep_freed_memory() -> None:
@@ -31,16 +39,33 @@ def keep_freed_memory() -> None:
             glibc.mallopt(parameter, value)
 
 
-async def give_back_when_quiet() -> None:
-    """Return the kept memory to the system after each busy time; never returns."""
+async def giving_back(server: Awaitable[T]) -> T:
+    """Run a server. Its unused memory returns to the system after each busy time, and every few minutes."""
+    task = asyncio.create_task(_give_back())
+    try:
+        return await server
+    finally:
+        task.cancel()
+
+
+async def _give_back() -> None:
     glibc = _glibc()
     trimmed_at_s = cpu_s = time.process_time()
+    collects_at_s = time.monotonic() + COLLECT_INTERVAL_MIN_S
     while True:
         await asyncio.sleep(CHECK_INTERVAL_S)
         before_s, cpu_s = cpu_s, time.process_time()
-        is_quiet = cpu_s - before_s < QUIET_SHARE * CHECK_INTERVAL_S
-        if glibc is not None and is_quiet and cpu_s - trimmed_at_s > TRIM_AFTER_CPU_S:
-            await in_own_thread(glibc.malloc_trim, 0)
+        if cpu_s - trimmed_at_s <= TRIM_AFTER_CPU_S:
+            continue
+        if is_due := time.monotonic() >= collects_at_s:
+            began_s = time.thread_time()
+            gc.collect()
+            pause_s = time.thread_time() - began_s
+            collects_at_s = time.monotonic() + max(COLLECT_INTERVAL_MIN_S, pause_s / COLLECT_SHARE)
+        if is_due or cpu_s - before_s < QUIET_SHARE * CHECK_INTERVAL_S:
+            if glibc is not None:
+                with contextlib.suppress(RuntimeError):  # no thread is left
+                    threading.Thread(target=glibc.malloc_trim, args=(0,), name="trim", daemon=True).start()
             trimmed_at_s = time.process_time()
 
 

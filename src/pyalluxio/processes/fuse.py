@@ -41,7 +41,7 @@ from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.requests import Requests
 from pyalluxio.processes import mount_supervisor as supervisor
-from pyalluxio.processes.freed_memory import keep_freed_memory
+from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.mount_launch import Supervised
 from pyalluxio.wire.auth import tls
 
@@ -74,7 +74,7 @@ def run(
     """
     keep_freed_memory()
     gc.freeze()
-    uvloop.run(_run(conf, source, folder, options, supervised, mounted))
+    uvloop.run(giving_back(_run(conf, source, folder, options, supervised, mounted)))
 
 
 async def _run(

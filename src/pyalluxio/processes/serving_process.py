@@ -27,7 +27,7 @@ from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError
-from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
+from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.worker import worker_port
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.ufs.registry import load_libraries
@@ -57,7 +57,7 @@ def main(version: str) -> NoReturn:
     # The link closes, too, but a process that is paused would not notice.
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
     keep_freed_memory()
-    uvloop.run(_main())
+    uvloop.run(giving_back(_main()))
 
 
 async def _main() -> NoReturn:
@@ -122,7 +122,7 @@ async def _serve(link: Link, reporter: Reporter) -> None:
         for disk in borrower.disks.values():
             disk.give_up(why)
 
-    parts = [asyncio.create_task(part) for part in (reporter.run(borrower.disks), give_back_when_quiet(), stop.wait())]
+    parts = [asyncio.create_task(part) for part in (reporter.run(borrower.disks), stop.wait())]
     parts.append(asyncio.create_task(transfers.run(borrower.open_lent)))
     parts.append(asyncio.create_task(_fetch_ranges(link, mounts, borrower, conf)))
     if (read_port := server.serve_reads(replies.answer)) is not None:

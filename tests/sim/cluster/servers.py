@@ -135,7 +135,6 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (worker_process, "blocks_after_logout", StandIn(worker_process.blocks_after_logout, warning=_nothing)),
         (worker_process, "properties_of", lambda *_: []),  # only for reports, and slow
         (worker_process, "refuse_foreign", _nothing),
-        (worker_process, "give_back_when_quiet", lambda: asyncio.Event().wait()),
         (worker_process, "OF_THIS_PROCESS", NonCallableMock()),
     ]
 

@@ -23,7 +23,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError, Unavailable
 from pyalluxio.obs import log as logs
 from pyalluxio.processes import installation, proxy_address
-from pyalluxio.processes.freed_memory import keep_freed_memory
+from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.local import proc, ready
 from pyalluxio.processes.proxy import proxy_service
 from pyalluxio.processes.proxy.proxy_service import Place, Plan
@@ -63,7 +63,7 @@ def run(conf: Configuration) -> int:
         ready.announce(rpc=address, web=address)
 
     if len(places) == 1:
-        uvloop.run(proxy_service.serve(plan, places[0], announce))
+        uvloop.run(giving_back(proxy_service.serve(plan, places[0], announce)))
     else:
         signal.pthread_sigmask(signal.SIG_BLOCK, {*_STOPS, signal.SIGCHLD})
         running = {_fork(plan, place, places): place for place in places}
@@ -109,7 +109,8 @@ def _serve(plan: Plan, place: Place, places: Sequence[Place], parent: int) -> No
                 if other is not place:
                     other.listener.close()
             logs.share_file()
-            uvloop.run(proxy_service.serve(plan, place, lambda: signal.pthread_sigmask(signal.SIG_SETMASK, ())))
+            server = proxy_service.serve(plan, place, lambda: signal.pthread_sigmask(signal.SIG_SETMASK, ()))
+            uvloop.run(giving_back(server))
             code = 0
     except BaseException:
         log.critical("Serving process %d ends", os.getpid(), exc_info=True)

@@ -30,7 +30,7 @@ from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, master_rpc_addresses, s
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status, Unavailable
 from pyalluxio.obs.exposition import text_of
 from pyalluxio.processes import blocks_after_logout, process_service
-from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
+from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.local import ready
 from pyalluxio.processes.process_service import ProcessService
 from pyalluxio.processes.setup.memory_folder import refuse_foreign
@@ -128,7 +128,7 @@ def run(conf: Configuration) -> int:
     keep_freed_memory()
     signal.signal(signal.SIGPIPE, signal.SIG_IGN)  # `sendfile` has no flag against it
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        return runner.run(_main(conf))
+        return runner.run(giving_back(_main(conf)))
 
 
 async def _main(conf: Configuration) -> int:
@@ -355,7 +355,6 @@ async def _serve(conf: Configuration) -> None:
             attributes.run(),
             lengths.run(),
             lengths.run_found(),
-            give_back_when_quiet(),
             *([] if access is None else [access.run(server.registry)]),
         )
 
