@@ -19,10 +19,10 @@ from pyalluxio.wire.gen import block_master_pb2, common_pb2
 from pyalluxio.wire.methods import Method, method
 from pyalluxio.worker.masters import heartbeat
 from pyalluxio.worker.masters.master_link import BLOCK_CLIENTS, MasterLink
-from pyalluxio.worker.masters.reporting import Reporting
+from pyalluxio.worker.masters.reporting import REPORT_WAIT_S, Reporting
 from pyalluxio.worker.metrics import WorkerMetrics
 from tests.peer import official
-from tests.support.waiting import until
+from tests.support.waiting import pace, until
 from tests.support.worker.reporting import QUICK, in_background, open_blocks, put, reported
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full, pytest.mark.java]
@@ -144,6 +144,26 @@ async def test_a_committed_block_is_not_reported_again(worker: Worker) -> None:
     block = await worker.write(0)
     await worker.require_only(block)
     assert block not in reported(worker.heartbeats, "addedBlocks")
+
+
+async def test_a_write_waits_for_a_slow_report_of_its_block(worker, monkeypatch):
+    """Afterwards that report would withdraw the order of a `free`."""
+    send = worker.heartbeat
+
+    async def slowly(request, timeout_s):
+        monkeypatch.undo()
+        await pace(REPORT_WAIT_S / 4)
+        return await send(request, timeout_s)
+
+    async def begin_report():
+        worker.reporter.wake()
+        await until(lambda: worker.heartbeat is not slowly)
+
+    monkeypatch.setattr(worker, "heartbeat", slowly)
+    worker.before_commit = begin_report
+    block = await worker.write(0)
+    assert block in reported(worker.heartbeats, "addedBlocks")
+    await worker.require_only(block)
 
 
 async def test_a_block_is_reported_if_its_eviction_may_arrive_after_its_commit(

@@ -189,6 +189,10 @@ class MasterReporter:
         if is_alone and is_unchanged and self.is_registered and self.registration_count == count and still_leads():
             self._changes.discard(block_id)
 
+    def may_withdraw_order(self, block_id: BlockId) -> bool:
+        """Return whether a report of a block is on its way to an official master, where it would undo a `free`."""
+        return self._is_in_step and block_id in self._under_way
+
     # --- registration -----------------------------------------------------------------------------------------------
 
     async def register(self) -> None:

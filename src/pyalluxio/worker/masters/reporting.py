@@ -233,6 +233,8 @@ class Reporting:
         told = nullcontext() if leader is None else leader.committing(block, lambda: self._link.called == called)
         with self._orders.committing(block.block_id), told:
             await self._commit_or_register(block, needs_file)
+        if leader is not None and leader.may_withdraw_order(block.block_id):
+            await self.report_changes()
 
     async def _commit_or_register(self, block: CommittedBlock, needs_file: bool) -> None:
         try:
