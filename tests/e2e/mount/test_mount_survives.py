@@ -27,6 +27,7 @@ from pyalluxio.fuse.kernel import protocol, shared_memory
 from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import IN_HEADER, NUMBER, OUT_HEADER, ROOT_ID, WORD, Op, Request
+from pyalluxio.fuse.kernel.refusals import Refused
 from pyalluxio.fuse.requests import Requests
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.mount_supervisor import CRASHES_MAX
@@ -385,14 +386,19 @@ class Process:
         self.memory = shared_memory.SharedMemory(descriptors)
         self.requests = Requests(tree, self.memory)
 
-    async def run(self, op: Op, body: bytes, until: str, node_id: int = ROOT_ID) -> bytes:
+    async def run(self, op: Op, body: bytes, until: str, node_id: int = ROOT_ID, pid: int = 0) -> bytes:
         """Take a request as from the kernel, and stop after a step; return the result if there is one by then."""
-        request = Request(op, random.getrandbits(60), node_id, os.geteuid(), os.getegid(), 0, body)
+        request = Request(op, random.getrandbits(60), node_id, os.geteuid(), os.getegid(), pid, body)
         data = IN_HEADER.pack(IN_HEADER.size + len(body), *request[:-1]) + body
         self.memory.inbox[: len(data)] = data
         handler = self.requests.handler(request)
         assert handler is not None
-        result = b"" if until == TAKEN else await handler(request)
+        try:
+            result = b"" if until == TAKEN else await handler(request)
+        except Refused as error:
+            if until == SAVED:
+                self.requests.save(request, error.errno, b"")
+            raise
         if until == SAVED:
             self.requests.save(request, 0, result)
         return result
@@ -462,6 +468,30 @@ def test_a_change_is_applied_once(cluster: Cluster, op: Op, body: bytes, names: 
             assert {status.name for status in await fs.list_status(path)} == (names | taken_since) - lost
 
     asyncio.run(check())
+
+
+@pytest.mark.parametrize(
+    ("attempts", "error"),
+    [
+        ((APPLIED,), errno.ESTALE),
+        ((SAVED, TAKEN), 0),
+        ((SAVED, APPLIED), 0),
+        ((SAVED, SAVED, TAKEN), errno.ESTALE),
+    ],
+    ids=["first", "second", "second, applied", "first of the next open"],
+)
+async def test_only_the_first_attempt_of_an_open_is_sent_back(cluster, attempts, error):
+    """Another host changes the file after each lookup. The kernel starts again once, and then tells the program."""
+    async with processes(cluster, path := f"/attempts/{random.getrandbits(60)}") as (fs, next_process):
+        await fs.write_bytes(f"{path}/counter", b"0")
+        first = next_process()
+        for until in attempts:
+            (node_id,) = NUMBER.unpack_from(await first.run(Op.LOOKUP, b"counter\0", SAVED))
+            await fs.write_bytes(f"{path}/counter", b"1", overwrite=True)
+            with contextlib.suppress(Refused):
+                await first.run(Op.OPEN, WORD.pack(os.O_RDWR), until, node_id, os.getpid())
+        await next_process().requests.continuation.restore((), {})  # it ends after its snapshot
+        assert await next_process().take_over() == error
 
 
 def test_an_answered_part_of_a_listing_does_not_run_again(cluster: Cluster) -> None:
