@@ -22,7 +22,7 @@ from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.wire.gen.storage_limit_pb2 import AllowanceResponse
 from pyalluxio.worker.ufs.allowances import LeadersAllowance
 from tests.sim.loop import VirtualLoop
-from tests.support.waiting import pace
+from tests.support.waiting import pace, wait_until
 
 T = TypeVar("T")
 
@@ -214,3 +214,21 @@ def test_throttled_requests_are_no_stragglers_and_no_outage() -> None:
                 await pace(4)
 
     run(main())
+
+
+def test_the_threads_of_a_burst_end(monkeypatch):
+    """A master had more of them after each outage of its bucket. Those that hang still count for the limit."""
+    monkeypatch.setattr("pyalluxio.fairness.threads.RENEWAL_S", 0)
+    is_back = threading.Event()
+
+    def thread_count():
+        return sum(thread.name.startswith("burst") for thread in threading.enumerate())
+
+    with FairThreads(8, "burst") as threads:
+        hanging = [threads.submit(is_back.wait, 60) for _ in range(20)]
+        assert thread_count() == 8
+        is_back.set()
+        assert all(each.result(60) for each in hanging)
+        wait_until(lambda: threads.submit(thread_count).result(60) <= 2)
+    with pytest.raises(RuntimeError, match="after shutdown"):
+        threads.submit(thread_count)

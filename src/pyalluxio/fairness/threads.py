@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from functools import partial
+from time import monotonic
 from typing import Any, Generic, ParamSpec, TypeVar
 
 from pyalluxio.fairness.queue import FairQueue
@@ -13,6 +15,9 @@ from pyalluxio.fairness.turns import current_name
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+# Python's pools keep the threads of their largest burst. So one that is idle is replaced once it is this old.
+RENEWAL_S = 60.0
 
 
 class Backlog(Generic[T]):
@@ -32,20 +37,38 @@ class Backlog(Generic[T]):
             return self._queue.pop(1.0)[1]
 
 
-class FairThreads(ThreadPoolExecutor):
+class FairThreads(Executor):
     """A pool in which each submission only reserves a place; the backlog decides whose work gets that place."""
 
     def __init__(self, threads_max: int, thread_name_prefix: str) -> None:
-        super().__init__(threads_max, thread_name_prefix)
+        self._new_pool = partial(ThreadPoolExecutor, threads_max, thread_name_prefix)
+        self._pool, self._renews_s = self._new_pool(), monotonic() + RENEWAL_S
+        self._places: set[Future[Any]] = set()  # the unfinished ones
+        self._lock = threading.Lock()
         self._backlog: Backlog[tuple[Future[Any], Callable[[], Any]]] = Backlog()
 
     def submit(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        work = partial(function, *args, **kwargs)
         if not current_name():
-            return super().submit(function, *args, **kwargs)
+            return self._reserve(work)
         result: Future[T] = Future()
-        self._backlog.add((result, partial(function, *args, **kwargs)))
-        super().submit(self._run_next).add_done_callback(self._cancel_if_dropped)
+        self._backlog.add((result, work))
+        self._reserve(self._run_next).add_done_callback(self._cancel_if_dropped)
         return result
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        with self._lock:
+            self._renews_s = math.inf
+        self._pool.shutdown(wait, cancel_futures=cancel_futures)
+
+    def _reserve(self, work: Callable[[], T]) -> Future[T]:
+        with self._lock:
+            if not self._places and monotonic() >= self._renews_s:
+                self._pool.shutdown(wait=False)
+                self._pool, self._renews_s = self._new_pool(), monotonic() + RENEWAL_S
+            self._places.add(place := self._pool.submit(work))
+        place.add_done_callback(self._places.discard)
+        return place
 
     def _run_next(self) -> None:
         result, work = self._backlog.take()
