@@ -25,6 +25,7 @@ from pyalluxio.errors import (
     FileDoesNotExist,
     InvalidPath,
     ReadOnly,
+    StorageUnavailable,
     refusal_in,
 )
 from pyalluxio.ids import first_block_id
@@ -347,7 +348,7 @@ def run(context: OpContext, request: DeleteRequest, outcome: UfsOutcome = NO_UFS
     """Delete the path, in chunks of children before their parents.
 
     Raises:  AccessDenied; FileDoesNotExist; InvalidPath: the root; DirectoryNotEmpty: not recursive;
-             FailedPrecondition: some paths could not be deleted; the rest were.
+             FailedPrecondition: some paths could not be deleted; the rest were.  StorageUnavailable: in an outage.
     """
     if context.is_done(request.operation_id):
         return
@@ -362,6 +363,8 @@ def run(context: OpContext, request: DeleteRequest, outcome: UfsOutcome = NO_UFS
     deletion.delete(context, request.path, top)
     if deletion.failure_count:
         text = deletion.describe_failures()
+        if any(StorageUnavailable.MARK in reason for reason in outcome.failed.values()):
+            raise StorageUnavailable(text)
         raise refusal_in(text) or FailedPrecondition(text)
     if (
         request.alluxio_only

@@ -136,6 +136,10 @@ class StorageHealth:
 
         await self.insist(attempt, now_s())
 
+    async def check_now(self, what: str) -> None:
+        """Like `check`, by a probe. It shows whether a change has failed because an outage has just begun."""
+        await self.ask(self._probe, what)
+
     def note_failure(self) -> None:
         """Probe the storage soon, unless it answers another request first."""
         self._has_failed = True

@@ -8,6 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
+from itertools import count
 
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
@@ -31,7 +32,7 @@ from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.storage.current_names import CurrentNames
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY, FolderRecord, MountedFolder, NotMounted
 from pyalluxio.master.namespace.storage.published_files import PublishedFiles
-from pyalluxio.master.namespace.storage.storage_health import WAIT_KEY, StorageHealth
+from pyalluxio.master.namespace.storage.storage_health import WAIT_KEY, StorageFailed, StorageHealth
 from pyalluxio.master.namespace.storage.storage_throttles import StorageThrottles
 from pyalluxio.master.ops import hidden_files, older_version
 from pyalluxio.master.ops import ufs_steps as steps
@@ -40,6 +41,7 @@ from pyalluxio.master.ops.rename import StoredFile
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
 from pyalluxio.master.state.mount_table import MAY_BE_EMPTY, MountInfo
 from pyalluxio.path import is_temporary
+from pyalluxio.retry import now_s
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, fingerprint
 from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
 from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus
@@ -176,7 +178,8 @@ class UnderStorages:
         Raises:   the error of a step that must not fail; earlier steps are not undone.  NotLeader.
                   StorageFailed: the storage is away, and nothing was begun.
         """
-        if plan and not (is_repeated or is_retried) and _is_change_of_client(first := plan[0]):
+        is_awaited, began_s = not (is_repeated or is_retried), now_s()
+        if plan and is_awaited and _is_change_of_client(first := plan[0]):
             await self.health(first.mount_id).until_back(f'"{first.path}" cannot be changed')
         results: dict[str, StepResult] = {}
         refused: StepResult | None = None
@@ -198,7 +201,10 @@ class UnderStorages:
                 continue
             try:
                 with confirming(fence.confirm):
-                    result = await self._carry_out_one(step, fence, is_repeated=is_repeated)
+                    if is_awaited and _is_change_of_client(step) and self.of_mount(step.mount_id).is_object_store:
+                        result = await self._outlast_outage(step, fence, began_s)
+                    else:
+                        result = await self._carry_out_one(step, fence, is_repeated=is_repeated)
             except NotMounted as error:
                 if isinstance(step, steps.ListAll) and not is_retried:
                     raise FailedPrecondition(str(error)) from error  # clients would retry for minutes
@@ -217,6 +223,31 @@ class UnderStorages:
             earlier = results.get(step.path)
             results[step.path] = result if earlier is None else _merged(earlier, result)
         return UfsResults(results)
+
+    async def _outlast_outage(self, step: UfsStep, fence: Fence, began_s: float) -> StepResult:
+        """Carry out a client's step in a bucket. If it is the first to meet an outage, it waits like all later ones."""
+        health, what, attempts = self.health(step.mount_id), f'"{step.path}" cannot be changed', count()
+
+        async def attempt() -> StepResult:
+            if next(attempts):
+                await health.check_now(what)
+                await fence.confirm()
+            try:
+                result = await self._carry_out_one(step, fence, is_repeated=False)
+            except (UfsError, Unknown) as error:
+                if isinstance(error, UfsError) or isinstance(error.__cause__, UfsError):
+                    await health.check_now(what)
+                raise
+            if result.may_pass:
+                await health.check_now(what)
+            return result
+
+        try:
+            return await health.insist(attempt, began_s)
+        except StorageFailed as error:
+            if isinstance(step, steps.DeleteFile | steps.DeleteDirectory | steps.DeleteKnownDirectory):
+                return StepResult(error=str(error), may_pass=True)  # a part may be gone, which the operation handles
+            raise
 
     async def _publish_together(self, step: steps.PublishTogether) -> dict[str, StepResult]:
         ufs, began_s = self.of_mount(step.mount_id), time.perf_counter()
