@@ -179,9 +179,9 @@ def test_a_damaged_replica_is_mended_from_its_overflowed_copy() -> None:
 class _LostReply(Cluster):
     """Runs a script; the bucket stores the object of a path, and is then away, so that its reply is lost."""
 
-    def __init__(self, path: str, script: Callable[[Client], Awaitable[None]]) -> None:
+    def __init__(self, path: str, script: Callable[[Client], Awaitable[None]], outage_s: float = OUTAGE_S) -> None:
         super().__init__(1)
-        self._path, self._script, self._awaited_key = path, script, ""
+        self._path, self._script, self._awaited_key, self._outage_s = path, script, "", outage_s
 
     async def _prepare(self, admin: Client) -> None:
         await admin.write_whole("/b/0", "CACHE_THROUGH")
@@ -189,13 +189,13 @@ class _LostReply(Cluster):
     async def _make_trouble(self) -> None:
         self._awaited_key = key_of(self._path)
         await self._as_admin(self._script)
-        await asyncio.sleep(OUTAGE_S)
+        await asyncio.sleep(self._outage_s)
 
     def object_changed(self, key: str) -> None:
         super().object_changed(key)
         if key == self._awaited_key:
             self._awaited_key, self.bucket.is_away = "", True
-            self.after(OUTAGE_S, setattr, self.bucket, "is_away", False)
+            self.after(self._outage_s, setattr, self.bucket, "is_away", False)
 
 
 @pytest.mark.parametrize(("source", "target"), [("/b/0", "/b/1"), ("/b", "/c")])
@@ -213,9 +213,10 @@ def test_a_rename_that_the_bucket_interrupts_is_completed(source: str, target: s
     assert cluster.bucket.content(key_of("/b/0")) is None
 
 
-def test_an_overwrite_that_the_bucket_interrupts_is_completed() -> None:
+@pytest.mark.parametrize("outage_s", [1.0, OUTAGE_S, 20.0, 90.0])
+def test_an_overwrite_that_the_bucket_interrupts_is_completed(outage_s) -> None:
     """The stored version was deleted, and the new one, which only the cache was to have, was given up."""
-    cluster = _LostReply("/b/0", lambda admin: admin.write_whole("/b/0", "MUST_CACHE"))
+    cluster = _LostReply("/b/0", lambda admin: admin.write_whole("/b/0", "MUST_CACHE"), outage_s)
     cluster.run()
     assert cluster.checker.seen["fault: reply of the bucket lost"]
     assert cluster.bucket.content(key_of("/b/0")) is None

@@ -29,4 +29,4 @@ asyncio.run(freed_memory.giving_back(serve()))
 
 
 def test_a_server_that_is_never_quiet_gives_back_the_buffers_of_old_cycles():
-    subprocess.run([sys.executable, "-c", SERVER], timeout=60, check=True)
+    assert subprocess.run([sys.executable, "-c", SERVER], timeout=60, check=False).returncode == 0

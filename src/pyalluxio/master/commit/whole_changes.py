@@ -90,7 +90,7 @@ class Whole:
         def run(batch: Batch) -> Any:
             try:
                 result = operation(batch)
-            except StalePlan:
+            except (StalePlan, Interrupted):
                 raise  # it is planned again, under the same intent or another one
             except AlluxioError:
                 self.end(batch)
@@ -113,7 +113,7 @@ class Whole:
         except StopIteration as stop:
             self.end(batch)
             return stop.value
-        except StalePlan:
+        except (StalePlan, Interrupted):
             raise
         except AlluxioError:
             self.end(batch)

@@ -342,6 +342,8 @@ def _check_results(
             deletion = results.at(request.new_path)
             if deletion.may_pass and not is_local(context.mounts.mount_of(request.new_path).ufs_uri):
                 # Only the reply may be lost. If the new file were given up now, neither version would be left.
+                if results.is_last_attempt:
+                    return []
                 raise Interrupted(
                     f'"{request.new_path}" is not replaced yet: {deletion.error} The master completes that if the '
                     "storage answers again soon."

@@ -296,6 +296,7 @@ class UfsResults(Struct):
     """The results of a plan's steps, by path."""
 
     by_path: dict[str, StepResult] = field(default_factory=dict)
+    is_last_attempt: bool = False  # at completing an unfinished operation
 
     def at(self, path: str) -> StepResult:
         """Return the result for a path.

@@ -222,7 +222,7 @@ class UnderStorages:
                 silent[step.mount_id] = result
             earlier = results.get(step.path)
             results[step.path] = result if earlier is None else _merged(earlier, result)
-        return UfsResults(results)
+        return UfsResults(results, is_last_attempt=is_repeated and not is_retried)
 
     async def _outlast_outage(self, step: UfsStep, fence: Fence, began_s: float) -> StepResult:
         """Carry out a client's step in a bucket. If it is the first to meet an outage, it waits like all later ones."""
