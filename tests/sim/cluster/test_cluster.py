@@ -16,16 +16,19 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
 
 import pytest
 
+from pyalluxio.errors import FailedPrecondition, UfsAccessDenied, Unavailable
+from pyalluxio.master.ops import live_writers
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.checker import Violation
 from tests.sim.cluster import damage, disks, leased, logs, shared, sockets, traffic, truth
 from tests.sim.cluster.checker import CHECKS
 from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.forgetful import CONTINUED, FORGOTTEN, ForgetfulCluster
-from tests.sim.cluster.history import Content
+from tests.sim.cluster.history import ABSENT, Content
 from tests.sim.cluster.leased import LeasedCluster
 from tests.sim.cluster.logs import LoggingCluster
 from tests.sim.cluster.shared import SharedCluster
@@ -211,6 +214,42 @@ def test_a_rename_that_the_bucket_interrupts_is_completed(source: str, target: s
     cluster.run()
     assert cluster.checker.seen["fault: reply of the bucket lost"]
     assert cluster.bucket.content(key_of("/b/0")) is None
+
+
+@pytest.mark.parametrize("trouble", ["keys expire", "lock is lost", "leader dies", "deletion never arrives"])
+def test_an_interrupted_overwrite_outlasts_further_trouble(trouble, monkeypatch):
+    """Neither version was left; or the old object stayed unrecorded, and came back after the new file's deletion."""
+
+    def refuse_in_outage(owner, name, error):
+        usual, from_s = getattr(owner, name), cluster.now_s + 5
+
+        def refusing(*arguments):
+            if cluster.bucket.is_away and cluster.now_s > from_s:
+                raise error
+            return usual(*arguments)
+
+        monkeypatch.setattr(owner, name, refusing)
+
+    async def script(admin: Client) -> None:
+        if trouble == "keys expire":
+            refuse_in_outage(cluster.bucket, "request", UfsAccessDenied("The keys have expired."))
+        elif trouble == "lock is lost":
+            refuse_in_outage(live_writers, "check_file", FailedPrecondition("The lock is lost."))
+        elif trouble == "leader dies":
+            cluster.after(5, cluster.faults.kill_some_master)
+        else:
+            cluster.object_changed(key_of("/b/0"))
+        with suppress(Unavailable):
+            await admin.write_whole("/b/0", "MUST_CACHE")
+        await asyncio.sleep(70.0)
+        assert not (await admin.fs.get_status("/b/0")).is_persisted
+        await admin.read_whole("/b/0")
+        with admin.making(cluster.history.begin("/b/0", "delete", ABSENT)):
+            await admin.fs.delete("/b/0")
+        assert cluster.bucket.content(key_of("/b/0")) is None
+
+    cluster = _LostReply("/b/0", script, 90.0)
+    cluster.run()
 
 
 @pytest.mark.parametrize("outage_s", [1.0, OUTAGE_S, 20.0, 90.0])

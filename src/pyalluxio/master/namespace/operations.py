@@ -717,7 +717,7 @@ class FileSystemMaster:
         return Whole(Intent(user, intents.without_fence(request), paths), self._rng.getrandbits(NUMBER_BITS))
 
     async def _carry_out_whole(self, whole: Whole, lock: PathLock) -> None:
-        await self.change(whole.intent.user, whole.intent.request, (whole, lock))
+        await self.change(whole.intent.user, intents.resumed(whole.intent.request), (whole, lock))
 
 
 def _log_given_up(task: asyncio.Future[Any]) -> None:

@@ -84,6 +84,11 @@ def without_fence(request: ChangeRequest) -> ChangeRequest:
     return replace(request, session=None) if isinstance(request, RenameRequest | DeleteRequest) else request
 
 
+def resumed(request: ChangeRequest) -> ChangeRequest:
+    """Return the request of an intent for a further attempt."""
+    return replace(request, is_resumed=True) if isinstance(request, RenameRequest) else request
+
+
 def changes_storage(step: UfsStep) -> bool:
     """Return whether a step changes the storage."""
     return not isinstance(step, (ReadFingerprint, ListAll, ProbeMount))

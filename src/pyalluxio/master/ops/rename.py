@@ -40,6 +40,7 @@ from pyalluxio.master.ops.ufs_steps import (
     Interrupted,
     MakeDirectory,
     Rename,
+    StepResult,
     UfsResults,
     UfsStep,
 )
@@ -66,6 +67,7 @@ class RenameRequest(Struct):
     replaces_file   the source was written next to the target to replace it, and gets this TTL
     completes_file  the same, but the target must still be free
     if_file_id      compare-and-swap: the target must be the file with this id
+    is_resumed      an earlier attempt may have changed the storage; never journaled
     """
 
     path: str
@@ -80,6 +82,7 @@ class RenameRequest(Struct):
     completes_file: bool = False
     if_file_id: int | None = None
     session: live_writers.Session | None = None
+    is_resumed: bool = False
 
 
 class StoredFile(Struct, frozen=True):
@@ -223,9 +226,21 @@ def _kept_version(context: ReadContext, checked: _Checked, request: RenameReques
         return ""
     if not features.is_on(context.tx, Feature.OLDER_VERSIONS):
         return ""
-    if checks.is_closed(context, checked.replaced.acl) and checked.inode.acl != checked.replaced.acl:
-        return ""  # if the new file were dropped or lost, that content would come back without its permissions
-    return older_version.kept_for(checked.replaced, checked.inode)
+    return "" if _would_expose(context, checked) else older_version.kept_for(checked.replaced, checked.inode)
+
+
+def _would_expose(context: ReadContext, checked: _Checked) -> bool:
+    """Return whether an overwritten object would come back without its permissions if the new file were lost."""
+    replaced = checked.replaced
+    return replaced is not None and checks.is_closed(context, replaced.acl) and checked.inode.acl != replaced.acl
+
+
+def _undeleted_version(context: ReadContext, checked: _Checked, deletion: StepResult | None) -> str:
+    """Return the fingerprint of the overwritten file if its deletion has failed, so that it goes with the new one."""
+    if checked.replaced is None or deletion is None or deletion.error is None:
+        return ""
+    is_on = features.is_on(context.tx, Feature.OLDER_VERSIONS)
+    return older_version.stored_fingerprint(checked.replaced) if is_on else ""
 
 
 def run(context: OpContext, request: RenameRequest, results: UfsResults = NO_RESULTS) -> bool:
@@ -307,7 +322,8 @@ def _run(context: OpContext, request: RenameRequest, results: UfsResults) -> Non
         if not inode.is_directory and (request.ttl_ms, request.ttl_action) != (inode.ttl_ms, inode.ttl_action):
             entry.ttl = request.ttl_ms
             entry.ttl_action = ttl_rights.action_for(context, inode.owner, request.ttl_ms, request.ttl_action)
-        if kept := _kept_version(context, checked, request):
+        deletion = results.by_path.get(request.new_path)
+        if kept := _kept_version(context, checked, request) or _undeleted_version(context, checked, deletion):
             older_version.record(entry, kept)
         context.emit(entry)
     elif lost_files.is_lost_version(inode):
@@ -328,7 +344,8 @@ def _remember(context: OpContext, request: RenameRequest) -> None:
 
 def _check_fences(context: ReadContext, checked: _Checked, request: RenameRequest) -> None:
     live_writers.check_fence(context, request.session, request.new_path)
-    live_writers.check_file(context, checked.inode.id, request.new_path)
+    if not request.is_resumed:
+        live_writers.check_file(context, checked.inode.id, request.new_path)
 
 
 def _check_results(
@@ -340,9 +357,10 @@ def _check_results(
     if not older_version.is_stored(checked.inode):
         if _deletes_in_ufs(context, checked, request):
             deletion = results.at(request.new_path)
-            if deletion.may_pass and not is_local(context.mounts.mount_of(request.new_path).ufs_uri):
+            may_be_gone = deletion.may_pass or (request.is_resumed and deletion.error is not None)
+            if may_be_gone and not is_local(context.mounts.mount_of(request.new_path).ufs_uri):
                 # Only the reply may be lost. If the new file were given up now, neither version would be left.
-                if results.is_last_attempt:
+                if results.is_last_attempt and request.replaces_file and not _would_expose(context, checked):
                     return []
                 raise Interrupted(
                     f'"{request.new_path}" is not replaced yet: {deletion.error} The master completes that if the '

@@ -229,7 +229,7 @@ class UnderStorages:
         health, what, attempts = self.health(step.mount_id), f'"{step.path}" cannot be changed', count()
 
         async def attempt() -> StepResult:
-            if next(attempts):
+            if is_again := next(attempts) > 0:
                 await health.check_now(what)
                 await fence.confirm()
             try:
@@ -240,7 +240,8 @@ class UnderStorages:
                 raise
             if result.may_pass:
                 await health.check_now(what)
-            return result
+            # A refusal says nothing about the attempt before.
+            return StepResult(error=result.error, may_pass=True) if is_again and result.error else result
 
         try:
             return await health.insist(attempt, began_s)
