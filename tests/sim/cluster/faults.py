@@ -90,10 +90,17 @@ class Faults:
         await asyncio.sleep(self._over_s + 2.0 - self._cluster.now_s)
 
     def _for_a_while(
-        self, what: str, owner: object, name: str, value: object, usual: object, stretch: float = 1
+        self,
+        what: str,
+        owner: object,
+        name: str,
+        value: object,
+        usual: object,
+        stretch: float = 1,
+        at_least_s: float = 0,
     ) -> float:
         """Set an attribute, and return when it gets its usual value again."""
-        seconds = self._duration_s(stretch)
+        seconds = self._duration_s(stretch, at_least_s)
         self._cluster.trace("fault", f"{what} for {seconds:.2f} s")
         setattr(owner, name, value)
         self._cluster.after(seconds, setattr, owner, name, usual)
@@ -243,8 +250,8 @@ class Faults:
     def slow_bucket(self) -> None:
         self._for_a_while("the bucket is slow", self._cluster.bucket, "delay_s", self._rng.choice([0.1, 1.0]), 0.0)
 
-    def remove_bucket(self) -> None:
-        self._for_a_while("the bucket is away", self._cluster.bucket, "is_away", True, False)
+    def remove_bucket(self, at_least_s: float = 0) -> None:
+        self._for_a_while("the bucket is away", self._cluster.bucket, "is_away", True, False, at_least_s=at_least_s)
 
     def silence_bucket(self) -> None:
         """Requests get no reply until they time out. It may last long enough for the leader to notice."""
