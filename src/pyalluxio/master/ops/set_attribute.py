@@ -29,7 +29,7 @@ from pyalluxio.master.ops.pin_ledger import Charges
 from pyalluxio.master.ops.tree_walk import again, for_each_below
 from pyalluxio.master.ops.ufs_steps import (
     NO_RESULTS,
-    DirectoryVanished,
+    PathVanished,
     SetAttributes,
     StalePlan,
     StepResult,
@@ -136,7 +136,7 @@ def run(context: OpContext, request: SetAttributeRequest, results: UfsResults = 
     The operation id is in the last entry, that of the path itself.
 
     Raises:  FileDoesNotExist; InvalidPath; AccessDenied: also for what the under storage refused; Unknown: the new
-             owner is not in the new group, or the under storage refused the mode; DirectoryVanished; Internal: invalid
+             owner is not in the new group, or the under storage refused the mode; PathVanished; Internal: invalid
              media, replication or persistence; StalePlan; OutOfSpace: a quota for pins; FileReplaced.
     """
     if context.is_done(request.operation_id):
@@ -190,7 +190,7 @@ def run_on_one(context: OpContext, request: SetAttributeRequest, results: UfsRes
 
 def _refusal(path: str, top: Inode, ufs_path: str, result: StepResult) -> AlluxioError:
     if result.has_vanished and top.is_directory:
-        return DirectoryVanished(
+        return PathVanished(
             f"Failed to change the attributes of {ufs_path}: the under storage no longer has it. "
             f'Sync the metadata of "{path}".'
         )

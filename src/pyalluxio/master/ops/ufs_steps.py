@@ -273,8 +273,8 @@ def failure(text: str) -> AlluxioError:
     return refusal_in(text) or Unknown(text)
 
 
-class DirectoryVanished(Unknown):
-    """A directory to be renamed or changed, or a path below it, no longer exists in the under storage.
+class PathVanished(Unknown):
+    """A path to be renamed or changed, or one below it, does not exist in the under storage.
 
     The metadata has to be synced; then the same call can succeed, for what exists only in the cluster.
     """

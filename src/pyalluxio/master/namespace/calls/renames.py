@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileReplaced, NotLeader
+from pyalluxio.errors import FailedPrecondition, FileReplaced, NotLeader
 from pyalluxio.master.namespace.calls import replaced_permissions
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -13,7 +13,7 @@ from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import checks, older_version, renamed_paths, ttl_rights
 from pyalluxio.master.ops.create_file import already_exists
 from pyalluxio.master.ops.rename import RenameRequest, may_walk_trees
-from pyalluxio.master.ops.ufs_steps import DirectoryVanished
+from pyalluxio.master.ops.ufs_steps import PathVanished
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs import ConditionFailed
 from pyalluxio.ufs.registry import is_bucket
@@ -55,10 +55,16 @@ async def rename(
         if request.if_file_id is not None:
             raise FileReplaced.at(request.new_path, request.if_file_id) from error
         raise already_exists(request.new_path) from error
-    except DirectoryVanished:
+    except PathVanished:
         # After this, it only has what exists in the cluster alone.
         await metadata.resync(request.path)
-        is_known_version = await master.change(user, request)
+        try:
+            is_known_version = await master.change(user, request)
+        except PathVanished as error:
+            raise FailedPrecondition(
+                f'"{request.path}" cannot be renamed to "{request.new_path}": it is still being written through, and '
+                "its under storage does not have it yet. Close it first."
+            ) from error
     metadata.moved(request.path, request.new_path, is_known_version=bool(is_known_version))
     with suppress(NotLeader), master.view() as context:
         if is_bucket(context.mounts.mount_of(request.new_path).ufs_uri):

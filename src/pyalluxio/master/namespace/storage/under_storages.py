@@ -387,8 +387,8 @@ class UnderStorages:
                     f'"{step.path}" cannot be renamed to "{step.new_path}": its under storage no longer has '
                     f"{step.ufs_path}, and has another file at {step.new_ufs_path}. Sync the metadata of both paths."
                 )
-            elif source is None and step.is_directory:
-                raise steps.DirectoryVanished(
+            elif source is None and (step.is_directory or (ufs.is_object_store and not is_temporary(step.path))):
+                raise steps.PathVanished(
                     f"Failed to rename {step.ufs_path} to {step.new_ufs_path}: the under storage no longer has it."
                 )
             elif isinstance(step.replaces, steps.DeleteKnownDirectory):
@@ -408,7 +408,7 @@ class UnderStorages:
             FailedPrecondition,
             FileAlreadyExists,
             NotLeader,
-            steps.DirectoryVanished,
+            steps.PathVanished,
             steps.Interrupted,
         ):
             raise

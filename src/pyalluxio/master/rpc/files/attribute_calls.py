@@ -16,7 +16,7 @@ from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.free import FreeRequest
 from pyalluxio.master.ops.set_acl import SetAclRequest
 from pyalluxio.master.ops.set_attribute import SetAttributeRequest, needs_whole_tree
-from pyalluxio.master.ops.ufs_steps import DirectoryVanished
+from pyalluxio.master.ops.ufs_steps import PathVanished
 from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files.call_ids import call_id
 from pyalluxio.master.rpc.files.file_messages import acl_entries, mode_of
@@ -70,7 +70,7 @@ class AttributeCalls:
             wanted = await self._objects.before_change(call.user, wanted)
         try:
             await self._master.change(call.user, wanted)
-        except DirectoryVanished:
+        except PathVanished:
             # After this, it only has what exists in the cluster alone.
             await self._metadata.resync(wanted.path, Descendants.ALL if wanted.recursive else Descendants.NONE)
             await self._master.change(call.user, wanted)
