@@ -39,11 +39,12 @@ class OutageCheck:
         return None
 
     async def _missing_role(self) -> str:
-        role = "master"
+        role, master, answer_count = "master", None, 0
         try:
             async with asyncio.timeout(self._wait_s), self._users.client() as fs:
+                master, answer_count = fs.context.master, fs.context.master.answer_count
                 while True:
-                    workers, role = await fs.context.master.workers(with_usage=False), "worker"
+                    workers, role = await master.workers(with_usage=False), "worker"
                     asked = [
                         worker.address for worker in fs.context.chance.sample(workers, min(len(workers), ASKED_MAX))
                     ]
@@ -52,6 +53,7 @@ class OutageCheck:
                         return ""
                     await asyncio.sleep(POLL_S)
         except (TimeoutError, Unavailable):
-            return role
+            is_busy = role == "master" and master is not None and master.answer_count != answer_count
+            return "" if is_busy else role
         except AlluxioError:  # a refusal is an answer
             return ""
