@@ -46,7 +46,7 @@ def run(seeds):
     for seed in seeds:
         print(f"seed {seed}")
         (cluster := LongOutage(seed)).run()
-        count += cluster.checker.seen[LOST]
+        count += cluster.checker.seen.get(LOST, 0)
     return count
 
 
