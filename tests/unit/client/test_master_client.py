@@ -12,7 +12,7 @@ import pytest
 from pyalluxio.client.masters import master_client
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import FILES, MasterClient
-from pyalluxio.errors import AlluxioError, Cancelled, NotLeader, Unavailable, Unimplemented
+from pyalluxio.errors import AlluxioError, Cancelled, NotFound, NotLeader, Unavailable, Unimplemented
 from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
@@ -79,21 +79,26 @@ async def test_a_new_leader_is_called_while_the_old_channel_still_hangs(opened: 
 
 @pytest.mark.parametrize("is_known", [True, False])
 @pytest.mark.parametrize(
-    "answer", ["GetServiceVersion is not supported on standby master", "Cannot reach m1:1: refused"]
+    "answer",
+    [
+        Unavailable("GetServiceVersion is not supported on standby master"),
+        Unavailable("Cannot reach m1:1: refused"),
+        NotFound("Service META_MASTER_CLIENT_SERVICE is not found."),
+    ],
 )
 async def test_a_single_official_master_is_awaited_until_it_leads(
-    opened: dict[str, SlowToHangUp], monkeypatch: pytest.MonkeyPatch, is_known: bool, answer: str
+    opened: dict[str, SlowToHangUp], monkeypatch: pytest.MonkeyPatch, is_known: bool, answer: Exception
 ) -> None:
     """It starts as a standby without methods. Only the same answer of a leader means that a method is unknown."""
     standby_answers = iter(range(12))
 
     async def leads(address: str) -> None:
         if next(standby_answers, None) is not None:
-            raise Unavailable(answer)
+            raise answer
 
     async def unary(*_: Any, **__: Any) -> Any:
         if next(standby_answers, None) is not None or not is_known:
-            raise Unimplemented("Method not found")
+            raise Unimplemented("Method not found: alluxio.grpc.file.FileSystemMasterClientService/Exists")
         return pb.ExistsPResponse(exists=True)
 
     monkeypatch.setattr(SlowToHangUp, "unary", unary)

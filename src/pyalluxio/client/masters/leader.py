@@ -43,6 +43,8 @@ GRACE_S = 0.1
 
 # A master that was just started is to be found soon; gRPC would wait up to a second before it connects again.
 _PROBE_RECONNECT = (("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 200))
+# An official master answers NOT_FOUND from its election until it has started its services.
+_WHILE_STARTING = (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED, Status.NOT_FOUND)
 
 
 class ClusterInfo(NamedTuple):
@@ -219,7 +221,7 @@ class LeaderFinder:
         self.refusal = None
         if found is None and self.is_only_one:
             found = self.addresses[0]
-            if (answer := answers.get(found)) and answer.status in (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED):
+            if (answer := answers.get(found)) and answer.status in _WHILE_STARTING:
                 self.refusal = _no_leader(self.addresses, answers)
         if found is None:
             raise _no_leader(self.addresses, answers)

@@ -294,7 +294,8 @@ class MasterClient:
     ) -> None:
         search.looks()
         has_refused = not is_unreachable(error)
-        if error.status is Status.UNIMPLEMENTED:  # an official master knows no methods until it leads
+        # An official master knows no methods until it leads. Our workers, which never will, say so in other words.
+        if error.status is Status.UNIMPLEMENTED and str(error).startswith("Method not found: "):
             error = self.finder.refusal or error
         if self.patience is not None:
             self.patience.note_failure(retry, error, is_change=rpc.name not in _READS)
