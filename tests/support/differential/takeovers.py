@@ -50,7 +50,7 @@ def of_users(site: Site, mount: Path, seed: int) -> list[str]:
     rng, wrong = random.Random(seed), []
     site.fs.set_attribute("/data", mode=0o755)
     cases = [*itertools.product(_FLAGS, _PERMISSIONS), ("read", "hidden"), ("append", "gone")]
-    for use, rights in [*cases, ("append", "gone for good"), ("rewrite", "gone for good")]:
+    for use, rights in [*cases, ("append", "gone for good"), ("rewrite", "gone for good"), ("create", "own")]:
         try:
             _take_over(Place(site), mount, use, rights, rng)
         except AssertionError as error:
@@ -78,6 +78,8 @@ def _take_over(place: Place, mount: Path, use: str, rights: str, rng: random.Ran
         place.unlink("python", "f")
     else:
         permissions = rng.choice(_PERMISSIONS.get(rights, _PERMISSIONS["rw"]))
+        if rights == "own":  # the creator's group must not get the rights of that file's group
+            permissions = USER, OTHER, 0o660
         _put(place, "next", b"theirs", *permissions)
         place.rename(rng.choice(["python", "B"]), "next", "f")
     fs.set_attribute(place.path, mode={"hidden": 0o700, "gone for good": 0o755}.get(rights, 0o777))
@@ -96,7 +98,7 @@ def _take_over(place: Place, mount: Path, use: str, rights: str, rng: random.Ran
     expected: tuple[object, dict[str, bytes]] = "ESTALE", {} if is_gone else {"f": b"theirs"}
     if use == "read" and rights in ("r", "rw"):
         expected = b"theirs", {"f": b"theirs"}
-    elif rights in ("rw", "gone"):
+    elif rights in ("rw", "own", "gone"):
         expected = 6, {"f": b"theirsmy own" if (use, rights) == ("append", "rw") else b"my own"}
     place.compare(use, (result, stored), expected, permissions)
     if stored:
