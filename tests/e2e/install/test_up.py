@@ -28,7 +28,6 @@ from pyalluxio.cli.status import text as status_text
 from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.local.local_process import LocalProcess
-from pyalluxio.web.views.problems import FREE_PERCENT_MIN
 from tests.peer.hdfs import HdfsServer
 from tests.support.e2e import mounted
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in
@@ -551,7 +550,7 @@ def test_a_second_bucket_with_other_keys(user: User, s3: S3Server, service: OddS
 
 def test_crashed_processes_return_and_the_status_says_so(user: User, bucket: str) -> None:
     """A job of a week would end with the first process that the kernel kills for lack of memory."""
-    user.up(f"s3://{bucket}", "--max-age", "10min", f"-D{FREE_PERCENT_MIN}=0")  # however full this machine's disk is
+    user.up(f"s3://{bucket}", "--max-age", "10min")
     assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
     print(healthy := user.alluxio("status"))
     assert f"at /{bucket}: writable, metadata.max.age=10min" in healthy and "master (leader), worker" in healthy
