@@ -1,4 +1,4 @@
-"""The opens that the kernel was told to start again by ESTALE. It does that once; a second ESTALE reaches the program.
+"""Tracks the opens that the kernel retries after ESTALE. It retries once; a second ESTALE reaches the program.
 
 Requests do not say which attempt they are, so the mount remembers it, also for its next process. A change is saved with
 the reply to its thread: until then the next process would run the same attempt again.
@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 
-# They are remembered for so long, and so many of them.
+# The maximum age and number of remembered opens.
 RESTARTED_S, RESTARTED_MAX = 10.0, 1024
 
 Open = tuple[int, int, str]  # the thread, the directory's node, and the name
@@ -17,7 +17,7 @@ Restart = tuple[Open, float]  # with its time; -inf: it has ended
 
 
 class Restarts:
-    """Those of one mount."""
+    """The retried opens of one mount."""
 
     def __init__(self) -> None:
         self._times_s: dict[Open, float] = {}

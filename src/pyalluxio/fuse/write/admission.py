@@ -78,7 +78,7 @@ async def succeed(tree: Tree, node: Node, unchanged: Attributes, found: FileInfo
         if not await require(tree, openers, found.path, found):
             return False
         if facts.owner != unchanged.owner and tree.groups.id_of(facts.group) in {each.gid for each in openers}:
-            unchanged.group = facts.group  # it came with the creation, and is no change by the program
+            unchanged.group = facts.group  # the creator's default group does not count as a chgrp
         facts.merge_permissions(unchanged if facts.owner == theirs.owner else facts, theirs)
         unchanged.merge_permissions(unchanged, theirs)
     facts.set_lineage(theirs.lineage)
