@@ -1,17 +1,22 @@
-"""Waiting for work that goes on when the waiter is cancelled.
+"""Cancellation that behaves alike on every Python: work that outlives its waiter, deadlines, and ending tasks.
 
 Callers often give up on shared work, such as a search for the leader, while others still wait for it. If that work then
-fails, `asyncio.shield` of Python 3.14 logs a traceback, even though the other callers handle the error. The `shield`
-here behaves alike on every Python: asyncio reports an error only if nothing ever retrieves it.
+fails, `asyncio.shield` of Python 3.14 logs a traceback, even though the other callers handle the error. With the
+`shield` here, asyncio reports an error only if nothing ever retrieves it.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable
-from typing import TypeVar
+import logging
+from collections.abc import Awaitable, Collection
+from typing import Any, TypeVar
+
+log = logging.getLogger(__name__)
 
 T = TypeVar("T")
+
+CANCEL_AGAIN_S = 5.0
 
 
 def shield(work: Awaitable[T]) -> asyncio.Future[T]:
@@ -36,3 +41,23 @@ def shield(work: Awaitable[T]) -> asyncio.Future[T]:
     shared.add_done_callback(forward)
     waiter.add_done_callback(lambda _: shared.remove_done_callback(forward))  # long work would collect its waiters
     return waiter
+
+
+async def wait_for(work: Awaitable[T], timeout_s: float | None) -> T:
+    """Like `asyncio.wait_for`, which on Python 3.11 loses a cancellation that arrives as the work ends."""
+    async with asyncio.timeout(timeout_s):
+        return await work
+
+
+async def end_tasks(tasks: Collection[asyncio.Task[Any]]) -> None:
+    """Cancel the background tasks of a server that stops, until they have ended; their errors are dropped.
+
+    Once is not enough: a library may raise the error of a call instead, and an endless loop then tries again.
+    """
+    ended = asyncio.gather(*tasks, return_exceptions=True)
+    while not ended.done():
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait([ended], timeout=CANCEL_AGAIN_S)
+        if left := [task for task in tasks if not task.done()]:
+            log.warning("The stop still waits for %s", left)

@@ -5,9 +5,12 @@ from __future__ import annotations
 import asyncio
 import gc
 import weakref
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
 
+from pyalluxio import shielding
 from pyalluxio.shielding import shield
 
 
@@ -63,3 +66,30 @@ async def test_work_does_not_keep_cancelled_waiters() -> None:
     del waiter
     await asyncio.sleep(0)
     assert reference() is None
+
+
+async def test_a_cancellation_that_arrives_with_the_result_is_not_lost():
+    """A loop of a stopping worker would go on for ever."""
+    result = asyncio.get_running_loop().create_future()
+    waiter = asyncio.create_task(shielding.wait_for(result, 60))
+    await asyncio.sleep(0)
+    result.set_result(None)
+    waiter.cancel()
+    await asyncio.wait([waiter])
+    assert waiter.cancelled()
+    assert [
+        file for file in Path(shielding.__file__).parent.rglob("*.py") if "asyncio.wait_for(" in file.read_text()
+    ] == []
+
+
+async def test_a_task_that_misses_its_cancellation_is_named_and_ended(monkeypatch, caplog):
+    async def stubborn():
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(shielding, "CANCEL_AGAIN_S", 0.01)
+    task = asyncio.create_task(stubborn())
+    await asyncio.sleep(0)
+    await shielding.wait_for(shielding.end_tasks([task]), 60)
+    assert task.cancelled() and "stubborn" in caplog.text

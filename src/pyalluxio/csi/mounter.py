@@ -40,6 +40,7 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.fuse.kernel import device, mount_table
+from pyalluxio.shielding import wait_for
 from pyalluxio.wire.gen import csi_pb2 as pb
 
 log = logging.getLogger(__name__)
@@ -253,7 +254,7 @@ async def _run_fuse(*words: str) -> None:
         *command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE
     )
     try:
-        _, errors = await asyncio.wait_for(process.communicate(), COMMAND_TIMEOUT_S)
+        _, errors = await wait_for(process.communicate(), COMMAND_TIMEOUT_S)
     except TimeoutError:
         process.kill()
         raise DeadlineExceeded(f"`alluxio fuse {words[0]}` took more than {COMMAND_TIMEOUT_S:g} s.") from None

@@ -76,6 +76,7 @@ from pyalluxio.master.state.effects import (
     PersistFile,
 )
 from pyalluxio.master.state.tx import BLOCKS, CLUSTER_ID, INODES, PATH_PROPERTIES, TEXTS, Store, View
+from pyalluxio.shielding import end_tasks
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import ChannelOptions
@@ -380,10 +381,7 @@ class Master:
         self.file_system.is_serving = False
         self.file_system.give_up()
         self.recalls.stop()
-        tasks = [*self._tasks, *self._leading_tasks]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await end_tasks([*self._tasks, *self._leading_tasks])
         await self.file_system.under_storages.close()
         if self.audit is not None:
             await asyncio.to_thread(self.audit.close)

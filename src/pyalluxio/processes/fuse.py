@@ -43,6 +43,7 @@ from pyalluxio.fuse.requests import Requests
 from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.mount_launch import Supervised
+from pyalluxio.shielding import wait_for
 from pyalluxio.wire.auth import tls
 
 log = logging.getLogger(__name__)
@@ -151,7 +152,7 @@ async def _run(
             await connection.close(CLOSE_TIMEOUT_S)
             invalidation.close()
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(requests.close(is_unused=is_unused, unmounted_s=unmounted_s), CLOSE_TIMEOUT_S)
+                await wait_for(requests.close(is_unused=is_unused, unmounted_s=unmounted_s), CLOSE_TIMEOUT_S)
             log.info("%s is unmounted", folder)
 
 
@@ -211,7 +212,7 @@ async def _unmount(own: mount_table.Mount | None, connection: Connection, timeou
     try:
         if own is not None and mount_table.at(own.folder) == own:  # after `umount -l`, another mount may be there
             await asyncio.to_thread(device.unmount, own.folder, lazily=True)
-        await asyncio.wait_for(connection.ended.wait(), timeout_s)
+        await wait_for(connection.ended.wait(), timeout_s)
     except AlluxioError as error:
         log.error("%s", error)
     except TimeoutError:

@@ -28,6 +28,7 @@ from pyalluxio.fuse.kernel import mount_table
 from pyalluxio.passwords import without_passwords
 from pyalluxio.path import has_prefix
 from pyalluxio.proxy.s3.names import BOOKKEEPING
+from pyalluxio.shielding import wait_for
 from pyalluxio.wire.gen import journal_master_pb2, meta_master_pb2, metric_master_pb2
 from pyalluxio.wire.gen.block_master_pb2 import GetUsedBytesPOptions
 from pyalluxio.wire.methods import method
@@ -96,7 +97,7 @@ async def add_cluster(status: Data, invocation: Invocation) -> None:
 async def _add_of_leader(status: Data, client: MasterClient) -> None:
     async def fill(name: str, answer: Awaitable[object]) -> str:
         try:
-            status[name] = await asyncio.wait_for(answer, ANSWER_TIMEOUT_S)
+            status[name] = await wait_for(answer, ANSWER_TIMEOUT_S)
         except Unimplemented:
             pass
         except (AlluxioError, TimeoutError) as error:

@@ -60,6 +60,7 @@ from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import HOST, PROXY_HOST, PROXY_PORT, UP_FILE, LocalCluster
 from pyalluxio.processes.share.settings import Share
 from pyalluxio.proxy.s3.names import BOOKKEEPING
+from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import nowhere
 
 if TYPE_CHECKING:
@@ -466,7 +467,7 @@ class HostCache:
                 self.report(f"Waiting for {count} file(s) to be stored ...")
                 is_reported = True
                 with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(_start_delayed_uploads(fs, count), wait_s)
+                    await wait_for(_start_delayed_uploads(fs, count), wait_s)
             await asyncio.sleep(5 * POLL_S)
 
     # --- mounted folders

@@ -20,6 +20,7 @@ from pyalluxio.passwords import MASK
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import LocalCluster
 from pyalluxio.processes.share import settings
+from pyalluxio.shielding import wait_for
 from pyalluxio.wire.gen.journal_master_pb2 import AVAILABLE
 from pyalluxio.wire.methods import method
 
@@ -131,7 +132,7 @@ async def drain(fs: AsyncFileSystem, host: str, wait_s: float, report: Report) -
             raise FailedPrecondition(f"{what_keeps(needed[0])}, so it stays. Give it more time with --wait.")
     except BaseException:
         with contextlib.suppress(AlluxioError, TimeoutError):
-            await asyncio.wait_for(ask(fs, "DrainHost", host=host, is_cancelled=True), LEADER_WAIT_S)
+            await wait_for(ask(fs, "DrainHost", host=host, is_cancelled=True), LEADER_WAIT_S)
         raise
 
 

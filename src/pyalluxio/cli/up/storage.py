@@ -31,6 +31,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.master.state.mount_table import MAY_BE_EMPTY, normalise_uri, split_uri
 from pyalluxio.passwords import without_passwords
+from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import registry
 from pyalluxio.ufs.interface import UnsortedListing
 
@@ -160,7 +161,7 @@ def _run(storage: Storage, work: Coroutine[Any, Any, T]) -> T:
     # Not `asyncio.run`, which would wait for the thread of a request that hangs.
     with contextlib.closing(asyncio.new_event_loop()) as loop:
         try:
-            return loop.run_until_complete(asyncio.wait_for(work, CHECK_TIMEOUT_S))
+            return loop.run_until_complete(wait_for(work, CHECK_TIMEOUT_S))
         except AlluxioError:
             raise
         except TimeoutError:

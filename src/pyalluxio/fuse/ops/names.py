@@ -28,6 +28,7 @@ from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.ops.files import Files
 from pyalluxio.fuse.write import changes, rotation
 from pyalluxio.obs.log import once
+from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.attributes import of_copy
 
 log = logging.getLogger(__name__)
@@ -101,7 +102,7 @@ class Names:
         the caller, all lookups count as those of opens unless names are being created.
         """
         try:
-            is_opening = await asyncio.wait_for(asyncio.to_thread(callers.is_opening, pid), PROC_WAIT_S)
+            is_opening = await wait_for(asyncio.to_thread(callers.is_opening, pid), PROC_WAIT_S)
         except TimeoutError:
             is_opening = None
         return monotonic() > self._created_s + CREATING_S if is_opening is None else is_opening

@@ -40,6 +40,7 @@ from pyalluxio.processes.worker.serving_pool import ServingPool
 from pyalluxio.processes.worker.superusers import superusers_of_worker
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Port, Settings
 from pyalluxio.retry import RETRYABLE, Retry, RetryPolicy, is_retryable
+from pyalluxio.shielding import end_tasks
 from pyalluxio.ufs.registry import load_libraries
 from pyalluxio.web import worker_app
 from pyalluxio.web.auth.access import Guard
@@ -382,9 +383,7 @@ async def _all_of(*parts: Coroutine[Any, Any, None]) -> None:
         for task in done:
             task.result()
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await end_tasks(tasks)
 
 
 async def _with_cluster_defaults(pages: WorkerPages, link: MasterLink) -> Configuration:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, Unauthenticated, Unavailable
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import shield, wait_for
 from pyalluxio.wire.auth import tls, users
 from pyalluxio.wire.auth.callers import WORKER_NAME, Caller, certificate_of, common_name_of, is_node, names_of
 from pyalluxio.wire.auth.credentials import Credential
@@ -148,7 +148,7 @@ class SaslService:
 
     async def authenticate(self, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[Any]:
         try:
-            first = await asyncio.wait_for(anext(requests), FIRST_MESSAGE_TIMEOUT_S)
+            first = await wait_for(anext(requests), FIRST_MESSAGE_TIMEOUT_S)
         except StopAsyncIteration:
             raise Unauthenticated("The SASL stream ended before its first message.") from None
         except TimeoutError:

@@ -20,6 +20,7 @@ from functools import partial
 from msgspec import DecodeError, msgpack
 
 from pyalluxio.errors import AlluxioError, DataLoss
+from pyalluxio.shielding import wait_for
 from pyalluxio.worker.disk import found_blocks
 from pyalluxio.worker.disk.blocks import HISTORY_FILE, Stamp, stamp_of
 from pyalluxio.worker.disk.disk import Disk, in_own_thread
@@ -95,7 +96,7 @@ class IndexFile:
         """Save and seal the index, unless its disk is too slow. A start that has failed leaves the old one."""
         try:
             if self._has_served:
-                await asyncio.wait_for(self.save(is_last=True), self.stop_timeout_s)
+                await wait_for(self.save(is_last=True), self.stop_timeout_s)
         except TimeoutError:
             log.warning("The index was not saved within %.0f s, so the next start takes longer", self.stop_timeout_s)
 

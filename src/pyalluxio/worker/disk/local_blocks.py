@@ -28,6 +28,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ids import BlockId, InodeId, SessionId, file_id_of_block
 from pyalluxio.obs.request_id import current_user
+from pyalluxio.shielding import wait_for
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.disk.block_index import WrittenIndex
@@ -373,7 +374,7 @@ class LocalBlocks:
             except OutOfSpace:
                 if may_unpin and may_wait and not self.store.knows_pins:
                     with suppress(TimeoutError):
-                        await asyncio.wait_for(self.examined.wait(), EXAMINED_TIMEOUT_S)
+                        await wait_for(self.examined.wait(), EXAMINED_TIMEOUT_S)
                         continue
                 if not (may_unpin and time.monotonic() < until_s and await self.make_room()):
                     raise

@@ -37,7 +37,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.obs.request_id import count_for, current_user
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import shield, wait_for
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -284,7 +284,7 @@ class CacheRequests:
         running = self._wanted.get((block_id, False))
         if running is not None:
             try:
-                await asyncio.wait_for(shield(running), WAIT_FOR_OTHER_S)
+                await wait_for(shield(running), WAIT_FOR_OTHER_S)
             except TimeoutError:
                 raise Cancelled(
                     f"Another request has been caching block {block_id} for more than {WAIT_FOR_OTHER_S:g} s."

@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from pyalluxio.ids import BlockId
+from pyalluxio.shielding import wait_for
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.page_file import Pages
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -61,7 +62,7 @@ class FetchTable:
         """Wait until the fetch of an object can be joined by the id of its block, if there is one."""
         if (wait := self.unnamed.get(ufs_path)) is not None:
             with suppress(TimeoutError):
-                await asyncio.wait_for(wait(), NAME_WAIT_S)
+                await wait_for(wait(), NAME_WAIT_S)
 
     async def report_later(self, block: CommittedBlock) -> None:
         """A `Commit` for a block that comes with many others."""
@@ -94,4 +95,4 @@ class FetchTable:
         """Wait a few seconds for a block that is being loaded, instead of fetching it a second time."""
         if isinstance(load := self.running.get(block_id), Load):
             with suppress(TimeoutError):
-                await asyncio.wait_for(load.wait(), LOAD_WAIT_S)
+                await wait_for(load.wait(), LOAD_WAIT_S)

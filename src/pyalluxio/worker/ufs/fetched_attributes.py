@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, Status
+from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.attributes import as_xattr
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.objects import Fetched
@@ -58,7 +59,7 @@ class FetchedAttributes:
             waiting, self._waiting = iter(self._waiting.items()), {}
             try:
                 while batch := list(islice(waiting, BATCH_MAX)):
-                    await asyncio.wait_for(self._send(_request(batch), REPORT_TIMEOUT_S), REPORT_TIMEOUT_S)
+                    await wait_for(self._send(_request(batch), REPORT_TIMEOUT_S), REPORT_TIMEOUT_S)
             except (AlluxioError, TimeoutError) as error:
                 log.debug("The attributes of fetched objects were not reported: %r", error)
                 if isinstance(error, AlluxioError) and error.status is Status.UNIMPLEMENTED:

@@ -30,6 +30,7 @@ from pyalluxio.master.ops.sync_metadata import Change, decide
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import EDGES, INODES
+from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
 
 SUSPECTS_MAX = 1000
@@ -122,7 +123,7 @@ class NameClashes:
             if suspect.checked_s < now_s - CHECKED_S or suspect.inode_id != (inode and inode.id)
         ]
         with suppress(TimeoutError):
-            await asyncio.wait_for(asyncio.gather(*checks), WAIT_S)
+            await wait_for(asyncio.gather(*checks), WAIT_S)
         return [each.inode_id for each in self._suspects.values() if each.is_real and each.inode_id is not None]
 
     def _take_hiding_keys(self, context: ReadContext) -> None:

@@ -16,6 +16,7 @@ from typing import TypeVar
 
 from pyalluxio.errors import AlluxioError, StorageUnavailable, UfsError, UfsFileDoesNotExist, refusal_in
 from pyalluxio.retry import RetryPolicy, now_s
+from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.interface import UnsortedListing
 
 log = logging.getLogger(__name__)
@@ -124,7 +125,7 @@ class StorageHealth:
                     raise
             if self.is_away:
                 with suppress(TimeoutError):
-                    await asyncio.wait_for(self._is_back.wait(), left_s)
+                    await wait_for(self._is_back.wait(), left_s)
             else:
                 await asyncio.sleep(min(left_s, _RETRIES.pause_s(failures)))
 

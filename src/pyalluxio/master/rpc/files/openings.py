@@ -6,7 +6,6 @@ be explained, such as a refusal or a missing name, gets an empty answer: that re
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sized
 from contextlib import suppress
 from typing import Any
@@ -31,6 +30,7 @@ from pyalluxio.master.state import features
 from pyalluxio.master.state.acl import READ
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
+from pyalluxio.shielding import wait_for
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.blocks.read_frames import KEEPS_ACCESS_TIME, OPENS, STORAGE_WAIT_S, WITH_ATTRIBUTES
 from pyalluxio.wire.gen import lease_pb2 as pb
@@ -79,7 +79,7 @@ class Openings:
                 await budget.spend(path)
                 with suppress(AlluxioError, TimeoutError):
                     if self._metadata.keys.is_new(mount_id := mounts.mount_of(path).mount_id):
-                        await asyncio.wait_for(self._metadata.keys.bucket(mount_id), BUCKET_WAIT_S)
+                        await wait_for(self._metadata.keys.bucket(mount_id), BUCKET_WAIT_S)
                     with self._master.view(users.from_text(question.user)) as context:
                         self._open(opening, context, question, request.holder)
                 size_bytes += len(opening.status.info)
