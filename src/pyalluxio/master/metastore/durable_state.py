@@ -208,12 +208,12 @@ class DurableState:
                 log.warning("The namespace keeps its larger file: %s", error)
 
         async with self._in_use:
-            version = self.store.idle_version
+            version = self.store.version
             folder = os.open(self._live, os.O_RDONLY | os.O_DIRECTORY)
             try:
                 await asyncio.to_thread(write)
                 async with self.store.unused_elsewhere():
-                    if version is None or version != self.store.idle_version:
+                    if not await self.store.comes_to_rest(version):
                         return False
                     self.store.replace(swap)
                     os.fsync(folder)  # or the old file could return after a clean stop

@@ -49,7 +49,7 @@ async def take_snapshots(
             await state.write_back()
         if stayed_bytes is None:
             stayed_bytes = min(log_bytes(), retained_bytes)
-        before, version = version, state.store.idle_version
+        before, version = version, state.store.version
         compacts_in_s -= CHECK_INTERVAL_S
         retries_in_s -= CHECK_INTERVAL_S
         try:

@@ -41,6 +41,7 @@ V = TypeVar("V")
 MAP_SIZE_BYTES = 1 << 40  # address space only: the file is sparse and grows with what it holds
 READERS_MAX = 1024
 IN_USE_INTERVAL_S = 0.02
+REST_CHECKS_MAX = 500
 COPY_PART_BYTES = 256 << 10
 CACHED_INODES_MAX = 15_000  # about 12 MB
 CACHED_EDGES_MAX = 1_000
@@ -255,9 +256,20 @@ class LmdbStore:
         )
 
     @property
-    def idle_version(self) -> int | None:
-        """A number that changes with every commit; None while a write transaction is open."""
-        return None if self._writing else self._version
+    def version(self) -> int:
+        """A number that changes with every commit."""
+        return self._version
+
+    async def comes_to_rest(self, version: int) -> bool:
+        """Return whether the state still has this version, with no write transaction open.
+
+        It waits for an open one: on a full disk, clients keep sending writes that are refused.
+        """
+        for _ in range(REST_CHECKS_MAX):
+            if not self._writing or self._version != version:
+                return self._version == version
+            await asyncio.sleep(IN_USE_INTERVAL_S)
+        return False
 
     def close(self) -> None:
         """Close the files; waits for a copy that is being made."""

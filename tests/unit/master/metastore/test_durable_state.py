@@ -124,6 +124,23 @@ async def test_compaction_loses_no_commit(tmp_path: Path, monkeypatch: pytest.Mo
     state.close()
 
 
+@pytest.mark.parametrize("end", ["abort", "commit"])
+async def test_refused_writes_do_not_prevent_compaction(tmp_path, end):
+    """Clients that waited for room on a full disk kept the master from making it."""
+    state = DurableState(tmp_path)
+    store = state.open()
+    add_block(store, 0)
+    write, unused_elsewhere = store.begin(), store.unused_elsewhere
+    write.put(META, "new", b"1")
+    loop = asyncio.get_running_loop()
+    store.unused_elsewhere = lambda: (loop.call_soon(getattr(write, end)), unused_elsewhere())[1]
+    assert await state.compact() == (end == "abort")
+    with store.read() as view:
+        assert view.get(META, "new") == (None if end == "abort" else b"1")
+    assert blocks(store) == {0: 10}
+    state.close()
+
+
 async def test_log_is_shortened_behind_a_snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Without it the log grows until the disk is full."""
     monkeypatch.setattr(snapshot_policy, "CHECK_INTERVAL_S", 0.01)
