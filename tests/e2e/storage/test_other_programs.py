@@ -102,6 +102,7 @@ def test_times_advance_at_every_interface(site: Site, s3: S3Server) -> None:
     site.fs.list_status(f"/{site.bucket}", sync_interval_ms=0)
     site.host.run("ls now/lib && cd now/job && touch _TOUCHED && : > _EMPTIED && : > _EMPTIED")
     wait_until(lambda: set(markers) <= set(s3.keys(site.bucket)), 60, "the uploads")
+    wait_until(lambda: len(times()) == 1 + 4 * len(markers), 60, "all markers in both listings")
     before = times()
     wait_until(lambda: time.time() > max(before) + 3, 60, "a later time in the bucket")
     for key in ("lib/two.py", *markers):
