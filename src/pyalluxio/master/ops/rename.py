@@ -44,6 +44,7 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsResults,
     UfsStep,
 )
+from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import features
 from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.features import Feature
@@ -325,6 +326,9 @@ def _run(context: OpContext, request: RenameRequest, results: UfsResults) -> Non
         deletion = results.by_path.get(request.new_path)
         if kept := _kept_version(context, checked, request) or _undeleted_version(context, checked, deletion):
             older_version.record(entry, kept)
+            if _would_expose(context, checked):  # either version may be read here, and their readers differ
+                root = inode_of(context.tx, 0).acl
+                entry.acl = acls.to_entry(acls.plain(root.owner, root.group, 0))
         context.emit(entry)
     elif lost_files.is_lost_version(inode):
         context.emit(UpdateInodeEntry(id=inode.id, ttl=NO_TTL))  # its user has rescued it, so it must not expire
@@ -360,7 +364,7 @@ def _check_results(
             may_be_gone = deletion.may_pass or (request.is_resumed and deletion.error is not None)
             if may_be_gone and not is_local(context.mounts.mount_of(request.new_path).ufs_uri):
                 # Only the reply may be lost. If the new file were given up now, neither version would be left.
-                if results.is_last_attempt and request.replaces_file and not _would_expose(context, checked):
+                if results.is_last_attempt and request.replaces_file:
                     return []
                 raise Interrupted(
                     f'"{request.new_path}" is not replaced yet: {deletion.error} The master completes that if the '

@@ -6,26 +6,30 @@ from typing import Any
 
 import pytest
 
+from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied, AlluxioError, FileAlreadyExists, FileDoesNotExist, InvalidPath, Unknown
 from pyalluxio.journal.entries import (
     PERSISTED,
     TO_BE_PERSISTED,
     AddMountPointEntry,
+    FeatureLevelEntry,
     OperationId,
     RenameEntry,
     UpdateInodeEntry,
 )
-from pyalluxio.master.ops import rename
+from pyalluxio.master.ops import older_version, rename
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import (
     DeleteFile,
     DeleteKnownDirectory,
+    Interrupted,
     MakeDirectory,
     Rename,
     StepResult,
     UfsResults,
 )
 from pyalluxio.master.state.effects import Moved, PersistFile
+from pyalluxio.master.state.inode_tree import inode_at
 from tests.support.master.namespace import Namespace
 
 
@@ -242,3 +246,24 @@ def test_persisted_source_moves_in_the_under_storage_first(namespace: Namespace)
     namespace.run(rename.run, request, UfsResults({"/e": StepResult(), "/d/f": StepResult()}))
     assert [type(entry) for entry in namespace.emitted] == [RenameEntry, UpdateInodeEntry, UpdateInodeEntry]
     assert namespace.status("/e").persistence_state == PERSISTED
+
+
+@pytest.mark.parametrize(("old_mode", "permissions"), [(0o600, ("root", 0)), (0o644, ("bob", 0o640))])
+def test_an_overwrite_whose_deletion_stays_unanswered_loses_and_exposes_nothing(namespace, old_mode, permissions):
+    """The old object may be gone, so the new file has to stay; or it is there, and comes back if that is lost."""
+    namespace.settings.is_secure = True
+    namespace.emit(FeatureLevelEntry(1))
+    namespace.directory("/m", mode=0o777)
+    namespace.emit(AddMountPointEntry("/m", "s3://b/", 5, False, False))
+    old = namespace.completed_file("/m/f", user="ann", mode=old_mode)
+    namespace.emit(UpdateInodeEntry(id=namespace.status("/m").file_id, persistence_state=PERSISTED))
+    namespace.emit(UpdateInodeEntry(id=old.file_id, persistence_state=PERSISTED, ufs_fingerprint="old"))
+    new = namespace.completed_file(source := paths.beside("/m/f", 1), user="bob", mode=0o640)
+    request = RenameRequest(source, "/m/f", replaces_file=True, is_resumed=True)
+    unanswered = {"/m/f": StepResult(error="No answer.", may_pass=True)}
+    with pytest.raises(Interrupted):
+        namespace.run(rename.run, request, UfsResults(unanswered), user="bob")
+    namespace.run(rename.run, request, UfsResults(unanswered, is_last_attempt=True), user="bob")
+    file = namespace.ask(lambda context: inode_at(context.tx, "/m/f"))
+    assert (file.id, older_version.fingerprint_of(file)) == (new.file_id, "old")
+    assert (file.acl.owner, file.acl.mode) == permissions
