@@ -166,6 +166,34 @@ def test_a_writer_completes_that_is_paused_when_its_file_is_stored(
     Scripted(script).run()
 
 
+@pytest.mark.parametrize("size", [100, 400_000])
+def test_the_next_holder_sees_a_version_whose_writer_has_crashed(size, monkeypatch):
+    """It read the old version, which was replaced under its lock a few seconds later."""
+
+    async def script(cluster, client):
+        data, crashed = cluster.new_version(size), []
+
+        async def crash(*_, **__):
+            crashed.append(True)
+            await asyncio.Event().wait()
+
+        async def hold_next():
+            assert await cluster.other.fs.context.session.locks.set(KEY, WHOLE) is not None
+            return await cluster.other.fs.read_bytes(PATH)
+
+        await client.fs.context.session.locks.set(KEY, WHOLE)
+        monkeypatch.setattr(Attempt, "complete", crash)
+        writing = asyncio.create_task(client.fs.write_bytes(PATH, data, overwrite=True, write_type="CACHE_THROUGH"))
+        await asyncio.sleep(1)
+        assert crashed and cluster.bucket.content(key_of(PATH)) == data
+        await client.fs.context.session.locks.set(KEY, ())
+        assert await cluster.other.process.spawn(hold_next()) == data
+        writing.cancel()
+        await asyncio.wait([writing])
+
+    Scripted(script).run()
+
+
 def test_the_folder_of_a_dead_writer_can_be_removed() -> None:
     """`rm -r` of a checkpoint would fail for a file that no listing shows."""
 

@@ -21,6 +21,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import live_writers
 from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.delete import DeleteRequest
+from pyalluxio.master.ops.publication_state import Kind
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.sessions import locks
 from pyalluxio.master.sessions.leftovers import Leftovers
@@ -125,7 +126,10 @@ class Sessions:
             with self._master.view(user) as context:
                 answer = locks.judge(context, session_id, sequence, lock)
             if answer.outcome is Outcome.DONE:
-                answer = await self._master.write(user, change)
+                # A holder whose process has crashed may have a version on its way, which the next holder has to see.
+                is_storing = any(each.entry.kind != Kind.PERSISTED for each in self._master.published.at(lock.path))
+                awaited = (lock.path,) if is_storing and answer.ends_exclusive(lock) else ()
+                answer = await self._master.write(user, change, awaited)
                 if answer.held:
                     waiters.wake(lock.path)
             elif answer.outcome is Outcome.CONFLICT and now_s() < ends_s:
