@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import threading
 import weakref
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
@@ -12,6 +14,7 @@ import pytest
 
 from pyalluxio import shielding
 from pyalluxio.shielding import shield
+from pyalluxio.ufs.blocking import to_the_end
 
 
 async def abandoned() -> asyncio.Future[int]:
@@ -93,3 +96,16 @@ async def test_a_task_that_misses_its_cancellation_is_named_and_ended(monkeypatc
     await asyncio.sleep(0)
     await shielding.wait_for(shielding.end_tasks([task]), 60)
     assert task.cancelled() and "stubborn" in caplog.text
+
+
+async def test_a_thread_is_awaited_however_often_its_caller_is_cancelled():
+    """The caller would close a descriptor that the thread still uses."""
+    may_end = threading.Event()
+    with ThreadPoolExecutor() as threads:
+        task = asyncio.create_task(to_the_end(threads, lambda: may_end.wait(60)))
+        for _ in range(5):
+            await asyncio.sleep(0)
+            assert task.cancel()
+        may_end.set()
+        await asyncio.wait([task])
+    assert task.cancelled()

@@ -21,7 +21,9 @@ async def to_the_end(threads: Executor, function: Callable[[], T]) -> T:
     try:
         await _end_of(running)
     except asyncio.CancelledError:
-        await _end_of(running)
+        while not running.done():
+            with suppress(asyncio.CancelledError):
+                await _end_of(running)
         raise
     try:
         return running.result()
