@@ -58,7 +58,7 @@ is_completing: ContextVar[bool] = ContextVar("is_completing", default=False)
 class Whole:
     """One operation that is applied completely or not at all, from its intent to its end."""
 
-    __slots__ = ("changes_storage", "inode_id", "intent", "is_resumed", "is_retried", "number")
+    __slots__ = ("changes_storage", "inode_id", "intent", "is_resumed", "is_retried", "number", "on_failure")
 
     def __init__(self, intent: Intent, number: int, inode_id: int | None = None) -> None:
         """inode_id  where the intent is in the journal already; None if it is not"""
@@ -70,6 +70,8 @@ class Whole:
         self.is_resumed = inode_id is not None
         # If the storage fails, another attempt follows.
         self.is_retried = False
+        # Runs in the batch that gives the operation up.
+        self.on_failure: Callable[[Batch], None] | None = None
 
     def begin(self, batch: Batch) -> None:
         """Record the intent."""
@@ -84,6 +86,12 @@ class Whole:
         if self.inode_id is not None:
             intents.end(batch.tx, batch.emit, self.inode_id, self.number)
 
+    def give_up(self, batch: Batch) -> None:
+        """End an operation that has failed."""
+        if self.on_failure is not None and self.is_begun(batch):
+            self.on_failure(batch)
+        self.end(batch)
+
     def around(self, operation: Callable[[Batch], Any]) -> Callable[[Batch], Any]:
         """Return the operation with the end of the intent in its last batch, whether it succeeds or fails."""
 
@@ -93,7 +101,7 @@ class Whole:
             except (StalePlan, Interrupted):
                 raise  # it is planned again, under the same intent or another one
             except AlluxioError:
-                self.end(batch)
+                self.give_up(batch)
                 raise
             if isinstance(result, Generator):
                 return self._in_chunks(result, batch)
@@ -116,7 +124,7 @@ class Whole:
         except (StalePlan, Interrupted):
             raise
         except AlluxioError:
-            self.end(batch)
+            self.give_up(batch)
             raise
         finally:
             chunks.close()
@@ -180,7 +188,8 @@ class WholeChanges:
             return
         if not fence.holds():
             return  # the intent in the journal is up to the next leadership, this member's or another one's
-        if not isinstance(error, asyncio.CancelledError | NotLeader | Interrupted):
+        needs_only_commit = whole.on_failure is not None and isinstance(error, Busy | DiskFull)
+        if not (needs_only_commit or isinstance(error, asyncio.CancelledError | NotLeader | Interrupted)):
             try:
                 await self._end(whole, lock, fence)
                 return
@@ -200,7 +209,7 @@ class WholeChanges:
 
     async def _end(self, whole: Whole, lock: PathLock, fence: Fence) -> None:
         fence.check()
-        await self._pipeline.submit(whole.end, (), lock)
+        await self._pipeline.submit(whole.give_up, (), lock)
 
     async def _settle(self, whole: Whole, lock: PathLock, fence: Fence, error: BaseException) -> None:
         """Complete an operation that has changed a storage, or was refused with NotLeader, which promises nothing.
@@ -267,7 +276,7 @@ class WholeChanges:
                 return
 
     async def _forget(self, whole: Whole, lock: PathLock, fence: Fence) -> None:
-        await self._journaled(fence, whole.end, lock)
+        await self._journaled(fence, whole.give_up, lock)
 
     async def _journaled(self, fence: Fence, operation: Callable[[Batch], Any], lock: PathLock | None) -> Any:
         """Repeat an operation until the journal accepts it; None once the leadership is lost."""

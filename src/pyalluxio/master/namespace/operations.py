@@ -30,7 +30,7 @@ from typing import Any, Protocol, TypeVar
 from msgspec.structs import replace
 
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import NotLeader
+from pyalluxio.errors import AlluxioError, FileAlreadyExists, NotLeader
 from pyalluxio.ids import ROOT_MOUNT_ID, first_block_id
 from pyalluxio.journal.entries import OperationId
 from pyalluxio.master.clock import Clock
@@ -55,6 +55,7 @@ from pyalluxio.master.ops import (
     create_whole_file,
     delete,
     intents,
+    left_copies,
     new_hashes,
     rename,
     set_attribute,
@@ -77,6 +78,7 @@ from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_ur
 from pyalluxio.master.state.tx import BLOCKS, INODES, WRITERS, Store
 from pyalluxio.path import has_prefix, is_temporary
 from pyalluxio.shielding import shield
+from pyalluxio.ufs import ConditionFailed
 from pyalluxio.ufs.registry import use_of_server_rights
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.tls import SECURE
@@ -382,6 +384,8 @@ class FileSystemMaster:
             if any(intents.changes_storage(step) for step in steps):
                 await self.whole_changes.begin(change)
             results = await self._do(steps, change) if steps else UfsResults()
+            if steps:
+                self._expect_copies(change.whole)
             for path, result in results.by_path.items():
                 if result.new_hashes:
                     change.fence.check()
@@ -392,8 +396,17 @@ class FileSystemMaster:
                 return await self._write_long_in(change, planned.user, run)
             return await self._write_in(change, planned.user, run, planned.paths)
         except BaseException as error:
+            if isinstance(error, AlluxioError) and error.leaves_copies:
+                self._expect_copies(change.whole)
+            elif change.whole is not None and isinstance(error, StalePlan | ConditionFailed | FileAlreadyExists):
+                change.whole.on_failure = None  # it is planned again, or the target is another program's
             await self.whole_changes.failed(change, error)
             raise
+
+    def _expect_copies(self, whole: Whole | None) -> None:
+        """From now on, a rename that is given up may leave objects at its target."""
+        if whole and self.settings.is_secure and isinstance(move := whole.intent.request, rename.RenameRequest):
+            whole.on_failure = lambda batch: left_copies.close(self.context_of(batch, None), move.path, move.new_path)
 
     async def _write_in(
         self, change: Change, user: str | None, operation: Callable[[OpContext], T], paths: tuple[str, ...]
@@ -717,6 +730,7 @@ class FileSystemMaster:
         return Whole(Intent(user, intents.without_fence(request), paths), self._rng.getrandbits(NUMBER_BITS))
 
     async def _carry_out_whole(self, whole: Whole, lock: PathLock) -> None:
+        self._expect_copies(whole)
         await self.change(whole.intent.user, intents.resumed(whole.intent.request), (whole, lock))
 
 

@@ -24,6 +24,7 @@ from pyalluxio.master.ops import (
     create_path,
     delete,
     hidden_files,
+    left_copies,
     live_writers,
     lost_files,
     older_version,
@@ -44,7 +45,6 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsResults,
     UfsStep,
 )
-from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import features
 from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.features import Feature
@@ -326,10 +326,9 @@ def _run(context: OpContext, request: RenameRequest, results: UfsResults) -> Non
         deletion = results.by_path.get(request.new_path)
         if kept := _kept_version(context, checked, request) or _undeleted_version(context, checked, deletion):
             older_version.record(entry, kept)
-            if _would_expose(context, checked):  # either version may be read here, and their readers differ
-                root = inode_of(context.tx, 0).acl
-                entry.acl = acls.to_entry(acls.plain(root.owner, root.group, 0))
         context.emit(entry)
+        if kept and checked.replaced is not None and _would_expose(context, checked):
+            left_copies.restrict(context, inode, checked.replaced)
     elif lost_files.is_lost_version(inode):
         context.emit(UpdateInodeEntry(id=inode.id, ttl=NO_TTL))  # its user has rescued it, so it must not expire
     if inode.xattr and EXTENDS in inode.xattr:
@@ -364,7 +363,8 @@ def _check_results(
             may_be_gone = deletion.may_pass or (request.is_resumed and deletion.error is not None)
             if may_be_gone and not is_local(context.mounts.mount_of(request.new_path).ufs_uri):
                 # Only the reply may be lost. If the new file were given up now, neither version would be left.
-                if results.is_last_attempt and request.replaces_file:
+                stays_closed = not _would_expose(context, checked) or _undeleted_version(context, checked, deletion)
+                if results.is_last_attempt and request.replaces_file and stays_closed:
                     return []
                 raise Interrupted(
                     f'"{request.new_path}" is not replaced yet: {deletion.error} The master completes that if the '
@@ -431,6 +431,9 @@ def _check(context: ReadContext, request: RenameRequest) -> _Checked | None:
     if replaced is not None and paths.is_below(path, new_path):
         raise InvalidPath(f'"{path}" cannot replace "{new_path}", which contains it.')
     _check_permissions(context, request, source, target)
+    is_other_kind = replaced is not None and replaced.is_directory != inode.is_directory
+    if is_other_kind and checks.is_strict(context) and left_copies.would_be_private(context, inode, path):
+        raise FileAlreadyExists(f'"{path}" cannot replace "{new_path}", since only one is a folder: delete it first.')
     if older_version.is_stored(inode):
         checks.check_ufs_mode(context, path, "Renaming")
         checks.check_ufs_mode(context, new_path, "Renaming")

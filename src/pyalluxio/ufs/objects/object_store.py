@@ -25,7 +25,7 @@ import functools
 import hashlib
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from itertools import islice
 from tempfile import SpooledTemporaryFile
 
@@ -438,7 +438,8 @@ class ObjectUfs(Ufs):
         if condition is not None and not is_copied:
             condition.check(target, None if there is None else there.content_hash or "")
         await self._move(found, key, condition, on_new_hash, is_copied=is_copied)
-        await self._keep_parent(found.key)
+        with after_copies():
+            await self._keep_parent(found.key)
 
     async def object_to_move(self, source: str, target: str, *, may_be_directory: bool) -> Stored:
         """Return the object of a file for `move_object`; changes nothing.
@@ -471,10 +472,11 @@ class ObjectUfs(Ufs):
         if not is_copied:
             await self._copy(found, key, None if on_new_hash is None else rehashed.__setitem__, condition)
         replaced: set[str] = set()
-        if is_temporary(f"/{found.key}"):  # no other program writes these
-            await self._objects.delete([found.key])
-        else:
-            replaced = await self._delete_copied([found], found.key, key, None)
+        with after_copies():
+            if is_temporary(f"/{found.key}"):  # no other program writes these
+                await self._objects.delete([found.key])
+            else:
+                replaced = await self._delete_copied([found], found.key, key, None)
         _report_hashes(rehashed, replaced, on_new_hash)
         return None if replaced else rehashed.get(found, found)
 
@@ -616,19 +618,24 @@ class ObjectUfs(Ufs):
         except NotLeader:
             raise  # the next leader continues
         except AlluxioError as error:
-            with _saying(f"{source} is whole, but copies of some of its files stay at {target}: delete them."):
+            with (
+                after_copies(),
+                _saying(f"{source} is whole, but copies of some of its files stay at {target}: delete them."),
+            ):
                 if not goes_on:
                     await self._remove_copies(old, new, copied, confirm)
                     await self._objects.delete([sign])
-            with _saying(f"Some files are at {target} already." if goes_on else "Nothing was renamed."):
+            progress = f"Some files are at {target} already." if goes_on else "Nothing was renamed."
+            with after_copies() if goes_on else nullcontext(), _saying(progress):
                 raise error
         # Each folder's marker comes after its content, so that the folder exists until everything in it is deleted.
         copied.sort(key=lambda found: found.key, reverse=True)
-        _report_hashes(rehashed, await self._delete_copied(copied, old, new, confirm), on_new_hash)
-        await self._delete_all(await self._listings.emptied_folders(_below(old)), confirm)
-        await self._objects.delete([old])  # an empty object of that name
-        await self._keep_parent(old)
-        await self._objects.delete([sign])
+        with after_copies():
+            _report_hashes(rehashed, await self._delete_copied(copied, old, new, confirm), on_new_hash)
+            await self._delete_all(await self._listings.emptied_folders(_below(old)), confirm)
+            await self._objects.delete([old])  # an empty object of that name
+            await self._keep_parent(old)
+            await self._objects.delete([sign])
 
     async def _delete_copied(self, copied: Sequence[Stored], old: str, new: str, confirm: Confirm | None) -> set[str]:
         """Delete the objects that were copied from `old` to `new`; copy those again that were replaced meanwhile.
@@ -714,6 +721,16 @@ class ObjectUfs(Ufs):
 
     async def close(self) -> None:
         await self._objects.close()
+
+
+@contextmanager
+def after_copies() -> Iterator[None]:
+    """Mark the errors of a rename whose target has copies by now."""
+    try:
+        yield
+    except AlluxioError as error:
+        error.leaves_copies = True
+        raise
 
 
 @contextmanager

@@ -48,7 +48,7 @@ from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, U
 from pyalluxio.ufs.limited import limited
 from pyalluxio.ufs.limits import Limits, confirming, limits_of, urgently
 from pyalluxio.ufs.local.local import LocalUfs
-from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
+from pyalluxio.ufs.objects.object_store import ObjectUfs, after_copies, key_of
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.registry import open as open_ufs
 from pyalluxio.ufs.registry import require_allowed
@@ -413,9 +413,11 @@ class UnderStorages:
         ):
             raise
         except AlluxioError as error:
-            raise steps.failure(
+            failure = steps.failure(
                 f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error}"
-            ) from error
+            )
+            failure.leaves_copies = error.leaves_copies
+            raise failure from error
 
     async def _move_object(self, ufs: ObjectUfs, step: steps.Rename) -> StepResult:
         new_hashes: list[steps.NewHash] = []
@@ -425,7 +427,8 @@ class UnderStorages:
         with _may_interrupt(ufs, step):
             status = await ufs.move_object(found, step.new_ufs_path, condition, partial(_note_hash, step, new_hashes))
             if not (is_temporary(step.path) or paths.is_below(step.new_path, paths.parent(step.path))):
-                await self._keep_parent(ufs, step.path, step.ufs_path)
+                with after_copies():
+                    await self._keep_parent(ufs, step.path, step.ufs_path)
         return StepResult(fingerprint=fingerprint_text(ufs, status), new_hashes=new_hashes)
 
     async def _probe(self, step: steps.ProbeMount) -> StepResult:

@@ -1,0 +1,63 @@
+"""Keeps private what a failed rename has left in a bucket, in secure mode.
+
+A bucket renames by copying and deleting, and its objects have no permissions. If a rename is given up in between, its
+copies would be loaded with the defaults of the mount, or with the permissions of the file that they have replaced. So
+the batch that ends its intent gives the target an inode that closes them. If there are none, a sync removes that inode.
+"""
+
+from __future__ import annotations
+
+from pyalluxio import path as paths
+from pyalluxio.ids import ROOT_INODE_ID
+from pyalluxio.journal.entries import UpdateInodeEntry
+from pyalluxio.master.ops import load_metadata, older_version
+from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
+from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state.inode import NO_TTL, Inode
+from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.master.state.mount_table import is_local
+
+_OTHERS_READ = 0o044
+
+
+def would_be_private(context: ReadContext, source: Inode, path: str) -> bool:
+    """Return whether a rename makes copies that some user must not read. A folder may have such files."""
+    if not (context.settings.is_secure and older_version.is_stored(source)):
+        return False
+    is_public = not (source.is_directory or source.acl.is_extended) and source.acl.mode & _OTHERS_READ == _OTHERS_READ
+    return not is_public and not is_local(context.mounts.mount_of(path).ufs_uri)
+
+
+def close(context: OpContext, path: str, new_path: str) -> None:
+    """Close the target of a rename that is given up."""
+    tx, folder = context.tx, paths.parent(new_path)
+    source, target, parent = inode_at(tx, path), inode_at(tx, new_path), inode_at(tx, folder)
+    if source is None or parent is None or not would_be_private(context, source, path):
+        return
+    fingerprint = source.ufs_fingerprint if source.is_directory else older_version.stored_fingerprint(source)
+    load_metadata.mark_stored(context, parent, folder)
+    if target is None:
+        status = FoundStatus(paths.name(new_path), source.is_directory, source.length_bytes, fingerprint=fingerprint)
+        target = load_metadata.add(context, parent, new_path, status, LoadOptions(source.block_size_bytes))
+        context.emit(UpdateInodeEntry(id=target.id, acl=acls.to_entry(source.acl)))
+        target = inode_of(tx, target.id)
+    if target.is_directory:
+        load_metadata.mark_stored(context, target, new_path)
+    elif not older_version.is_stored(target):
+        older_version.replace(context, target, fingerprint)
+    restrict(context, target, source)
+
+
+def restrict(context: OpContext, inode: Inode, other: Inode) -> None:
+    """Leave a path only the readers that it shares with another one, whose objects it may have instead of its own."""
+    acl = inode.acl
+    if inode.is_directory or acl.owner != other.owner:
+        root = inode_of(context.tx, ROOT_INODE_ID).acl
+        acl = acls.plain(root.owner, root.group, 0)
+    elif acl != other.acl:
+        acl = acls.plain(acl.owner, acl.group, acl.mode & 0o700)
+    else:
+        return
+    context.emit(UpdateInodeEntry(id=inode.id, acl=acls.to_entry(acl), ttl=NO_TTL))  # a TTL could drop the inode
