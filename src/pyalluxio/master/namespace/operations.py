@@ -399,7 +399,9 @@ class FileSystemMaster:
             if isinstance(error, AlluxioError) and error.leaves_copies:
                 self._expect_copies(change.whole)
             elif change.whole is not None and isinstance(error, StalePlan | ConditionFailed | FileAlreadyExists):
-                change.whole.on_failure = None  # it is planned again, or the target is another program's
+                may_be_older_copy = change.whole.is_resumed and not is_temporary(planned.paths[0])
+                if not may_be_older_copy:
+                    change.whole.on_failure = None  # it is planned again, or the target is another program's
             await self.whole_changes.failed(change, error)
             raise
 

@@ -10,24 +10,30 @@ from __future__ import annotations
 from pyalluxio import path as paths
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import UpdateInodeEntry
-from pyalluxio.master.ops import load_metadata, older_version
+from pyalluxio.master.ops import delete, load_metadata, older_version
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
+from pyalluxio.master.ops.stored_permissions import recorded_acl
 from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.mount_table import is_local
 
 _OTHERS_READ = 0o044
+_UNKNOWN_VERSION = "unknown"  # matches no fingerprint
 
 
 def would_be_private(context: ReadContext, source: Inode, path: str) -> bool:
     """Return whether a rename makes copies that some user must not read. A folder may have such files."""
     if not (context.settings.is_secure and older_version.is_stored(source)):
         return False
-    is_public = not (source.is_directory or source.acl.is_extended) and source.acl.mode & _OTHERS_READ == _OTHERS_READ
-    return not is_public and not is_local(context.mounts.mount_of(path).ufs_uri)
+    return not (_is_public(source) or is_local(context.mounts.mount_of(path).ufs_uri))
+
+
+def _is_public(inode: Inode) -> bool:
+    return not (inode.is_directory or inode.acl.is_extended) and inode.acl.mode & _OTHERS_READ == _OTHERS_READ
 
 
 def close(context: OpContext, path: str, new_path: str) -> None:
@@ -36,18 +42,37 @@ def close(context: OpContext, path: str, new_path: str) -> None:
     source, target, parent = inode_at(tx, path), inode_at(tx, new_path), inode_at(tx, folder)
     if source is None or parent is None or not would_be_private(context, source, path):
         return
-    fingerprint = source.ufs_fingerprint if source.is_directory else older_version.stored_fingerprint(source)
     load_metadata.mark_stored(context, parent, folder)
     if target is None:
-        status = FoundStatus(paths.name(new_path), source.is_directory, source.length_bytes, fingerprint=fingerprint)
-        target = load_metadata.add(context, parent, new_path, status, LoadOptions(source.block_size_bytes))
-        context.emit(UpdateInodeEntry(id=target.id, acl=acls.to_entry(source.acl)))
-        target = inode_of(tx, target.id)
-    if target.is_directory:
+        target = _load_copy(context, source, parent, new_path)
+    elif target.is_directory:
         load_metadata.mark_stored(context, target, new_path)
-    elif not older_version.is_stored(target):
-        older_version.replace(context, target, fingerprint)
-    restrict(context, target, source)
+    elif not target.completed:  # its deletion would spare an object that it has not written
+        delete.remove_inode(context, unfinished := target, new_path)
+        restrict(context, target := _load_copy(context, source, parent, new_path), unfinished)
+    elif not older_version.is_stored(target) and features.is_on(tx, features.Feature.OLDER_VERSIONS):
+        older_version.replace(context, target, older_version.stored_fingerprint(source) or _UNKNOWN_VERSION)
+    restrict(context, inode_of(tx, target.id), source)
+
+
+def _load_copy(context: OpContext, source: Inode, parent: Inode, path: str) -> Inode:
+    """Add the inode of a copy. The object may be another program's, so it changes hands only if all could read that."""
+    stored = recorded_acl(source, context.mounts.mount_of(path)) or acls.plain("", "", 0)
+    fingerprint = older_version.fingerprint_of(source) or source.ufs_fingerprint
+    status = FoundStatus(
+        paths.name(path),
+        source.is_directory,
+        source.length_bytes,
+        stored.owner,
+        stored.group,
+        stored.mode,
+        fingerprint=fingerprint,
+        is_object=True,
+    )
+    copy = load_metadata.add(context, parent, path, status, LoadOptions(source.block_size_bytes))
+    if _is_public(copy):
+        context.emit(UpdateInodeEntry(id=copy.id, acl=acls.to_entry(source.acl)))
+    return inode_of(context.tx, copy.id)
 
 
 def restrict(context: OpContext, inode: Inode, other: Inode) -> None:

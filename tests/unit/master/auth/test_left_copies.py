@@ -12,7 +12,7 @@ from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, UfsAccessDenied, UfsError
 from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.commit import whole_changes
-from tests.support.master.master_harness import messages
+from tests.support.master.master_harness import THROUGH, messages
 from tests.support.master.memory_bucket import MemoryBucket
 from tests.support.master.periodic_checks import checks
 from tests.support.scale import rounds
@@ -26,6 +26,7 @@ RENAMES = (
     ("/d/secret", "/d/mine/new", False),
     ("/d/secret", "/d/stored", True),
     ("/d/secret", "/d/cached", True),
+    ("/d/secret", "/d/unfinished", True),
     ("/d/closed", "/d/new", False),
     ("/d/open", "/d/new", False),
     (HIDDEN, "/d/secret", True),
@@ -53,6 +54,7 @@ async def shared_folder():
         for path in ("/d/cached", "/d/mine/cached", HIDDEN):
             await cluster.create(path, user="bob", recursive=True)
             await cluster.complete(path, user="bob")
+        await cluster.create("/d/unfinished", user="bob", write_type=THROUGH)
         yield bucket, cluster
 
 
@@ -71,7 +73,7 @@ async def rename_in_vain(bucket, cluster, rename, error, working_count, methods=
         bucket.on_request = int
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + rounds("PYALLUXIO_RENAME_SEEDS", 56, 1000)))
+@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + rounds("PYALLUXIO_RENAME_SEEDS", 96, 1000)))
 async def test_no_secret_becomes_readable(seed):
     """Copies were loaded with the mount's defaults, or belonged to the owner of the file that they had replaced."""
     rng, rename = random.Random(seed), RENAMES[seed % len(RENAMES)]
@@ -107,6 +109,20 @@ async def test_a_rename_that_has_copied_nothing_can_be_repeated(source, kind):
         assert (await cluster.status("/d/new")).owner == "ann"
         with pytest.raises(FileDoesNotExist):
             await cluster.status(source)
+
+
+async def test_a_copy_stays_closed_if_its_source_changes_before_the_next_attempt():
+    """That attempt took it for another program's object."""
+
+    async def fail(_):
+        bucket.store("d/secret")
+        raise UfsError("The bucket fails.")
+
+    async with shared_folder() as (bucket, cluster):
+        bucket.delete_unchanged = fail
+        await rename_in_vain(bucket, cluster, RENAMES[0], None, 0, ())
+        status = await cluster.status("/d/new", interval_ms=0)
+        assert (status.owner, status.mode) == ("ann", 0o700)
 
 
 async def test_a_superuser_completes_the_rename_of_a_folder():
