@@ -44,6 +44,9 @@ from pyalluxio.raft.reads import Reads
 from pyalluxio.raft.state import MemberState
 from pyalluxio.raft.transfer import Transfer, best_target, waiting_for_java
 
+APPEND_ENTRIES_MAX = 1024
+CATCH_UP_WINDOW = 4
+
 
 class Leadership:
     """One member's leadership of one term."""
@@ -265,7 +268,7 @@ class Leadership:
         if progress.state is ProgressState.SNAPSHOT or (self._is_staged(peer) and not progress.has_attempted_snapshot):
             self._notify_snapshot(peer, progress)
             return
-        while progress.next_index <= self._log.last_index and progress.may_send(self._options.in_flight_max):
+        while progress.next_index <= self._log.last_index and progress.may_send(self._window(progress)):
             low = progress.next_index
             previous = self._position_before(low)
             if low < self._log.first_index or (previous is None and low > 0):
@@ -274,12 +277,17 @@ class Leadership:
                 return
             # A dead follower is tried again all the time. One entry suffices for that, however many it lacks.
             is_away = self._state.now - progress.acked_at >= self._options.election_timeout_max_ticks
-            high = Index(low + 1 if is_away else self._log.last_index + 1)
+            high = Index(low + 1 if is_away else min(low + APPEND_ENTRIES_MAX, self._log.last_index + 1))
             entries = self._log.entries(low, high, self._options.append_bytes_max)
             commit = Index(min(self._log.commit_index, entries[-1].index))
             call_id = self._append(peer, progress, previous, tuple(entries), commit)
             progress.sent(call_id, entries[-1].index, self._state.now)
             progress.commit_sent = commit
+
+    def _window(self, progress: Progress) -> int:
+        """Return how many requests may be unanswered. Reading a long log at once would delay the heartbeats."""
+        is_far_behind = self._log.last_index - progress.next_index >= APPEND_ENTRIES_MAX
+        return min(CATCH_UP_WINDOW, self._options.in_flight_max) if is_far_behind else self._options.in_flight_max
 
     def _append(
         self,
