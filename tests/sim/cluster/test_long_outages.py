@@ -7,6 +7,7 @@ import random
 
 import pytest
 
+from pyalluxio.errors import Unavailable
 from pyalluxio.master.commit import whole_changes
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from tests.sim.checker import Violation
@@ -40,12 +41,12 @@ class LongOutage(Cluster):
             self._passing -= 1
 
 
-def run(seeds):
+def run(seeds, kind=LongOutage):
     """Return how many replies were lost."""
     count = 0
     for seed in seeds:
         print(f"seed {seed}")
-        (cluster := LongOutage(seed)).run()
+        (cluster := kind(seed)).run()
         count += cluster.checker.seen.get(LOST, 0)
     return count
 
@@ -53,6 +54,25 @@ def run(seeds):
 def test_a_file_keeps_its_old_version_or_gets_the_new_one():
     fresh = random.sample(range(1 << 30), int(os.environ.get("SEEDS", "0")))
     assert run(fresh or range(1, 40 if IS_FULL else 4))
+
+
+class ShortRefusal(LongOutage):
+    """Instead of the bucket, the journal fails after a deletion: it refuses one batch, as without a majority."""
+
+    def object_changed(self, key):
+        def refuse(*_, **__):
+            del journal.propose
+            self.checker.count(LOST)
+            raise Unavailable("No majority has answered.")
+
+        Cluster.object_changed(self, key)
+        if self.is_file(key) and self.bucket.content(key) is None and (master := self.serving_master()):
+            journal = master.pipeline._journal
+            journal.propose = refuse
+
+
+def test_no_file_is_lost_between_its_bucket_and_a_refused_batch():
+    assert run(range(1, 40 if IS_FULL else 3), ShortRefusal)
 
 
 @pytest.mark.full

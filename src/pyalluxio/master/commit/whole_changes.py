@@ -8,6 +8,7 @@ Rule 1: an operation that changes a storage begins before its first step. One th
         the first of them; one that is a single batch needs no intent.
 Rule 2: an operation that fails ends its intent before the caller gets the error, in the batch of its answer or in one
         of its own. If even that cannot be journaled, the operation is completed later, under its lock, as in rule 3.
+        So is one whose steps are done when the journal refuses its batch.
 Rule 3: the next leader carries out again every intent that was not ended, before it serves clients. Those that take
         long, since the storage does, stay locked and continue while other calls are served. Impossible ones are ended
         and logged.
@@ -58,7 +59,16 @@ is_completing: ContextVar[bool] = ContextVar("is_completing", default=False)
 class Whole:
     """One operation that is applied completely or not at all, from its intent to its end."""
 
-    __slots__ = ("changes_storage", "inode_id", "intent", "is_resumed", "is_retried", "number", "on_failure")
+    __slots__ = (
+        "changes_storage",
+        "inode_id",
+        "intent",
+        "is_carried_out",
+        "is_resumed",
+        "is_retried",
+        "number",
+        "on_failure",
+    )
 
     def __init__(self, intent: Intent, number: int, inode_id: int | None = None) -> None:
         """inode_id  where the intent is in the journal already; None if it is not"""
@@ -66,6 +76,8 @@ class Whole:
         self.number = number
         self.inode_id = inode_id
         self.changes_storage = False
+        # The storage has been changed, and only the namespace has yet to follow.
+        self.is_carried_out = False
         # Another task ends it.
         self.is_resumed = inode_id is not None
         # If the storage fails, another attempt follows.
@@ -188,7 +200,11 @@ class WholeChanges:
             return
         if not fence.holds():
             return  # the intent in the journal is up to the next leadership, this member's or another one's
-        needs_only_commit = whole.on_failure is not None and isinstance(error, Busy | DiskFull)
+        needs_only_commit = (
+            whole.is_carried_out
+            and isinstance(error, Busy | DiskFull | Unavailable)
+            and not isinstance(error, StalePlan)
+        )
         if not (needs_only_commit or isinstance(error, asyncio.CancelledError | NotLeader | Interrupted)):
             try:
                 await self._end(whole, lock, fence)

@@ -426,9 +426,12 @@ class FileSystemMaster:
         whole = change.whole
         is_repeated, is_retried = (False, False) if whole is None else (whole.is_resumed, whole.is_retried)
         with waiting_for(Wait.STORAGE):
-            return await self.under_storages.carry_out(
+            results = await self.under_storages.carry_out(
                 steps, change.fence, is_repeated=is_repeated, is_retried=is_retried
             )
+        if whole is not None:
+            whole.is_carried_out = whole.changes_storage
+        return results
 
     async def _to_the_end(self, work: Coroutine[Any, Any, T], lock: PathLock) -> T:
         """Run work that changes a storage and then the namespace; a caller that is cancelled waits for its end.

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import AlluxioError, InvalidArgument, NotLeader, UfsError, Unknown
+from pyalluxio.errors import AlluxioError, Busy, DiskFull, InvalidArgument, NotLeader, UfsError, Unavailable, Unknown
 from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master import master
 from pyalluxio.master.commit import whole_changes
@@ -497,7 +497,7 @@ async def test_leads_again_in_the_same_term(monkeypatch: pytest.MonkeyPatch) -> 
 class Handover:
     """Refuses proposals from the n-th on with NotLeader, as a leader does while it tries to hand over."""
 
-    def __init__(self, cluster: Harness, after: int, count: int | None) -> None:
+    def __init__(self, cluster: Harness, after: int, count: int | None, error=None) -> None:
         """count  how many are refused; None: all until the test ends it"""
         self.refused = 0
         self.is_over = False
@@ -508,7 +508,7 @@ class Handover:
             self._left -= 1
             if self._left < 0 and not self.is_over and self.refused != count:
                 self.refused += 1
-                raise NotLeader("m_1 is handing the leadership over to m_2.")
+                raise error or NotLeader("m_1 is handing the leadership over to m_2.")
             return propose(data)
 
         cluster.journal.propose = watched  # type: ignore[method-assign]
@@ -563,4 +563,24 @@ async def test_failure_during_a_transfer_that_fails(monkeypatch: pytest.MonkeyPa
         disk.ufs.failing.clear()
         handover.is_over = True
         assert await summary(cluster) == await state_of(model)
+    disk.check()
+
+
+@pytest.mark.parametrize("kind", [Unavailable, Busy, DiskFull])
+@pytest.mark.parametrize("name", [name for name in CALLS if "many" not in name])
+async def test_the_namespace_follows_its_storage_after_a_refused_batch(name, kind):
+    """A second without a majority ended the intent: a renamed file lost its owner, and an overwritten one its bytes."""
+    disk, model = Disk(), Disk()
+    await prepared(model)
+    async with model.master() as cluster:
+        await CALLS[name](cluster, 9)
+        after = await summary(cluster)
+    await prepared(disk)
+    async with disk.master() as cluster:
+        Handover(cluster, 1, 1, Busy() if kind is Busy else kind("Nothing was written."))
+        with pytest.raises(kind):
+            await CALLS[name](cluster, 9)
+        assert await summary(cluster) == after
+        await CALLS[name](cluster, 9)
+        assert await summary(cluster) == after
     disk.check()

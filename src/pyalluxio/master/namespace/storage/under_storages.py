@@ -24,6 +24,7 @@ from pyalluxio.errors import (
     UfsError,
     UfsFileDoesNotExist,
     UfsRefused,
+    Unavailable,
     Unknown,
     refusal_in,
 )
@@ -549,8 +550,8 @@ def _may_interrupt(ufs: Ufs, step: steps.Rename) -> Iterator[None]:
     """Surround a rename. A bucket copies and then deletes, so its failure may leave any part of that done."""
     try:
         yield
-    except UfsError as error:
-        if not ufs.is_object_store:
+    except Unavailable as error:  # also if the leadership cannot be confirmed between two of its requests
+        if not ufs.is_object_store or isinstance(error, NotLeader):
             raise
         raise steps.Interrupted(
             f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error} The master "
