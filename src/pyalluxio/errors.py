@@ -299,6 +299,10 @@ class NotLeader(Unavailable):
     """This master does not lead, or lost the leadership before the change was safe."""
 
 
+class NoMajority(Unavailable):
+    """This master leads, but has not heard from a majority; it soon does, or steps down. Nothing was written."""
+
+
 class NoLeader(Unavailable):
     """No address answered as the leader; the text says what each one answered.
 

@@ -352,7 +352,7 @@ class Driver:
         assert heard_tick is not None
         silence_s = self._now - self.lease_clock.time_of_tick(heard_tick)
         if silence_s > 3 * self._options.promise_ms / 1000:
-            return errors.Unavailable(
+            return errors.NoMajority(
                 f"This master leads, but no majority of {len(core.configuration.voters)} masters has answered for "
                 f"{silence_s:.1f} s; nothing was written. Try again."
             )

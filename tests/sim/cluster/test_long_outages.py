@@ -57,7 +57,10 @@ def test_a_file_keeps_its_old_version_or_gets_the_new_one():
 
 
 class ShortRefusal(LongOutage):
-    """Instead of the bucket, the journal fails after a deletion: it refuses one batch, as without a majority."""
+    """Instead of the bucket, the journal fails after a deletion: it refuses one batch, as without a majority.
+
+    `REFUSALS=1` replays its seeds.
+    """
 
     def object_changed(self, key):
         def refuse(*_, **__):
@@ -72,7 +75,7 @@ class ShortRefusal(LongOutage):
 
 
 def test_no_file_is_lost_between_its_bucket_and_a_refused_batch():
-    assert run(range(1, 40 if IS_FULL else 3), ShortRefusal)
+    assert run(range(1, 40) if IS_FULL else (7, 8), ShortRefusal)
 
 
 @pytest.mark.full
@@ -83,4 +86,4 @@ def test_an_overwrite_that_is_given_up_is_found():
 
 
 if __name__ == "__main__":
-    main(LongOutage)
+    main(ShortRefusal if os.environ.get("REFUSALS") else LongOutage)

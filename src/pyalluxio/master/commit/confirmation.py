@@ -10,19 +10,24 @@ Rule 2: with a lease this costs one comparison of clocks. Without one it takes a
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import NotLeader, Unavailable
+from pyalluxio.errors import NoMajority, NotLeader
 from pyalluxio.ids import Index, Term
 from pyalluxio.master.commit.waits import Wait, waiting_for
+from pyalluxio.retry import now_s
 from pyalluxio.shielding import shield
 from pyalluxio.ufs.limits import confirming
 
 # How long a caller waits for the quorum's answer.
 ROUND_TIMEOUT_S = 5.0
+# Longer than a leader stays without a majority.
+MAJORITY_WAIT_S, MAJORITY_PAUSE_S = 60.0, 0.1
+
+T = TypeVar("T")
 
 
 class Leases(Protocol):
@@ -64,7 +69,7 @@ class Confirmation:
             async with asyncio.timeout(ROUND_TIMEOUT_S):
                 await self._leases.read_index()
         except TimeoutError:
-            raise Unavailable(
+            raise NoMajority(
                 f"This master could not confirm within {ROUND_TIMEOUT_S:g} s that it leads: no majority answers."
             ) from None
 
@@ -97,9 +102,20 @@ class Fence:
 
         Raises:   NotLeader; Unavailable.
         """
+        await self.with_majority(self._confirmation.wait)
         self.check()
-        await self._confirmation.wait()
-        self.check()
+
+    async def with_majority(self, attempt: Callable[[], Awaitable[T]]) -> T:
+        """Repeat an attempt until a majority answers or the leadership ends, for work that may be half done."""
+        ends_s = now_s() + MAJORITY_WAIT_S
+        while True:
+            self.check()
+            try:
+                return await attempt()
+            except NoMajority:
+                if now_s() >= ends_s:
+                    raise
+            await asyncio.sleep(MAJORITY_PAUSE_S)
 
     @asynccontextmanager
     async def confirmed(self) -> AsyncIterator[None]:

@@ -31,6 +31,7 @@ from pyalluxio.errors import (
     AlluxioError,
     Busy,
     DiskFull,
+    NoMajority,
     NotLeader,
     StorageRefused,
     UfsAccessDenied,
@@ -272,12 +273,11 @@ class WholeChanges:
             except AlluxioError as error:
                 if not fence.holds():
                     return
+                is_passing = isinstance(error, (Busy, DiskFull, NoMajority, NotLeader))  # no refusal by the storage
                 # Half of it may be done, so it also waits for credentials that are being renewed.
-                if isinstance(error, (Unknown, Unavailable, UfsAccessDenied, StorageRefused)):
+                if not is_passing and isinstance(error, (Unknown, Unavailable, UfsAccessDenied, StorageRefused)):
                     attempts += 1
                     is_passing = whole.is_retried
-                else:
-                    is_passing = isinstance(error, (Busy, DiskFull, NotLeader))
                 if is_passing:
                     log.warning("%s is not completed yet, another attempt follows: %s", _described(whole), error)
                     await asyncio.sleep(RETRY_S)

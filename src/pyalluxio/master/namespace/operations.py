@@ -394,7 +394,7 @@ class FileSystemMaster:
             run = partial(planned.run, results=results)
             if planned.operation.is_long:
                 return await self._write_long_in(change, planned.user, run)
-            return await self._write_in(change, planned.user, run, planned.paths)
+            return await change.fence.with_majority(partial(self._write_in, change, planned.user, run, planned.paths))
         except BaseException as error:
             if isinstance(error, AlluxioError) and error.leaves_copies:
                 self._expect_copies(change.whole)

@@ -4,14 +4,26 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from itertools import cycle
 from typing import Any
 
 import pytest
 
-from pyalluxio.errors import AlluxioError, Busy, DiskFull, InvalidArgument, NotLeader, UfsError, Unavailable, Unknown
+from pyalluxio.errors import (
+    AlluxioError,
+    Busy,
+    DiskFull,
+    InvalidArgument,
+    NoMajority,
+    NotLeader,
+    UfsError,
+    Unavailable,
+    Unknown,
+)
 from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master import master
-from pyalluxio.master.commit import whole_changes
+from pyalluxio.master.commit import confirmation, whole_changes
 from pyalluxio.master.namespace.storage.mounted_folder import NotMounted
 from pyalluxio.master.state.intents import PREFIX
 from pyalluxio.master.state.tx import INODES, INTENTS, StoreFailed
@@ -582,5 +594,31 @@ async def test_the_namespace_follows_its_storage_after_a_refused_batch(name, kin
             await CALLS[name](cluster, 9)
         assert await summary(cluster) == after
         await CALLS[name](cluster, 9)
+        assert await summary(cluster) == after
+    disk.check()
+
+
+@pytest.mark.parametrize("name", [name for name in CALLS if "many" not in name])
+async def test_a_change_outlasts_a_majority_that_comes_and_goes(name, monkeypatch):
+    """It was given up between two steps, or the journal's refusals used up the attempts of its storage."""
+
+    async def confirm():
+        if next(fails):
+            raise NoMajority("No majority answers.")
+
+    monkeypatch.setattr(confirmation, "MAJORITY_PAUSE_S", 0)
+    monkeypatch.setattr(whole_changes, "RETRY_S", 0)
+    monkeypatch.setattr(whole_changes, "ATTEMPTS_MAX", 2)
+    disk, model, fails = Disk(), Disk(), cycle((False, True))
+    await prepared(model)
+    async with model.master() as cluster:
+        await CALLS[name](cluster, 9)
+        after = await summary(cluster)
+    await prepared(disk)
+    async with disk.master() as cluster:
+        cluster.master.pipeline.confirmation.wait = confirm
+        Handover(cluster, 1, 5, NoMajority("Nothing was written."))
+        with suppress(NoMajority):
+            await CALLS[name](cluster, 9)
         assert await summary(cluster) == after
     disk.check()
