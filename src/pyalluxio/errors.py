@@ -60,7 +60,7 @@ class AlluxioError(Exception):
     status: ClassVar[Status] = Status.UNKNOWN
     exit_code: ClassVar[int] = 1
     MARKS: ClassVar[tuple[str, ...]] = ()  # see `refusal_in`
-    leaves_copies = False  # a bucket has refused a rename after it had made them
+    leaves_copies = False  # a rename in a bucket has failed after it copied objects to its target
     # What the client has removed from the traceback: see `client/tracebacks.py`. The first cause is the direct one.
     hidden_frames: tuple[Frame, ...] = ()
     hidden_causes: tuple[tuple[str, tuple[Frame, ...]], ...] = ()

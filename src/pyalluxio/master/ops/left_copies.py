@@ -48,15 +48,19 @@ def close(context: OpContext, path: str, new_path: str) -> None:
     elif target.is_directory:
         load_metadata.mark_stored(context, target, new_path)
     elif not target.completed:  # its deletion would spare an object that it has not written
-        delete.remove_inode(context, unfinished := target, new_path)
-        restrict(context, target := _load_copy(context, source, parent, new_path), unfinished)
+        delete.remove_inode(context, target, new_path)
+        unfinished, target = target, _load_copy(context, source, parent, new_path)
+        restrict(context, target, unfinished)
     elif not older_version.is_stored(target) and features.is_on(tx, features.Feature.OLDER_VERSIONS):
         older_version.replace(context, target, older_version.stored_fingerprint(source) or _UNKNOWN_VERSION)
     restrict(context, inode_of(tx, target.id), source)
 
 
 def _load_copy(context: OpContext, source: Inode, parent: Inode, path: str) -> Inode:
-    """Add the inode of a copy. The object may be another program's, so it changes hands only if all could read that."""
+    """Add the inode of a copy.
+
+    The object may be another program's. So it gets the source's permissions only if every user could read it anyway.
+    """
     stored = recorded_acl(source, context.mounts.mount_of(path)) or acls.plain("", "", 0)
     fingerprint = older_version.fingerprint_of(source) or source.ufs_fingerprint
     status = FoundStatus(
