@@ -110,3 +110,24 @@ async def test_a_load_uses_all_its_connections_and_no_more(tmp_path: Path, monke
         may_read.set()
         assert [(await one).status for one in loads] == [pb.SUCCESS] * len(loads)
     assert most_open == TASKS_MAX
+
+
+async def test_the_end_of_a_load_waits_for_a_block_that_is_being_replaced(tmp_path):
+    """Its report lacked the block, so the load failed as if the cache were too small."""
+    reported = []
+
+    async def report():
+        reported.append(worker.blocks.store.block_count)
+
+    async with running_worker(tmp_path) as worker:
+        await worker.write_block(A, b"dada")
+        await worker.caching.close()
+        worker.caching._report_changes = report
+        comparing = asyncio.create_task(
+            worker.caching.load(pb.LoadRequest(blocksToCompare=load(worker, A).blocks), None)
+        )
+        await until(lambda: not worker.blocks.store.block_count)
+        ending = asyncio.create_task(worker.caching.load(pb.LoadRequest(), None))
+        worker.caching.start()
+        await asyncio.gather(comparing, ending)
+        assert reported == [1] and await worker.read_block(A, 0, 4) == b"data"

@@ -111,6 +111,7 @@ class CacheRequests:
         self._channel_options = channel_options
         self._report_changes = report_changes
         self._reads = asyncio.Semaphore(tasks_max)
+        self._replacing = asyncio.Lock()  # held from the removal of a damaged block until it is loaded again
         self._tasks = ParallelTasks("cache", IN_WORK_PER_READ * tasks_max, self._work)
         self._comparing = ParallelTasks("compare", 1, lambda: fetches.whole_objects.run(self._replace_if_other))
         self._queue: asyncio.Queue[tuple[BlockId, CacheOrigin, asyncio.Future[None]]] = asyncio.Queue(queue_max)
@@ -150,7 +151,8 @@ class CacheRequests:
             replaced = [await self._replace_if_other(_stored(block)) for block in request.blocksToCompare]
             return pb.LoadResponse(status=pb.SUCCESS, mendedBlocks=sum(replaced))
         if not request.blocks and self._report_changes is not None:
-            await self._report_changes()
+            async with self._replacing:  # the load would take that block for evicted
+                await self._report_changes()
         failures = []
         results = await asyncio.gather(
             *(self._load_one(_stored(block), request.options.user) for block in request.blocks)
@@ -211,10 +213,11 @@ class CacheRequests:
         if f"{crc:08x}" == cached:
             return False
         log.error("Block %d differs from %s in the under storage, and is loaded again", block_id, block.ufs_path)
-        is_removed = await self._blocks.remove(block_id)
-        self._blocks.counts.lost += is_removed
-        if (error := await self._load_one(block)) is not None:
-            raise error
+        async with self._replacing:
+            is_removed = await self._blocks.remove(block_id)
+            self._blocks.counts.lost += is_removed
+            if (error := await self._load_one(block)) is not None:
+                raise error
         return True
 
     async def _load_one(self, block: StoredBlock, user: str = "") -> AlluxioError | None:
