@@ -15,14 +15,12 @@ from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.stored_permissions import recorded_acl
 from pyalluxio.master.state import acl as acls
-from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.mount_table import is_local
 
 _OTHERS_READ = 0o044
-_UNKNOWN_VERSION = "unknown"  # matches no fingerprint
 
 
 def would_be_private(context: ReadContext, source: Inode, path: str) -> bool:
@@ -51,8 +49,8 @@ def close(context: OpContext, path: str, new_path: str) -> None:
         delete.remove_inode(context, target, new_path)
         unfinished, target = target, _load_copy(context, source, parent, new_path)
         restrict(context, target, unfinished)
-    elif not older_version.is_stored(target) and features.is_on(tx, features.Feature.OLDER_VERSIONS):
-        older_version.replace(context, target, older_version.stored_fingerprint(source) or _UNKNOWN_VERSION)
+    elif not older_version.is_stored(target):  # every master with a secure mode knows older versions
+        older_version.replace(context, target, older_version.stored_fingerprint(source) or older_version.UNKNOWN)
     restrict(context, inode_of(tx, target.id), source)
 
 

@@ -14,6 +14,8 @@ from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import OLDER_VERSION
 from pyalluxio.ufs import fingerprint as fingerprints
 
+UNKNOWN = "unknown"  # recorded for a version whose fingerprint is not known; it matches none
+
 
 def fingerprint_of(inode: Inode) -> str:
     """Return the fingerprint of the older version in the under storage, "" if there is none."""

@@ -240,6 +240,8 @@ def _undeleted_version(context: ReadContext, checked: _Checked, deletion: StepRe
     """Return the fingerprint of the overwritten file if its deletion has failed, so that it goes with the new one."""
     if checked.replaced is None or deletion is None or deletion.error is None:
         return ""
+    if _would_expose(context, checked):  # at any level: every master with a secure mode knows older versions
+        return older_version.stored_fingerprint(checked.replaced) or older_version.UNKNOWN
     is_on = features.is_on(context.tx, Feature.OLDER_VERSIONS)
     return older_version.stored_fingerprint(checked.replaced) if is_on else ""
 
@@ -363,8 +365,7 @@ def _check_results(
             may_be_gone = deletion.may_pass or (request.is_resumed and deletion.error is not None)
             if may_be_gone and not is_local(context.mounts.mount_of(request.new_path).ufs_uri):
                 # Only the reply may be lost. If the new file were given up now, neither version would be left.
-                stays_closed = not _would_expose(context, checked) or _undeleted_version(context, checked, deletion)
-                if results.is_last_attempt and request.replaces_file and stays_closed:
+                if results.is_last_attempt and request.replaces_file:
                     return []
                 raise Interrupted(
                     f'"{request.new_path}" is not replaced yet: {deletion.error} The master completes that if the '

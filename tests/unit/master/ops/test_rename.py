@@ -248,16 +248,27 @@ def test_persisted_source_moves_in_the_under_storage_first(namespace: Namespace)
     assert namespace.status("/e").persistence_state == PERSISTED
 
 
-@pytest.mark.parametrize(("old_mode", "permissions"), [(0o600, ("root", 0)), (0o644, ("bob", 0o640))])
-def test_an_overwrite_whose_deletion_stays_unanswered_loses_and_exposes_nothing(namespace, old_mode, permissions):
+@pytest.mark.parametrize(
+    ("old_mode", "level", "fingerprint", "permissions"),
+    [
+        (0o600, 1, "old", ("root", 0)),
+        (0o600, 0, "old", ("root", 0)),
+        (0o600, 1, "", ("root", 0)),
+        (0o644, 1, "old", ("bob", 0o640)),
+    ],
+)
+def test_an_overwrite_whose_deletion_stays_unanswered_loses_and_exposes_nothing(
+    namespace, old_mode, level, fingerprint, permissions
+):
     """The old object may be gone, so the new file has to stay; or it is there, and comes back if that is lost."""
     namespace.settings.is_secure = True
-    namespace.emit(FeatureLevelEntry(1))
+    if level:
+        namespace.emit(FeatureLevelEntry(level))
     namespace.directory("/m", mode=0o777)
     namespace.emit(AddMountPointEntry("/m", "s3://b/", 5, False, False))
     old = namespace.completed_file("/m/f", user="ann", mode=old_mode)
     namespace.emit(UpdateInodeEntry(id=namespace.status("/m").file_id, persistence_state=PERSISTED))
-    namespace.emit(UpdateInodeEntry(id=old.file_id, persistence_state=PERSISTED, ufs_fingerprint="old"))
+    namespace.emit(UpdateInodeEntry(id=old.file_id, persistence_state=PERSISTED, ufs_fingerprint=fingerprint))
     new = namespace.completed_file(source := paths.beside("/m/f", 1), user="bob", mode=0o640)
     request = RenameRequest(source, "/m/f", replaces_file=True, is_resumed=True)
     unanswered = {"/m/f": StepResult(error="No answer.", may_pass=True)}
@@ -265,5 +276,5 @@ def test_an_overwrite_whose_deletion_stays_unanswered_loses_and_exposes_nothing(
         namespace.run(rename.run, request, UfsResults(unanswered), user="bob")
     namespace.run(rename.run, request, UfsResults(unanswered, is_last_attempt=True), user="bob")
     file = namespace.ask(lambda context: inode_at(context.tx, "/m/f"))
-    assert (file.id, older_version.fingerprint_of(file)) == (new.file_id, "old")
+    assert (file.id, older_version.fingerprint_of(file)) == (new.file_id, fingerprint or older_version.UNKNOWN)
     assert (file.acl.owner, file.acl.mode) == permissions
