@@ -112,8 +112,10 @@ async def test_a_load_uses_all_its_connections_and_no_more(tmp_path: Path, monke
     assert most_open == TASKS_MAX
 
 
-async def test_the_end_of_a_load_waits_for_a_block_that_is_being_replaced(tmp_path):
+@pytest.mark.parametrize("takes_long", [False, True])
+async def test_the_end_of_a_load_waits_for_a_block_that_is_being_replaced(tmp_path, monkeypatch, takes_long):
     """Its report lacked the block, so the load failed as if the cache were too small."""
+    monkeypatch.setattr("pyalluxio.worker.rpc.cache_requests.REPLACING_WAIT_S", 0.01 if takes_long else 60)
     reported = []
 
     async def report():
@@ -128,6 +130,8 @@ async def test_the_end_of_a_load_waits_for_a_block_that_is_being_replaced(tmp_pa
         )
         await until(lambda: not worker.blocks.store.block_count)
         ending = asyncio.create_task(worker.caching.load(pb.LoadRequest(), None))
+        if takes_long:
+            await until(ending.done)
         worker.caching.start()
         await asyncio.gather(comparing, ending)
-        assert reported == [1] and await worker.read_block(A, 0, 4) == b"data"
+        assert reported == [0 if takes_long else 1] and await worker.read_block(A, 0, 4) == b"data"

@@ -64,6 +64,7 @@ WAIT_FOR_OTHER_S = 30.0
 REMOTE_READ_TIMEOUT_S = 180.0
 # Blocks in work for each one that is being read: small ones take longer to report than to read.
 IN_WORK_PER_READ = 4
+REPLACING_WAIT_S = 5.0  # the master waits 10 s for the end of a load, and then counts this worker as unreachable
 # A reader has the last byte of a block before its worker has committed it, so a spare replica is tried again.
 SPARE_PAUSES_S = (0.0, 0.1, 0.5)
 
@@ -151,7 +152,10 @@ class CacheRequests:
             replaced = [await self._replace_if_other(_stored(block)) for block in request.blocksToCompare]
             return pb.LoadResponse(status=pb.SUCCESS, mendedBlocks=sum(replaced))
         if not request.blocks and self._report_changes is not None:
-            async with self._replacing:  # the load would take that block for evicted
+            try:
+                async with asyncio.timeout(REPLACING_WAIT_S), self._replacing:  # or that block counts as evicted
+                    await self._report_changes()
+            except TimeoutError:
                 await self._report_changes()
         failures = []
         results = await asyncio.gather(
