@@ -253,7 +253,9 @@ async def test_storage_that_fails_now_and_then(seed: int) -> None:
         disk.ufs.failing = {}
         await until(lambda: cluster.master.is_serving)
         await until(lambda: len(cluster.master.file_system.locks) == 0)
-        await until(lambda: not cluster.master.file_system.under_storages.outages())  # an outage lasts until the next probe
+        await until(
+            lambda: not cluster.master.file_system.under_storages.outages()
+        )  # an outage lasts until the next probe
         listed = {"/data" + info.path: info for info in await cluster.infos("/", interval_ms=0, recursive=True)}
         stored = set(disk.ufs.paths()) - {"/data"}
         # A file that is still open, or exists only here, is left alone, whatever the storage has in its place.

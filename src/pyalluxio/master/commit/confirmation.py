@@ -15,7 +15,7 @@ from contextlib import asynccontextmanager
 from typing import Protocol, TypeVar
 
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import NoMajority, NotLeader
+from pyalluxio.errors import Busy, DiskFull, NoMajority, NotLeader
 from pyalluxio.ids import Index, Term
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.retry import now_s
@@ -26,6 +26,9 @@ from pyalluxio.ufs.limits import confirming
 ROUND_TIMEOUT_S = 5.0
 # Longer than a leader stays without a majority.
 MAJORITY_WAIT_S, MAJORITY_PAUSE_S = 60.0, 0.1
+# While the leadership lasts, these mean that the journal has written nothing and may accept the same batch later.
+REFUSALS = (Busy, DiskFull, NoMajority, NotLeader)
+REFUSAL_PAUSE_S = 0.5
 
 T = TypeVar("T")
 
@@ -116,6 +119,15 @@ class Fence:
                 if now_s() >= ends_s:
                     raise
             await asyncio.sleep(MAJORITY_PAUSE_S)
+
+    async def until_accepted(self, attempt: Callable[[], Awaitable[T]]) -> T:
+        """Repeat an attempt until the journal accepts it, or the leadership ends and the next leader takes it over."""
+        while True:
+            try:
+                return await attempt()
+            except REFUSALS:
+                self.check()
+            await asyncio.sleep(REFUSAL_PAUSE_S)
 
     @asynccontextmanager
     async def confirmed(self) -> AsyncIterator[None]:

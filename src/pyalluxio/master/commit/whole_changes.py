@@ -31,14 +31,13 @@ from pyalluxio.errors import (
     AlluxioError,
     Busy,
     DiskFull,
-    NoMajority,
     NotLeader,
     StorageRefused,
     UfsAccessDenied,
     Unavailable,
     Unknown,
 )
-from pyalluxio.master.commit.confirmation import Fence
+from pyalluxio.master.commit.confirmation import REFUSALS, Fence
 from pyalluxio.master.commit.path_locks import PathLock, PathLocks
 from pyalluxio.master.commit.pipeline import Batch, Pipeline
 from pyalluxio.master.ops import intents
@@ -273,7 +272,7 @@ class WholeChanges:
             except AlluxioError as error:
                 if not fence.holds():
                     return
-                is_passing = isinstance(error, (Busy, DiskFull, NoMajority, NotLeader))  # no refusal by the storage
+                is_passing = isinstance(error, REFUSALS)
                 # Half of it may be done, so it also waits for credentials that are being renewed.
                 if not is_passing and isinstance(error, (Unknown, Unavailable, UfsAccessDenied, StorageRefused)):
                     attempts += 1

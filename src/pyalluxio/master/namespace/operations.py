@@ -381,7 +381,7 @@ class FileSystemMaster:
 
     async def _carry_out_and_submit(self, planned: Planned, steps: Sequence[UfsStep], change: Change) -> Any:
         try:
-            if any(intents.changes_storage(step) for step in steps):
+            if changes_storage := any(map(intents.changes_storage, steps)):
                 await self.whole_changes.begin(change)
             results = await self._do(steps, change) if steps else UfsResults()
             if steps:
@@ -394,7 +394,11 @@ class FileSystemMaster:
             run = partial(planned.run, results=results)
             if planned.operation.is_long:
                 return await self._write_long_in(change, planned.user, run)
-            return await change.fence.with_majority(partial(self._write_in, change, planned.user, run, planned.paths))
+            submit = partial(self._write_in, change, planned.user, run, planned.paths)
+            if changes_storage and change.whole is None and planned.user is None:
+                # No intent takes over the lock. A published file that is deleted before its record would come back.
+                return await change.fence.until_accepted(submit)
+            return await change.fence.with_majority(submit)
         except BaseException as error:
             if isinstance(error, AlluxioError) and error.leaves_copies:
                 self._expect_copies(change.whole)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.errors import NotLeader
+from pyalluxio.errors import Busy, DiskFull, NoMajority, NotLeader
 from pyalluxio.master.persist.publish_together import GROUP_FILES_MAX
 from pyalluxio.ufs import CreateOptions, UfsStatus
 from pyalluxio.ufs.local import writing
@@ -132,3 +132,26 @@ async def test_the_next_leader_records_a_group_that_has_its_names(
     await until(lambda: folder.cluster.master.persistence.persisted_count == 2)
     assert await folder.persisted() == {"/b/1": "/a/1", "/a/2": "/a/2"}
     assert not (folder.root / "a/1").exists()
+
+
+@pytest.mark.parametrize("refusal", [NoMajority("No answer."), DiskFull("Full."), Busy(), NotLeader("Hand-over.")])
+@pytest.mark.parametrize("paths", [("/a/1",), ("/a/1", "/a/2")], ids=["alone", "group"])
+async def test_a_file_stays_deleted_after_the_record_of_its_publication_was_refused(
+    folder: Folder, monkeypatch: pytest.MonkeyPatch, paths: tuple[str, ...], refusal: Exception
+) -> None:
+    """It had its name in the storage but did not count as persisted, so its deletion left it there."""
+    await folder.write(*paths)
+    propose, stored, deletions = folder.cluster.journal.propose, folder.root / "a/1", []
+
+    def refuse_once(data: bytes, *, makes_room: bool = False) -> object:
+        if stored.exists() and not deletions:
+            deletions.append(asyncio.create_task(folder.cluster.delete("/a/1")))
+            raise refusal
+        return propose(data, makes_room=makes_room)
+
+    monkeypatch.setattr(folder.cluster.journal, "propose", refuse_once)
+    await folder.report()
+    [deleting] = deletions
+    await deleting
+    assert [info.path for info in await folder.cluster.infos("/a", interval_ms=0)] == [*paths[1:]]
+    assert not stored.exists()
