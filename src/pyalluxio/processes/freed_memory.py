@@ -14,9 +14,9 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-# M_TRIM_THRESHOLD, M_TOP_PAD, M_MMAP_THRESHOLD (32 MB is its maximum), M_ARENA_MAX of <malloc.h>. Only the first
-# arena can be given back completely.
-_MALLOC_PARAMETERS = {-1: 256 << 20, -2: 16 << 20, -3: 32 << 20, -8: 1}
+# M_TRIM_THRESHOLD, M_TOP_PAD, M_MMAP_THRESHOLD (32 MB is its maximum) of <malloc.h>.
+_MALLOC_PARAMETERS = {-1: 256 << 20, -2: 16 << 20, -3: 32 << 20}
+_M_ARENA_MAX = -8
 CHECK_INTERVAL_S = 2.0
 # Below this share of a core, mapping a chunk's memory anew costs nothing that a client would notice.
 QUIET_SHARE = 0.05
@@ -37,6 +37,13 @@ def keep_freed_memory() -> None:
     if (glibc := _glibc()) is not None:
         for parameter, value in _MALLOC_PARAMETERS.items():
             glibc.mallopt(parameter, value)
+    use_one_arena()
+
+
+def use_one_arena() -> None:
+    """Let all threads allocate from glibc's first arena. Each further one would keep the peak of its threads."""
+    if (glibc := _glibc()) is not None:
+        glibc.mallopt(_M_ARENA_MAX, 1)
 
 
 async def giving_back(server: Awaitable[T]) -> T:

@@ -65,7 +65,7 @@ from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
 from pyalluxio.master.rpc.snapshot_service import RaftJournalService
 from pyalluxio.master.state import features
 from pyalluxio.processes import process_service
-from pyalluxio.processes.freed_memory import giving_back
+from pyalluxio.processes.freed_memory import giving_back, use_one_arena
 from pyalluxio.processes.installation import job_port_of
 from pyalluxio.processes.local import proc, ready
 from pyalluxio.processes.master.file_handlers import audit_of_refusals, with_administration_audited
@@ -114,6 +114,7 @@ JOB_PORT_SHARE = 1 / 16
 
 def run(conf: Configuration) -> int:
     """Be a master until SIGTERM or SIGINT; return the exit code."""
+    use_one_arena()
     return uvloop.run(giving_back(MasterProcess(conf).run()))
 
 
