@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.journal.entries import BlockInfoEntry, UpdateInodeEntry, UpdateInodeFileEntry
+from pyalluxio.journal.entries import BlockInfoEntry, DeleteFileEntry, UpdateInodeEntry, UpdateInodeFileEntry
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.ops import bootstrap, create_directory, create_file, get_new_block_id, rename
 from pyalluxio.master.ops.context import BlockLocation, OpContext, OpSettings, ReadContext
@@ -116,3 +116,16 @@ def test_kept_status_follows_every_change(world: World) -> None:
                         UpdateInodeFileEntry(id=lookup(context.tx, path).inode.id, length=rng.randrange(100))
                     )
                 )
+
+
+def test_statuses_of_deleted_paths_do_not_pile_up(world):
+    world.infos = InfoBytes(lambda _: ())
+    for _ in range(20):
+        world.write(lambda context: create_directory.run(context, CreateDirectoryRequest("/d", mode=0o755)))
+        assert world.kept_and_fresh("/d")[0] is world.kept_and_fresh("/d")[0]
+        world.write(
+            lambda context: context.emit(
+                DeleteFileEntry(id=lookup(context.tx, "/d").inode.id, recursive=False, op_time_ms=1)
+            )
+        )
+    assert len(world.infos._kept) == 2

@@ -14,6 +14,7 @@ from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import file_info
 from pyalluxio.master.rpc.files.file_messages import file_info_message
 from pyalluxio.master.state.inode import STAND_IN_ID, Inode
+from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.blocks.frames import varint
 from pyalluxio.wire.gen.file_system_master_pb2 import GetStatusPResponse
@@ -59,7 +60,8 @@ class InfoBytes:
             context.settings.note_use(inode.id)
             return kept[5]
         data = uncached(context, inode, path, exclude_mount_info=exclude_mount_info)
-        if len(self._kept) >= self._capacity and inode.id not in self._kept:
+        # Otherwise a small namespace whose files come and go would fill the cache with statuses of deleted ones.
+        if kept is None and len(self._kept) >= min(self._capacity, context.tx.get(COUNTERS, INODE_COUNT) or 1):
             self._kept.popitem(last=False)
         self._kept[inode.id] = (inode, path, mounts, exclude_mount_info, places, data)
         return data
