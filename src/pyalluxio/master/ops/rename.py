@@ -240,7 +240,7 @@ def _undeleted_version(context: ReadContext, checked: _Checked, deletion: StepRe
     """Return the fingerprint of the overwritten file if its deletion has failed, so that it goes with the new one."""
     if checked.replaced is None or deletion is None or deletion.error is None:
         return ""
-    if _would_expose(context, checked):  # at any level: every master with a secure mode knows older versions
+    if context.settings.is_secure:  # at any level: every master with a secure mode knows older versions
         return older_version.stored_fingerprint(checked.replaced) or older_version.UNKNOWN
     is_on = features.is_on(context.tx, Feature.OLDER_VERSIONS)
     return older_version.stored_fingerprint(checked.replaced) if is_on else ""

@@ -255,6 +255,7 @@ def test_persisted_source_moves_in_the_under_storage_first(namespace: Namespace)
         (0o600, 0, "old", ("root", 0)),
         (0o600, 1, "", ("root", 0)),
         (0o644, 1, "old", ("bob", 0o640)),
+        (0o644, 0, "", ("bob", 0o640)),
     ],
 )
 def test_an_overwrite_whose_deletion_stays_unanswered_loses_and_exposes_nothing(
