@@ -32,6 +32,7 @@ from pyalluxio import FileSystem
 properties = json.loads(sys.argv[1]) | {"alluxio.user.file.writetype.default": "MUST_CACHE"}
 near = FileSystem(properties=properties)
 far = FileSystem(properties=properties | {"alluxio.user.short.circuit.enabled": "false"})
+by_leader = FileSystem(properties=properties | {"alluxio.user.file.metadata.load.type": "ALWAYS"})
 for line in sys.stdin:
     exec(line)
     print("done", flush=True)
@@ -88,9 +89,10 @@ def run(folder: Path, marked: MarkedBytes) -> Iterator[Callable[[str], None]]:
         pytest.param("near.create_directory('/' + mark)", MARK_BYTES, 132, (9, 22), id="mkdir"),
         # The content: into the socket, out of it, and into the block's file. A read only takes it out of a socket.
         pytest.param("near.write_bytes(path, data)", FILE_BYTES, 11, (3, 3), id="write"),
-        # For another host, the worker first probes the page cache of its disk tier with `preadv`.
+        # For a hit, the worker first probes the page cache of its disk tier with `preadv`.
         pytest.param("far.read_bytes(path)", FILE_BYTES, 0, (1, 2), id="read from another host"),
-        pytest.param("near.read_bytes(path)", FILE_BYTES, 0, (1, 1), id="read on the same host"),
+        pytest.param("near.read_bytes(path)", FILE_BYTES, 0, (1, 2), id="hit on the same host"),
+        pytest.param("by_leader.read_bytes(path)", FILE_BYTES, 0, (1, 1), id="read by short circuit"),
     ],
 )
 def test_bytes_copied_for_a_small_call(
