@@ -7,6 +7,8 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from tests.support.ports import free_port
+
 HOST = "127.0.0.1"
 
 
@@ -15,14 +17,23 @@ class Relay:
 
     def __init__(self, server_port: int) -> None:
         self._server_port = server_port
-        self._listener = socket.create_server((HOST, 0), backlog=256)
-        self.port: int = self._listener.getsockname()[1]
+        self.port = free_port()
         self.dropped_count = 0
         self._generation = 0
         self._sockets: list[socket.socket] = []
         self._is_connected = threading.Event()
         self._is_connected.set()
-        threading.Thread(target=self._accept, name="relay", daemon=True).start()
+        self._listen()
+
+    @contextmanager
+    def refusing(self) -> Iterator[None]:
+        """Refuse new connections, as the host of a dead server does."""
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._listener.close()
+        try:
+            yield
+        finally:
+            self._listen()
 
     def forget_connections(self) -> None:
         """Drop all further bytes of the open connections, as a NAT does. New ones work."""
@@ -43,10 +54,14 @@ class Relay:
                 each.shutdown(socket.SHUT_RDWR)
             each.close()
 
-    def _accept(self) -> None:
+    def _listen(self) -> None:
+        self._listener = socket.create_server((HOST, self.port), backlog=256)
+        threading.Thread(target=self._accept, args=(self._listener,), name="relay", daemon=True).start()
+
+    def _accept(self, listener: socket.socket) -> None:
         with suppress(OSError):
             while True:
-                client, _ = self._listener.accept()
+                client, _ = listener.accept()
                 try:
                     server = socket.create_connection((HOST, self._server_port))
                 except OSError:

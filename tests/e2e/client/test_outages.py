@@ -113,7 +113,7 @@ def stopped(*processes: ServerProcess) -> Iterator[None]:
 @contextmanager
 def no_master(site: Site) -> Iterator[None]:
     ends_s = time.monotonic() + NO_MASTER_S
-    with killed(site.cluster.master):
+    with killed(site.cluster.master), site.to_master.refusing():
         yield
         wait_until(lambda: time.monotonic() >= ends_s, NO_MASTER_S + 1)
 
