@@ -89,9 +89,9 @@ def run(folder: Path, marked: MarkedBytes) -> Iterator[Callable[[str], None]]:
         pytest.param("near.create_directory('/' + mark)", MARK_BYTES, 132, (9, 22), id="mkdir"),
         # The content: into the socket, out of it, and into the block's file. A read only takes it out of a socket.
         pytest.param("near.write_bytes(path, data)", FILE_BYTES, 11, (3, 3), id="write"),
-        # For a hit, the worker first probes the page cache of its disk tier with `preadv`.
+        # For another host, the worker first probes the page cache of its disk tier with `preadv`.
         pytest.param("far.read_bytes(path)", FILE_BYTES, 0, (1, 2), id="read from another host"),
-        pytest.param("near.read_bytes(path)", FILE_BYTES, 0, (1, 2), id="hit on the same host"),
+        pytest.param("near.read_bytes(path)", FILE_BYTES, 0, (1, 1), id="read on the same host"),
         pytest.param("by_leader.read_bytes(path)", FILE_BYTES, 0, (1, 1), id="read by short circuit"),
     ],
 )
