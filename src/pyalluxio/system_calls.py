@@ -19,8 +19,7 @@ _PIDFD_SEND_SIGNAL, _PIDFD_OPEN, _OPENAT2, _CACHESTAT = 424, 434, 437, 451
 _AT_FDCWD, _RESOLVE_CACHED = -100, 0x20
 _OPEN_HOW = struct.Struct("=QQQ")  # flags, mode, resolve
 _PAIR = struct.Struct("=QQ")  # a range of a file, or of memory
-# Reading so many bytes is faster than mapping them.
-_PROBED_BYTES_MAX = 192 << 10
+_PROBED_PAGES_MAX = 192 << 10  # `mincore` answers with a byte for each
 
 
 def memfd_create(name: str) -> int:
@@ -88,24 +87,28 @@ def unmap(address: int, length: int) -> None:
 def is_in_page_cache(descriptor: int, begin: int, end: int, mapped_at: int = 0) -> bool:
     """Return whether a range of a file is in memory, without asking its disk for any of it; for one thread only.
 
-    `cachestat` (Linux 6.5) also counts pages that are being read. A read that does not wait finds those.
+    For a single page, `cachestat` (Linux 6.5) is faster than a mapping. It also counts a page that is being read, which
+    a read of one byte without waiting finds out.
 
     mapped_at  where the whole file is mapped, which is the fastest way
     """
     library, begin = _typed(), begin - begin % mmap.PAGESIZE
-    length = end - begin
+    if not (length := end - begin):
+        return True
     if (
         not mapped_at
-        and length <= _PROBED_BYTES_MAX
+        and length <= mmap.PAGESIZE
         and not library.cachestat(_CACHESTAT, descriptor, _PAIR.pack(begin, length), library.scratch, 0)
-        and library.scratch[0] * mmap.PAGESIZE >= length
-        and library.preadv64v2(descriptor, _PAIR.pack(library.scratch_at, length), 1, begin, RWF_NOWAIT) == length
+        and library.scratch[0]
+        and library.preadv64v2(descriptor, _PAIR.pack(library.scratch_at, 1), 1, begin, RWF_NOWAIT) == 1
     ):
         return True
     page_count = -(-length // mmap.PAGESIZE)
-    if page_count > _PROBED_BYTES_MAX or not (
-        address := mapped_at + begin if mapped_at else map_file(descriptor, begin, length)
-    ):
+    if page_count > _PROBED_PAGES_MAX:
+        return False
+    if mapped_at:
+        address = mapped_at + begin
+    elif (address := library.mmap(0, length, mmap.PROT_READ, mmap.MAP_SHARED, descriptor, begin)) < 0:
         return False
     has_failed = library.mincore(address, length, library.scratch_at)
     if not mapped_at:
@@ -121,8 +124,8 @@ def _typed() -> Any:
     library.syscall.argtypes = number, number, text, text, number  # of openat2
     library.cachestat = library["syscall"]  # a second function object; its numbers are small, and need no types
     library.preadv64v2.argtypes = number, text, number, number, number
-    library.scratch_bytes = bytearray(_PROBED_BYTES_MAX)
-    library.scratch = (ctypes.c_uint64 * (_PROBED_BYTES_MAX // 8)).from_buffer(library.scratch_bytes)
+    library.scratch_bytes = bytearray(_PROBED_PAGES_MAX)
+    library.scratch = (ctypes.c_uint64 * (_PROBED_PAGES_MAX // 8)).from_buffer(library.scratch_bytes)
     library.scratch_at = ctypes.addressof(library.scratch)
     library.mmap.argtypes, library.mmap.restype = (number,) * 6, number
     library.mincore.argtypes = number, number, number

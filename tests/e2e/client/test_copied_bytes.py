@@ -89,9 +89,9 @@ def run(folder: Path, marked: MarkedBytes) -> Iterator[Callable[[str], None]]:
         pytest.param("near.create_directory('/' + mark)", MARK_BYTES, 132, (9, 22), id="mkdir"),
         # The content: into the socket, out of it, and into the block's file. A read only takes it out of a socket.
         pytest.param("near.write_bytes(path, data)", FILE_BYTES, 11, (3, 3), id="write"),
-        # For another host, the worker first probes the page cache of its disk tier with `preadv`.
-        pytest.param("far.read_bytes(path)", FILE_BYTES, 0, (1, 2), id="read from another host"),
+        pytest.param("far.read_bytes(path)", FILE_BYTES, 0, (1, 1), id="read from another host"),
         pytest.param("near.read_bytes(path)", FILE_BYTES, 0, (1, 1), id="read on the same host"),
+        pytest.param("far.read_bytes(path)", 8 * FILE_BYTES, 0, (1, 1), id="read of several pages"),
         pytest.param("by_leader.read_bytes(path)", FILE_BYTES, 0, (1, 1), id="read by short circuit"),
     ],
 )
@@ -108,7 +108,7 @@ def test_bytes_copied_for_a_small_call(
     counts = []
     for _ in range(CALLS):
         mark = marked.new_mark()
-        run(f"mark = {mark!r}; path = '/' + mark.lower(); data = mark.encode() * {FILE_BYTES // MARK_BYTES}")
+        run(f"mark = {mark!r}; path = '/' + mark.lower(); data = mark.encode() * {length // MARK_BYTES}")
         if "read" in call:
             run("near.write_bytes(path, data)")
         before = marked.copied()
