@@ -291,6 +291,12 @@ class DirectoryNotEmpty(FailedPrecondition):
     pass
 
 
+class NewestVersionAway(FailedPrecondition):
+    """A file was not deleted, because it has replaced a stored version and its worker may return."""
+
+    MARK = '" was not deleted: no live worker has its newest version'
+
+
 class SafeMode(Unavailable):
     pass
 
@@ -537,6 +543,8 @@ def from_status(status: Status, text: str) -> AlluxioError:
     """Return the error that stands for a status received from a peer; its text is kept."""
     if status is StorageUnavailable.status and StorageUnavailable.MARK in text:
         return _with_args(StorageUnavailable, (text,))
+    if status is NewestVersionAway.status and NewestVersionAway.MARK in text:
+        return _with_args(NewestVersionAway, (text,))
     refusal = refusal_in(text)
     return refusal if refusal is not None and refusal.status is status else _with_args(BY_STATUS[status], (text,))
 

@@ -32,10 +32,12 @@ from pyalluxio.errors import (
     FileDoesNotExist,
     InvalidArgument,
     InvalidPath,
+    NewestVersionAway,
     NotDirectory,
     NotFound,
     OutOfRange,
 )
+from pyalluxio.retry import Retry
 from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, FETCHES, ONLY_WHOLE, OPENS, WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
@@ -479,7 +481,16 @@ class PathCalls:
         )
         if as_key:
             wanted.isKey = True
-        await self._master.delete(path, self._fenced(wanted, path))
+        context, fenced, retry = self.context, self._fenced(wanted, path), None
+        while True:
+            try:
+                return await self._master.delete(path, fenced)
+            except NewestVersionAway as error:  # its worker may be restarting, so wait as long as a read would
+                policy = context.settings.block_read_retry._replace(duration_max_ms=context.settings.no_copy_wait_ms)
+                retry = retry or Retry(policy, context.clock, context.chance)
+                if not await retry.wait():
+                    raise
+                context.report_wait(path, str(error), retry.elapsed_s(), retry.remaining_s())
 
     async def rename(self, source: StrPath, target: StrPath) -> None:
         """Rename a file or directory. An existing target is refused, even if it is a directory."""

@@ -48,7 +48,7 @@ class Settings:
     status_expires_s: float = 300.0
     workers_refresh_s: float = 120.0
     block_read_retry: RetryPolicy = field(default_factory=lambda: RetryPolicy(250, 2_000, 300_000))
-    # How long a read of a block without any live copy waits for a worker that has one to restart. The full time of
+    # How long a read or deletion waits for the restart of the worker with a block's only copy. The full time of
     # `block_read_retry` is for known workers that do not respond.
     no_copy_wait_ms: int = NO_COPY_WAIT_MS
     update_access_time: bool = True

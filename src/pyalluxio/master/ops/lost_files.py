@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FailedPrecondition, InvalidPath, SafeMode
+from pyalluxio.errors import FailedPrecondition, InvalidPath, NewestVersionAway, SafeMode
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import LOST, RenameEntry, TtlAction, UpdateInodeEntry, UpdateInodeFileEntry
 from pyalluxio.master.ops import checks, load_metadata, older_version, write_through
@@ -82,16 +82,16 @@ def deleted_overwrite(context: ReadContext, request: DeleteRequest) -> Inode | N
 def check_lost(context: ReadContext, path: str, inode: Inode) -> None:
     """Refuse to delete such a file that cannot be read, unless it can be reverted instead.
 
-    Raises:  FailedPrecondition: it is not LOST yet, since its worker may return.
+    Raises:  NewestVersionAway: it is not LOST yet, since its worker may return.
              SafeMode: a worker may have the file and not have reported it yet.
     """
     if context.may_lack_places:
         raise SafeMode(f'No worker is known yet to have "{path}", since this master has just begun to lead; try again.')
     if not hides_stored_version(context, inode):
-        raise FailedPrecondition(
-            f'"{path}" was not deleted: no live worker has its newest version, so the older one in the under '
-            "storage is the last that can be read. Start the worker; or use `fs rm --alluxioOnly` to get the older "
-            "version back, or `fs rm -U` to delete both."
+        raise NewestVersionAway(
+            f'"{path}{NewestVersionAway.MARK}, so the older one in the under storage is the last that can be read. '
+            "Start the worker; or use `fs rm --alluxioOnly` to get the older version back, or `fs rm -U` to delete "
+            "both."
         )
 
 
