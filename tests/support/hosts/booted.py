@@ -121,7 +121,7 @@ def machine(folder: Path, *packages: str) -> Iterator[Machine]:
         subprocess.run(install, check=True, timeout=900)
         (root / "etc/systemd/system/console-getty.service").symlink_to("/dev/null")
         (root / "var/log/journal").mkdir(exist_ok=True)
-        group = groups / f"pyalluxio-test-{os.getpid()}"
+        group = groups / f"pyalluxio-test-{os.getpid()}-{folder.name}"  # a process may have several machines
         group.mkdir()
         made = Machine(root, group)
         try:
