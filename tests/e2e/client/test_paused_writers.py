@@ -17,8 +17,10 @@ from pathlib import Path
 
 import pytest
 
+from pyalluxio.client.masters import connection
 from pyalluxio.client.masters.session import Session
-from pyalluxio.errors import NotFound
+from pyalluxio.errors import NotFound, Unavailable
+from pyalluxio.wire.links import read_links
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import mounted, paused_writer, secure
 from tests.support.e2e.cluster import Cluster
@@ -92,6 +94,27 @@ def test_a_paused_program_completes_its_files(cluster: Cluster, s3: S3Server, bu
         assert fs.read_bytes(f"/{how}/large") == REPEATS * DATA
     for way in WAYS:
         assert s3.client.get_object(Bucket=bucket, Key=f"{how}/{way}-CACHE_THROUGH")["Body"].read() == DATA
+
+
+def test_keepalive_ends_a_write_to_a_silent_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The time for last calls is for a worker that stops. After keepalive's verdict it only delays the next attempt."""
+    monkeypatch.setattr(read_links, "LAST_CALLS_S", 3600)
+    monkeypatch.setattr(read_links, "OPEN_WAIT_S", 3)
+    # While the worker's kernel acknowledges packets, gRPC waits a minute for a ping's answer.
+    monkeypatch.setattr(connection, "_DATA", (*connection._DATA, ("grpc.http2.ping_timeout_ms", 4000)))
+    with clusters.running(tmp_path, worker={clusters.PROCESSES: "1"}) as own:
+        keepalive = {"user_network_streaming_keepalive_time": "4s", "user_network_streaming_keepalive_timeout": "4s"}
+        deadline = {"user_streaming_writer_close_timeout": "1min"}
+        with own.file_system(user_short_circuit_enabled="false", **keepalive, **deadline) as fs:
+            file = fs.create_file("/f", write_type="MUST_CACHE")
+            file.write(4 * DATA)
+            file.flush()
+            os.kill(own.worker.pid, signal.SIGSTOP)
+            try:
+                with pytest.raises(Unavailable):
+                    file.close()
+            finally:
+                os.kill(own.worker.pid, signal.SIGCONT)
 
 
 @pytest.mark.full

@@ -19,6 +19,7 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import Context, ContextVar
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import grpc
@@ -289,6 +290,8 @@ class Channel:
                 self._end_with_login(self._call_links.end_soon)
             elif options.tls is None:  # a worker of version 0.4
                 self._call_links = self._read_links
+            if self._call_links is not None:
+                self._sasl.add_done_callback(partial(_interrupt_if_silent, self._call_links))
 
     def _end_with_login(self, end_soon: Callable[[], None]) -> None:
         # Also when a program drops its file system without closing it.
@@ -515,6 +518,19 @@ async def _renew_login(stream: Any, options: ChannelOptions) -> None:
                     message=options.plain_message(),
                 )
                 await stream.write(answer.SerializeToString())
+
+
+def _interrupt_if_silent(links: ReadLinks, login: Any) -> None:
+    """Fail the calls of a login that keepalive has ended. Only a worker that stops in good order may finish them."""
+
+    async def judge() -> None:
+        reason = (await login.details() or "").lower()
+        if "timeout" in reason or "timed out" in reason:  # the status is that of any lost connection
+            links.end(interrupts=True)
+
+    if links.has_calls:
+        with suppress(RuntimeError):  # a finalizer has ended the login
+            asyncio.get_running_loop().create_task(judge(), name="login-end")
 
 
 def _cancel_soon(task: asyncio.Task[None], process_id: int) -> None:

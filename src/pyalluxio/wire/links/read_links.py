@@ -92,6 +92,10 @@ class ReadLinks:
         self._idle_check: asyncio.TimerHandle | None = None
         self._is_ended = False
 
+    @property
+    def has_calls(self) -> bool:
+        return any(link.has_call for link in self._links)
+
     async def take(self) -> ReadLink | None:
         """Return an idle link, or a new one; None if the read has to use gRPC."""
         with suppress(IndexError):
