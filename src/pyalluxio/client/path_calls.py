@@ -481,16 +481,32 @@ class PathCalls:
         )
         if as_key:
             wanted.isKey = True
-        context, fenced, retry = self.context, self._fenced(wanted, path), None
-        while True:
-            try:
-                return await self._master.delete(path, fenced)
-            except NewestVersionAway as error:  # its worker may be restarting, so wait as long as a read would
-                policy = context.settings.block_read_retry._replace(duration_max_ms=context.settings.no_copy_wait_ms)
-                retry = retry or Retry(policy, context.clock, context.chance)
-                if not await retry.wait():
-                    raise
-                context.report_wait(path, str(error), retry.elapsed_s(), retry.remaining_s())
+        wanted = self._fenced(wanted, path)
+        try:
+            await self._master.delete(path, wanted)
+        except NewestVersionAway:
+            if not await self._returns_to_a_worker(path):
+                raise
+            await self._master.delete(path, wanted)
+
+    async def _returns_to_a_worker(self, path: str) -> bool:
+        """Wait like a read for the restart of the worker with an unstored file.
+
+        False if the path has another file by then: that may be its stored version, which the refusal protects.
+        """
+        context, settings = self.context, self.context.settings
+        wanted = options.get_status(self._defaults_at(path), sync_interval_ms=-1)
+        away = await self._master.get_status(path, wanted)
+        policy = settings.block_read_retry._replace(duration_max_ms=settings.no_copy_wait_ms)
+        retry = Retry(policy, context.clock, context.chance)
+        while not away.is_persisted and await retry.wait():
+            now = await self._master.get_status(path, wanted)
+            if now.file_id != away.file_id:
+                return False
+            if now.is_persisted or now.in_alluxio_percentage == 100:
+                return True
+            context.report_wait(path, "no live worker has its newest version", retry.elapsed_s(), retry.remaining_s())
+        return False
 
     async def rename(self, source: StrPath, target: StrPath) -> None:
         """Rename a file or directory. An existing target is refused, even if it is a directory."""
