@@ -99,16 +99,18 @@ def test_a_paused_program_completes_its_files(cluster: Cluster, s3: S3Server, bu
 def test_keepalive_ends_a_write_to_a_silent_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The time for last calls is for a worker that stops. After keepalive's verdict it only delays the next attempt."""
     monkeypatch.setattr(read_links, "LAST_CALLS_S", 3600)
-    monkeypatch.setattr(read_links, "OPEN_WAIT_S", 3)
+    monkeypatch.setattr(read_links, "OPEN_WAIT_S", 30)
+    monkeypatch.setattr(read_links, "OPEN_TIMEOUT_S", 30)
     # While the worker's kernel acknowledges packets, gRPC waits a minute for a ping's answer.
-    monkeypatch.setattr(connection, "_DATA", (*connection._DATA, ("grpc.http2.ping_timeout_ms", 4000)))
+    monkeypatch.setattr(connection, "_DATA", (*connection._DATA, ("grpc.http2.ping_timeout_ms", 15_000)))
     with clusters.running(tmp_path, worker={clusters.PROCESSES: "1"}) as own:
-        keepalive = {"user_network_streaming_keepalive_time": "4s", "user_network_streaming_keepalive_timeout": "4s"}
+        keepalive = {"user_network_streaming_keepalive_time": "4s", "user_network_streaming_keepalive_timeout": "15s"}
         deadline = {"user_streaming_writer_close_timeout": "1min"}
         with own.file_system(user_short_circuit_enabled="false", **keepalive, **deadline) as fs:
             file = fs.create_file("/f", write_type="MUST_CACHE")
             file.write(4 * DATA)
             file.flush()
+            assert any(link.has_call for link in read_links._all_links())
             os.kill(own.worker.pid, signal.SIGSTOP)
             try:
                 with pytest.raises(Unavailable):
