@@ -52,5 +52,14 @@ async def replace_again(cluster: Harness, worker: int, path: str = "/d/f", *, be
     return file_id
 
 
+def lose(cluster: Harness, worker: int) -> None:
+    """Let a worker stay away for longer than a restart takes."""
+    registry = cluster.master.block_master.registry
+    registry.leave(registry.live(worker))
+    while registry.purge():
+        pass
+    cluster.clock.ms += 300_001
+
+
 def files(disk: Disk) -> list[str]:
     return [path for path in disk.ufs.paths() if path.count("/") > 1 and "persistence" not in path]

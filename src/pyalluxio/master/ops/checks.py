@@ -17,7 +17,7 @@ from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied, FileDoesNotExist, FileReplaced, ReadOnly
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import PERSISTED, UfsMode
-from pyalluxio.master.ops import stored_permissions
+from pyalluxio.master.ops import older_version, stored_permissions
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.state.acl import ALL, EXECUTE, NONE, READ, WRITE, Acl, format_bits, format_mode, permitted
@@ -177,6 +177,7 @@ def deletion_refusal(
 
 
 def _drop_refusal(context: ReadContext, path: str, parent: Inode, inode: Inode) -> AccessDenied | None:
+    inode = older_version.guarded(context, inode)
     if inode.owner == context.user:
         return None
     # Without READ, the caller could have it loaded again into a folder of its own, under another default ACL.

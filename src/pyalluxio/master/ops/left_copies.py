@@ -27,7 +27,7 @@ def would_be_private(context: ReadContext, source: Inode, path: str) -> bool:
     """Return whether a rename makes copies that some user must not read. A folder may have such files."""
     if not (context.settings.is_secure and older_version.is_stored(source)):
         return False
-    return not (_is_public(source) or is_local(context.mounts.mount_of(path).ufs_uri))
+    return not (_is_public(older_version.guarded(context, source)) or is_local(context.mounts.mount_of(path).ufs_uri))
 
 
 def _is_public(inode: Inode) -> bool:
@@ -40,6 +40,7 @@ def close(context: OpContext, path: str, new_path: str) -> None:
     source, target, parent = inode_at(tx, path), inode_at(tx, new_path), inode_at(tx, folder)
     if source is None or parent is None or not would_be_private(context, source, path):
         return
+    source = older_version.guarded(context, source)
     load_metadata.mark_stored(context, parent, folder)
     if target is None:
         target = _load_copy(context, source, parent, new_path)

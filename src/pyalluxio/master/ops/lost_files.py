@@ -112,6 +112,7 @@ def revert(context: OpContext, path: str, stored: FoundStatus | None) -> str | N
 
     The stored version gets the permissions, TTL, pin and replication of the lost one, which are what the user last
     chose for the path. A bucket has no permissions of its own for a file, so a private file would become public.
+    In secure mode it gains no readers: the new version may have been written to remove a secret.
 
     stored  the under storage's status of the path; without a file there, the record of the older version is removed
     """
@@ -148,7 +149,7 @@ def _copy_attributes(context: OpContext, lost: Inode, file_id: int) -> None:
             id=file_id,
             creation_time_ms=lost.creation_time_ms,
             ttl=lost.ttl_ms,
-            acl=acls.to_entry(lost.acl),
+            acl=acls.to_entry(older_version.guarded(context, lost).acl),
             pinned=lost.pinned,
             medium_type=lost.medium_types,
         )

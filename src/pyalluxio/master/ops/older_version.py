@@ -7,11 +7,16 @@ version, which is renamed and deleted with the file, and replaced in one step wh
 
 from __future__ import annotations
 
+from msgspec import msgpack, structs
+
+from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED, UpdateInodeEntry, XAttrStrategy
-from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.state.acl import Acl, narrower
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.intents import OLDER_VERSION
+from pyalluxio.master.state.intents import OLDER_ACL, OLDER_VERSION
 from pyalluxio.ufs import fingerprint as fingerprints
 
 UNKNOWN = "unknown"  # recorded for a version whose fingerprint is not known; it matches none
@@ -60,9 +65,20 @@ def stored_fingerprint(inode: Inode) -> str:
     return inode.ufs_fingerprint if is_complete else fingerprint_of(inode)
 
 
-def record(entry: UpdateInodeEntry, fingerprint: str) -> None:
+def guarded(context: ReadContext, inode: Inode) -> Inode:
+    """Return an inode with the permissions for what is stored of it: without readers that its older version lacked."""
+    recorded = (inode.xattr or {}).get(OLDER_ACL)
+    if not (recorded and fingerprint_of(inode)):
+        return inode
+    acl = narrower(inode.acl, msgpack.decode(recorded, type=Acl), inode_of(context.tx, ROOT_INODE_ID).owner)
+    return structs.replace(inode, acl=acl)
+
+
+def record(entry: UpdateInodeEntry, fingerprint: str, acl: Acl | None = None) -> None:
     """Let an entry record the older version."""
     entry.xattr = {OLDER_VERSION: fingerprint.encode()}
+    if acl is not None:
+        entry.xattr[OLDER_ACL] = msgpack.encode(acl)
     entry.xattr_update_strategy = XAttrStrategy.UNION_REPLACE
 
 
@@ -88,5 +104,5 @@ def replace(context: OpContext, inode: Inode, fingerprint: str) -> None:
 
 def forget(entry: UpdateInodeEntry) -> None:
     """Let an entry remove the record: the storage has the new version."""
-    entry.xattr = {OLDER_VERSION: b""}
+    entry.xattr = {OLDER_VERSION: b"", OLDER_ACL: b""}
     entry.xattr_update_strategy = XAttrStrategy.DELETE_KEYS

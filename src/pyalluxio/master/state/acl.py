@@ -80,6 +80,31 @@ def permitted(acl: Acl, user: str, groups: Sequence[str]) -> int:
     return bits & mask if is_member else acl.mode & ALL
 
 
+def narrower(acl: Acl, other: Acl, superuser: str) -> Acl:
+    """Return an ACL whose readers are readers of both: `acl` or `other` if one of them will do."""
+    if not _adds_readers(acl, other):
+        return acl
+    if not _adds_readers(other, acl):
+        return other
+    shares_group = acl.group == other.group and not (acl.is_extended or other.is_extended)
+    mode = acl.mode & other.mode & (0o770 if shares_group else 0o700)
+    return plain(acl.owner if acl.owner == other.owner else superuser, acl.group, mode)
+
+
+def _adds_readers(acl: Acl, other: Acl) -> bool:
+    """Return whether some user may be able to read by `acl`, but not by `other`. An owner can always get that right."""
+    if (acl.group, acl.users, acl.groups) == (other.group, other.users, other.groups) and acl.owner == other.owner:
+        return any(now & ~before & READ for now, before in zip(_shared_bits(acl), _shared_bits(other), strict=True))
+    is_private = acl.owner == other.owner and not any(bits & READ for bits in _shared_bits(acl))
+    return not (is_private or all(bits & READ for bits in _shared_bits(other)))
+
+
+def _shared_bits(acl: Acl) -> list[int]:
+    """Return the effective bits of each entry but the owner's."""
+    mask = ALL if acl.mask is None or not acl.is_extended else acl.mask
+    return [acl.mode & ALL, acl.mode >> 3 & mask, *(bits & mask for _, bits in (*acl.users, *acl.groups))]
+
+
 def format_bits(bits: int) -> str:
     """Return `r-x` for 5."""
     return ("r" if bits & READ else "-") + ("w" if bits & WRITE else "-") + ("x" if bits & EXECUTE else "-")

@@ -17,20 +17,11 @@ from pyalluxio.processes.master.master_gauges import own_counters
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import ASYNC_THROUGH, DAY_MS, Disk, Harness
-from tests.support.master.overwrites import OLD, STORED, files, replaced, take_place
+from tests.support.master.overwrites import OLD, STORED, files, lose, replaced, take_place
 from tests.support.master.periodic_checks import checks
 from tests.support.waiting import until
 
 NEVER = messages.NEVER
-
-
-def lose(cluster: Harness, worker: int) -> None:
-    """Let a worker stay away for longer than a restart takes."""
-    registry = cluster.master.block_master.registry
-    registry.leave(registry.live(worker))
-    while registry.purge():
-        pass
-    cluster.clock.ms += 300_001
 
 
 async def replaced_until_tomorrow(cluster: Harness, worker: int | None) -> None:

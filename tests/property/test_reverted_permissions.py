@@ -1,0 +1,73 @@
+"""Whatever happens to the permissions of lost overwrites, the stored version that returns gains no reader."""
+
+from __future__ import annotations
+
+import itertools
+import random
+
+import pytest
+from tests.support.master.master_harness import Disk
+from tests.support.master.overwrites import OLD, lose, replace_again
+from tests.support.master.periodic_checks import checks
+
+from pyalluxio.errors import AccessDenied
+from pyalluxio.master.state import acl as acls
+from pyalluxio.wire.auth.tls import SECURE
+
+USERS, GROUPS = ("ann", "bob", "eve"), ("red", "blue")
+MODES = (0o600, 0o640, 0o644, 0o604, 0o660, 0o044)
+
+
+def readers(acl):
+    everyone = itertools.product(USERS, ((), GROUPS[:1], GROUPS[1:], GROUPS))
+    return {each for each in everyone if each[0] == acl.owner or acls.permitted(acl, *each) & acls.READ}
+
+
+def some_plain_acl(rng):
+    return acls.plain(rng.choice(USERS[:2]), rng.choice(GROUPS), rng.choice(MODES))
+
+
+def some_acl(rng):
+    base = some_plain_acl(rng)
+    named = [tuple((name, rng.choice((0, 4))) for name in names if rng.random() < 0.15) for names in (USERS, GROUPS)]
+    return acls.Acl(base.owner, base.group, base.mode, *named, rng.choice((None, 0, 6)))
+
+
+def test_the_narrower_of_two_acls():
+    rng = random.Random(1)
+    for _ in range(5000):
+        one, other = some_acl(rng), some_acl(rng)
+        assert readers(acls.narrower(one, other, "root")) <= readers(one) & readers(other), (one, other)
+        assert acls.narrower(one, one, "root") == acls.narrower(one, acls.plain("eve", "", 0o644), "root") == one
+
+
+@pytest.mark.parametrize("seed", range(12))
+async def test_a_chain_of_lost_overwrites(seed):
+    rng, disk = random.Random(seed), Disk(**{SECURE: "true"})
+    versions = [some_plain_acl(rng) for _ in range(rng.randint(2, 4))]
+    async with disk.master() as cluster:
+        await cluster.through_file("/d/f", OLD)
+        worker = await cluster.worker()
+        for number, acl in enumerate(versions):
+            if number:
+                await replace_again(cluster, worker)
+            await cluster.set("/d/f", owner=acl.owner)
+            await cluster.set("/d/f", group=acl.group, mode=acl.mode)
+        lose(cluster, worker)
+        await checks(cluster).mark_lost_files()
+        status = await cluster.status("/d/f")
+        assert status.persisted
+        found = readers(acls.plain(status.owner, status.group, status.mode))
+        assert found <= set.intersection(*map(readers, versions)), versions
+    disk.check()
+
+
+async def test_a_new_reader_cannot_get_the_stored_version_by_dropping_the_new_one():
+    async with Disk(**{SECURE: "true"}).master() as cluster:
+        await cluster.through_file("/d/f", OLD)
+        await cluster.set("/d", mode=0o777)
+        await cluster.set("/d/f", mode=0o600)
+        await replace_again(cluster, await cluster.worker())
+        await cluster.set("/d/f", mode=0o777)
+        with pytest.raises(AccessDenied, match="permissions would be lost"):
+            await cluster.delete("/d/f", user="eve", alluxioOnly=True)
