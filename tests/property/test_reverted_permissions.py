@@ -7,12 +7,14 @@ import random
 
 import pytest
 from tests.support.master.master_harness import Disk
-from tests.support.master.overwrites import OLD, lose, replace_again
+from tests.support.master.overwrites import OLD, STORED, lose, replace_again
 from tests.support.master.periodic_checks import checks
+from tests.support.waiting import until
 
 from pyalluxio.errors import AccessDenied
 from pyalluxio.master.state import acl as acls
 from pyalluxio.wire.auth.tls import SECURE
+from pyalluxio.wire.gen.common_pb2 import DELETE_ALLUXIO, FREE
 
 USERS, GROUPS = ("ann", "bob", "eve"), ("red", "blue")
 MODES = (0o600, 0o640, 0o644, 0o604, 0o660, 0o044)
@@ -33,12 +35,22 @@ def some_acl(rng):
     return acls.Acl(base.owner, base.group, base.mode, *named, rng.choice((None, 0, 6)))
 
 
+async def reverted(cluster, worker, path="/d/f"):
+    lose(cluster, worker)
+    await checks(cluster).mark_lost_files()
+    status = await cluster.status(path)
+    assert status.persisted
+    return acls.plain(status.owner, status.group, status.mode)
+
+
 def test_the_narrower_of_two_acls():
     rng = random.Random(1)
     for _ in range(5000):
         one, other = some_acl(rng), some_acl(rng)
         assert readers(acls.narrower(one, other, "root")) <= readers(one) & readers(other), (one, other)
         assert acls.narrower(one, one, "root") == acls.narrower(one, acls.plain("eve", "", 0o644), "root") == one
+        stricter = acls.with_base(one, None, None, one.mode & 0o770)
+        assert readers(acls.narrower(stricter, one, "root")) == readers(stricter)
 
 
 @pytest.mark.parametrize("seed", range(12))
@@ -53,11 +65,7 @@ async def test_a_chain_of_lost_overwrites(seed):
                 await replace_again(cluster, worker)
             await cluster.set("/d/f", owner=acl.owner)
             await cluster.set("/d/f", group=acl.group, mode=acl.mode)
-        lose(cluster, worker)
-        await checks(cluster).mark_lost_files()
-        status = await cluster.status("/d/f")
-        assert status.persisted
-        found = readers(acls.plain(status.owner, status.group, status.mode))
+        found = readers(await reverted(cluster, worker))
         assert found <= set.intersection(*map(readers, versions)), versions
     disk.check()
 
@@ -67,7 +75,34 @@ async def test_a_new_reader_cannot_get_the_stored_version_by_dropping_the_new_on
         await cluster.through_file("/d/f", OLD)
         await cluster.set("/d", mode=0o777)
         await cluster.set("/d/f", mode=0o600)
-        await replace_again(cluster, await cluster.worker())
+        file_id = await replace_again(cluster, worker := await cluster.worker())
         await cluster.set("/d/f", mode=0o777)
         with pytest.raises(AccessDenied, match="permissions would be lost"):
             await cluster.delete("/d/f", user="eve", alluxioOnly=True)
+        await cluster.set("/d/f", owner="eve")
+        await cluster.set("/d/f", user="eve", ttl=1, ttl_action=DELETE_ALLUXIO)
+        cluster.clock.ms += 5000
+        await checks(cluster).expire_ttl()
+        assert (await cluster.status("/d/f")).fileId == file_id
+        assert not readers(await reverted(cluster, worker))
+        assert (await cluster.status("/d/f")).ttlAction == FREE
+
+
+@pytest.mark.parametrize(("target", "mode"), [("/d/g", 0o644), ("/public", 0o600)])
+async def test_a_version_that_its_folder_has_protected(target, mode):
+    async with Disk(**{SECURE: "true"}).master() as cluster:
+        await cluster.through_file("/d/f", OLD)
+        await cluster.set("/d", mode=0o700)
+        await replace_again(cluster, worker := await cluster.worker())
+        await cluster.rename("/d/f", target)
+        assert (await reverted(cluster, worker, target)).mode == mode
+
+
+async def test_a_version_that_was_never_loaded():
+    async with Disk(**{SECURE: "true"}).master() as cluster:
+        await cluster.through_file("/d/g", OLD)
+        await cluster.ufs.put(STORED, OLD)
+        await cluster.ufs.set_mode(STORED, 0o600)
+        await replace_again(cluster, worker := await cluster.worker())
+        await until(lambda: not cluster.master.file_system.published.lookups)
+        assert not readers(await reverted(cluster, worker))

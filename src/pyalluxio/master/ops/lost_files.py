@@ -90,8 +90,8 @@ def check_lost(context: ReadContext, path: str, inode: Inode) -> None:
     if not hides_stored_version(context, inode):
         raise NewestVersionAway(
             f'"{path}{NewestVersionAway.MARK}, so the older one in the under storage is the last that can be read. '
-            "Start the worker; or use `fs rm --alluxioOnly` to get the older version back, or `fs rm -U` to delete "
-            "both."
+            "Start the worker; or use `fs rm --alluxioOnly` to get the older version back with the permissions of the "
+            "storage, or `fs rm -U` to delete both."
         )
 
 
@@ -121,7 +121,8 @@ def revert(context: OpContext, path: str, stored: FoundStatus | None) -> str | N
         return None
     update = UpdateInodeEntry(id=lost.id)
     older_version.forget(update)
-    options = LoadOptions(lost.block_size_bytes, ttl_action=lost.ttl_action)
+    would_expose = lost.ttl_action is TtlAction.DELETE_ALLUXIO and older_version.is_guarded(context, lost)
+    options = LoadOptions(lost.block_size_bytes, ttl_action=TtlAction.FREE if would_expose else lost.ttl_action)
     if stored is None or stored.is_directory or load_metadata.problem_of(lost.name, stored, options):
         context.emit(update)
         return None

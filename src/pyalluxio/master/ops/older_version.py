@@ -12,14 +12,15 @@ from msgspec import msgpack, structs
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.ops.context import OpContext, ReadContext
-from pyalluxio.master.state.acl import Acl, narrower
+from pyalluxio.master.state.acl import Acl, narrower, plain
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import ancestors, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
-from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import OLDER_ACL, OLDER_VERSION
 from pyalluxio.ufs import fingerprint as fingerprints
 
 UNKNOWN = "unknown"  # recorded for a version whose fingerprint is not known; it matches none
+_ALL_ENTER = 0o011
 
 
 def fingerprint_of(inode: Inode) -> str:
@@ -70,15 +71,38 @@ def guarded(context: ReadContext, inode: Inode) -> Inode:
     recorded = (inode.xattr or {}).get(OLDER_ACL)
     if not (recorded and fingerprint_of(inode)):
         return inode
-    acl = narrower(inode.acl, msgpack.decode(recorded, type=Acl), inode_of(context.tx, ROOT_INODE_ID).owner)
-    return structs.replace(inode, acl=acl)
+    acl, *folders = msgpack.decode(recorded, type=list[Acl])
+    if not set(folders) <= set(_closed_folders(context, inode)):  # it has left one, or that has changed
+        acl = plain(acl.owner, acl.group, 0o700)
+    return structs.replace(inode, acl=narrower(inode.acl, acl, inode_of(context.tx, ROOT_INODE_ID).owner))
 
 
-def record(entry: UpdateInodeEntry, fingerprint: str, acl: Acl | None = None) -> None:
+def is_guarded(context: ReadContext, inode: Inode) -> bool:
+    """Return whether a file has readers who must not get its older version."""
+    return guarded(context, inode).acl != inode.acl
+
+
+def guard_for(context: ReadContext, inode: Inode, acl: Acl | None = None) -> bytes:
+    """Return the record of who may read the older version at an inode's path; b"" outside secure mode.
+
+    acl  of that version, unless it is the inode's own
+    """
+    if not context.settings.is_secure:
+        return b""
+    return msgpack.encode([acl or guarded(context, inode).acl, *_closed_folders(context, inode)])
+
+
+def _closed_folders(context: ReadContext, inode: Inode) -> list[Acl]:
+    """Return the different ACLs above an inode that may keep a user out."""
+    above = dict.fromkeys(folder.acl for folder in ancestors(context.tx, inode)[:-1])
+    return [acl for acl in above if acl.is_extended or acl.mode & _ALL_ENTER != _ALL_ENTER]
+
+
+def record(entry: UpdateInodeEntry, fingerprint: str, guard: bytes = b"") -> None:
     """Let an entry record the older version."""
     entry.xattr = {OLDER_VERSION: fingerprint.encode()}
-    if acl is not None:
-        entry.xattr[OLDER_ACL] = msgpack.encode(acl)
+    if guard:
+        entry.xattr[OLDER_ACL] = guard
     entry.xattr_update_strategy = XAttrStrategy.UNION_REPLACE
 
 
@@ -92,13 +116,21 @@ def found(context: OpContext, path: str, file_id: int, known: str, fingerprint: 
         return
     recorded = fingerprint_of(inode)
     if (not recorded or is_same(recorded, known)) and not is_same(recorded, fingerprint):
-        replace(context, inode, fingerprint)
+        replace(context, inode, fingerprint, None if recorded else _acl_in(context, path, fingerprint))
 
 
-def replace(context: OpContext, inode: Inode, fingerprint: str) -> None:
-    """Record another stored version as the one that a file is to replace."""
+def _acl_in(context: ReadContext, path: str, fingerprint: str) -> Acl | None:
+    """Return the permissions of a stored file that was never loaded; None if all users have its owner's."""
+    stored = fingerprints.parse(fingerprint)
+    if stored is None or not stored.mode.isdecimal() or context.mounts.mount_of(path).shared:
+        return None
+    return plain(stored.owner, stored.group, int(stored.mode))
+
+
+def replace(context: OpContext, inode: Inode, fingerprint: str, acl: Acl | None = None) -> None:
+    """Record another stored version as the one that a file is to replace, with its permissions if they are known."""
     entry = UpdateInodeEntry(id=inode.id)
-    record(entry, fingerprint)
+    record(entry, fingerprint, b"" if acl is None else guard_for(context, inode, acl))
     context.emit(entry)
 
 

@@ -150,8 +150,13 @@ def holder_of(context: ReadContext, entry: PublicationEntry, fingerprint: str) -
 
 def is_private(context: ReadContext, entry: PublicationEntry) -> bool:
     """Return whether the object of a publication is closed to the caller."""
+    acl = object_acl(context, entry)
+    return acl is not None and checks.is_closed(context, acl)
+
+
+def object_acl(context: ReadContext, entry: PublicationEntry) -> acls.Acl | None:
     acl = _acl_of(context, entry)
-    return acl is not None and checks.is_closed(context, acls.from_entry(acl))
+    return None if acl is None else acls.from_entry(acl)
 
 
 def _acl_of(context: ReadContext, entry: PublicationEntry) -> AccessControlList | None:

@@ -327,8 +327,7 @@ def _run(context: OpContext, request: RenameRequest, results: UfsResults) -> Non
             entry.ttl_action = ttl_rights.action_for(context, inode.owner, request.ttl_ms, request.ttl_action)
         deletion = results.by_path.get(request.new_path)
         if kept := _kept_version(context, checked, request) or _undeleted_version(context, checked, deletion):
-            older = checked.replaced if context.settings.is_secure else None
-            older_version.record(entry, kept, None if older is None else older_version.guarded(context, older).acl)
+            older_version.record(entry, kept, older_version.guard_for(context, checked.replaced or inode))
         context.emit(entry)
         if kept and checked.replaced is not None and _would_expose(context, checked):
             left_copies.restrict(context, inode, checked.replaced)

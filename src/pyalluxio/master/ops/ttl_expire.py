@@ -7,7 +7,7 @@ from collections.abc import Container
 from msgspec import Struct
 
 from pyalluxio.journal.entries import TtlAction, UpdateInodeEntry
-from pyalluxio.master.ops import free, ttl_rights
+from pyalluxio.master.ops import free, older_version, ttl_rights
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.free import FreeRequest, FreeResult
@@ -52,10 +52,10 @@ def due(
         if budget.is_spent:
             return found, key
         _, inode_id = key
-        if inode_id not in skipped:
-            inode = inode_of(context.tx, inode_id)
-            found.append(_due(context, inode))
-        budget.charge("" if inode_id in skipped else found[-1].path)
+        item = None if inode_id in skipped else _due(context, inode_of(context.tx, inode_id))
+        if item is not None:
+            found.append(item)
+        budget.charge("" if item is None else item.path)
     return found, None
 
 
@@ -67,7 +67,9 @@ def due_by_id(context: ReadContext, inode_id: int) -> Due | None:
     return _due(context, inode)
 
 
-def _due(context: ReadContext, inode: Inode) -> Due:
+def _due(context: ReadContext, inode: Inode) -> Due | None:
+    if inode.ttl_action is TtlAction.DELETE_ALLUXIO and older_version.is_guarded(context, inode):
+        return None  # until it is stored: its older version would be loaded without its permissions
     user = ttl_rights.expiring_user(context, inode)
     return Due(inode.id, path_of(context.tx, inode), inode.ttl_action, inode.is_directory, user)
 

@@ -290,7 +290,7 @@ class Reconciler:
             case Step.ADOPT if found is not None:
                 publish.adopt(context, entry, found, folder, self._block_size_bytes)
             case Step.INHERIT if inode is not None and found is not None:
-                older_version.replace(context, inode, found.fingerprint)
+                older_version.replace(context, inode, found.fingerprint, publish.object_acl(context, entry))
                 persist_done.persist_ancestors(context, inode, entry.path, results)
             case Step.DISOWN:
                 write_through.leave_stored(context, entry.path, entry.file_id)

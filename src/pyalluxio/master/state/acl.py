@@ -22,6 +22,7 @@ WRITE: Final = 2
 READ: Final = 4
 ALL: Final = 7
 MODE_MASK: Final = 0o777
+_NOBODY: Final = "\0"  # a user whom no entry names
 
 
 class Acl(Struct, frozen=True, gc=False):
@@ -81,28 +82,46 @@ def permitted(acl: Acl, user: str, groups: Sequence[str]) -> int:
 
 
 def narrower(acl: Acl, other: Acl, superuser: str) -> Acl:
-    """Return an ACL whose readers are readers of both: `acl` or `other` if one of them will do."""
-    if not _adds_readers(acl, other):
+    """Return `acl` without the right to read in each entry that may reach a user whom `other` does not let read.
+
+    An owner can always get that right, so the file may change hands, too.
+    """
+    if acl == other:
         return acl
-    if not _adds_readers(other, acl):
-        return other
-    shares_group = acl.group == other.group and not (acl.is_extended or other.is_extended)
-    mode = acl.mode & other.mode & (0o770 if shares_group else 0o700)
-    return plain(acl.owner if acl.owner == other.owner else superuser, acl.group, mode)
+    users, groups = _readers(acl)
+    other_users, other_groups = _readers(other)
+    owners = [each for each in (acl.owner, other.owner) if _surely_reads(acl, each) and _surely_reads(other, each)]
+    owner = owners[0] if owners else superuser
+    bars_no_user = all(reads or name in users for name, reads in other_users.items())
+
+    def for_group(name: str) -> bool:
+        return bars_no_user and other_groups.get(name, not name or _surely_reads(other, _NOBODY))
+
+    bars_no_group = all(reads or name in groups for name, reads in other_groups.items())
+    for_rest = bars_no_user and bars_no_group and other.mode & READ
+    return replace(
+        acl,
+        owner=owner,
+        mode=acl.mode & ~((0 if for_group(acl.group) else READ << 3) | (0 if for_rest else READ)),
+        users=tuple((name, bits if _surely_reads(other, name) else bits & ~READ) for name, bits in acl.users),
+        groups=tuple((name, bits if for_group(name) else bits & ~READ) for name, bits in acl.groups),
+    )
 
 
-def _adds_readers(acl: Acl, other: Acl) -> bool:
-    """Return whether some user may be able to read by `acl`, but not by `other`. An owner can always get that right."""
-    if (acl.group, acl.users, acl.groups) == (other.group, other.users, other.groups) and acl.owner == other.owner:
-        return any(now & ~before & READ for now, before in zip(_shared_bits(acl), _shared_bits(other), strict=True))
-    is_private = acl.owner == other.owner and not any(bits & READ for bits in _shared_bits(acl))
-    return not (is_private or all(bits & READ for bits in _shared_bits(other)))
+def _readers(acl: Acl) -> tuple[dict[str, bool], dict[str, bool]]:
+    """Return whether each named user, and each group that has an entry, may read."""
+    users = {name: _surely_reads(acl, name) for name, _ in acl.users}
+    return users, {name: bool(permitted(acl, _NOBODY, (name,)) & READ) for name in _groups_of(acl)}
 
 
-def _shared_bits(acl: Acl) -> list[int]:
-    """Return the effective bits of each entry but the owner's."""
-    mask = ALL if acl.mask is None or not acl.is_extended else acl.mask
-    return [acl.mode & ALL, acl.mode >> 3 & mask, *(bits & mask for _, bits in (*acl.users, *acl.groups))]
+def _surely_reads(acl: Acl, user: str) -> bool:
+    """Return whether a user owns a path, or may read it whatever their groups are."""
+    memberships = [(), *((name,) for name in _groups_of(acl))]
+    return user == acl.owner or all(permitted(acl, user, groups) & READ for groups in memberships)
+
+
+def _groups_of(acl: Acl) -> list[str]:
+    return [name for name in (acl.group, *dict(acl.groups)) if name]
 
 
 def format_bits(bits: int) -> str:

@@ -37,7 +37,7 @@ FORGOTTEN = f"{FOLDER}.forgotten"
 STORED_AT = f"{FOLDER}.stored-at"
 # Set on files: the version that the under storage has until it has this one (`ops/older_version.py`).
 OLDER_VERSION = "pyalluxio.older-version"
-# In secure mode, the permissions that it had. Masters before 0.5 hide and ignore this.
+# In secure mode, its permissions and those of its folders. Masters before 0.5 hide and ignore this.
 OLDER_ACL = f"{OLDER_VERSION}.acl"
 # Length and hash of what a worker has stored for a file that is not complete yet.
 PUBLISHED = "pyalluxio.published"
