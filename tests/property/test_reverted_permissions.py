@@ -13,6 +13,7 @@ from tests.support.waiting import until
 
 from pyalluxio.errors import AccessDenied
 from pyalluxio.master.state import acl as acls
+from pyalluxio.path import beside
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen.common_pb2 import DELETE_ALLUXIO, FREE
 
@@ -80,6 +81,10 @@ async def test_a_new_reader_cannot_get_the_stored_version_by_dropping_the_new_on
         with pytest.raises(AccessDenied, match="permissions would be lost"):
             await cluster.delete("/d/f", user="eve", alluxioOnly=True)
         await cluster.set("/d/f", owner="eve")
+        await cluster.rename("/d/f", hidden := beside("/d/f", 7), user="eve")
+        with pytest.raises(AccessDenied, match="permissions would be lost"):
+            await cluster.delete(hidden, user="eve", alluxioOnly=True)
+        await cluster.rename(hidden, "/d/f", user="eve")
         await cluster.set("/d/f", user="eve", ttl=1, ttl_action=DELETE_ALLUXIO)
         cluster.clock.ms += 5000
         await checks(cluster).expire_ttl()
@@ -92,17 +97,21 @@ async def test_a_new_reader_cannot_get_the_stored_version_by_dropping_the_new_on
 async def test_a_version_that_its_folder_has_protected(target, mode):
     async with Disk(**{SECURE: "true"}).master() as cluster:
         await cluster.through_file("/d/f", OLD)
-        await cluster.set("/d", mode=0o700)
+        await cluster.set("/d", mode=0o770)
         await replace_again(cluster, worker := await cluster.worker())
+        await cluster.set("/d", mode=0o750)
         await cluster.rename("/d/f", target)
         assert (await reverted(cluster, worker, target)).mode == mode
 
 
-async def test_a_version_that_was_never_loaded():
+@pytest.mark.parametrize("known", ["/d/f", "/d/other"])
+@pytest.mark.parametrize("first_mode", [0o600, 0o644], ids=["before the overwrite", "after it"])
+async def test_a_version_that_another_program_has_closed(known, first_mode):
     async with Disk(**{SECURE: "true"}).master() as cluster:
-        await cluster.through_file("/d/g", OLD)
-        await cluster.ufs.put(STORED, OLD)
-        await cluster.ufs.set_mode(STORED, 0o600)
+        await cluster.through_file(known, OLD)
+        await cluster.ufs.put(STORED, b"a secret")
+        await cluster.ufs.set_mode(STORED, first_mode)
         await replace_again(cluster, worker := await cluster.worker())
         await until(lambda: not cluster.master.file_system.published.lookups)
+        await cluster.ufs.set_mode(STORED, 0o600)
         assert not readers(await reverted(cluster, worker))

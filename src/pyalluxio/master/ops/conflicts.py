@@ -62,7 +62,7 @@ def set_aside(context: OpContext, file_id: int, path: str, stored: FoundStatus, 
     inode = persist_done.waiting(context, file_id)
     if inode is None or path_of(context.tx, inode) != path or older_version.is_at(inode, stored.fingerprint):
         return None
-    new_path = kept_path(context, inode, path)
+    new_path, guarded = kept_path(context, inode, path), older_version.guarded(context, inode)
     mounts = context.mounts
     if lookup(context.tx, new_path).is_complete or mounts.mount_of(new_path).path != mounts.mount_of(path).path:
         raise InvalidPath(f'"{path}" cannot be kept at "{new_path}", which is taken. Rename or delete one of them.')
@@ -89,7 +89,7 @@ def set_aside(context: OpContext, file_id: int, path: str, stored: FoundStatus, 
     if load_metadata.problem_of(paths.name(path), stored, options) is None:
         loaded = load_metadata.load_path(context, path, {path: stored}, options)
         if older_version.is_stored(inode):  # the other program has replaced a file that the cluster knew
-            sync_metadata.inherit_permissions(context, loaded, inode, stored, options)
+            sync_metadata.inherit_permissions(context, loaded, guarded, stored, options)
     return new_path
 
 

@@ -505,7 +505,7 @@ def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
     if not found.names:
         raise InvalidPath("Cannot delete the root directory")
     # A writer may give up its version of a file that belongs to another user: temporary names are never loaded.
-    comes_back = request.alluxio_only and not paths.is_temporary(path)
+    comes_back = request.alluxio_only and (not paths.is_temporary(path) or older_version.is_guarded(context, inode))
     if not (request.is_expiry and inode.owner == context.user):
         checks.check_deletion(context, path, inode, is_top=True, alluxio_only=comes_back)
     return found, inode

@@ -154,7 +154,7 @@ def will_be_readable(context: ReadContext, path: str, like: FoundStatus, options
     inode, names = found.deepest, found.missing
     for count, name in enumerate(names, start=1):
         is_directory = count < len(names)
-        acl, default_acl = _acl_of(context, inode, like, mount, is_directory=is_directory)
+        acl, default_acl = acls_of(context, inode, like, mount, is_directory=is_directory)
         inode = replace(inode, acl=acl, default_acl=default_acl)
         if problem_of(name, like, options) or not may(context, inode, acls.EXECUTE if is_directory else acls.READ):
             return False
@@ -269,15 +269,16 @@ def would_keep_permissions(
     status = FoundStatus(
         inode.name, inode.is_directory, 0, stored.owner, stored.group, stored.mode, is_object=is_object
     )
-    acl, default_acl = _acl_of(context, parent, status, mount, is_directory=inode.is_directory)
+    acl, default_acl = acls_of(context, parent, status, mount, is_directory=inode.is_directory)
     if inode.is_directory:
         default_acl = acls.default_from_entry(acls.default_to_entry(default_acl, status.owner, status.group))
     return acl == inode.acl and (not inode.is_directory or default_acl == inode.default_acl)
 
 
-def _acl_of(
+def acls_of(
     context: ReadContext, parent: Inode, status: FoundStatus, mount: MountInfo, *, is_directory: bool
 ) -> tuple[acls.Acl, acls.Acl | None]:
+    """Return the access and default ACL that a path gets when it is loaded."""
     default_mode = context.settings.directory_mode if is_directory else FILE_MODE
     mode = shared_mode(default_mode if status.mode is None else status.mode, mount)
     if parent.default_acl is not None and context.settings.is_secure and not status.is_object:
@@ -292,7 +293,7 @@ def _acl_of_directory(
 ) -> tuple[acls.Acl, acls.Acl | None]:
     if parent.name == CONFLICTS_FOLDER:  # it is named after its owner, and private; see `conflicts`
         return acls.plain(unquote(name, "latin-1"), status.group, 0o700), None
-    return _acl_of(context, parent, status, mount, is_directory=True)
+    return acls_of(context, parent, status, mount, is_directory=True)
 
 
 class StandIns:
@@ -311,7 +312,7 @@ class StandIns:
             acl, default_acl = _acl_of_directory(context, parent, status.name, status, self._mount)
         else:
             acl = self._file_acl = (
-                self._file_acl or _acl_of(context, parent, status, self._mount, is_directory=False)[0]
+                self._file_acl or acls_of(context, parent, status, self._mount, is_directory=False)[0]
             )
         if status.content_hash is not None:
             xattr = {ETAG: etag_of(status.content_hash, is_opaque=status.is_hash_opaque)}
@@ -362,7 +363,7 @@ def _add_directory(
 def _add_file(
     context: OpContext, parent: Inode, path: str, status: FoundStatus, mount: MountInfo, options: LoadOptions
 ) -> int:
-    acl, _ = _acl_of(context, parent, status, mount, is_directory=False)
+    acl, _ = acls_of(context, parent, status, mount, is_directory=False)
     modified = context.now_ms if status.last_modified_ms is None else status.last_modified_ms
     inode_id = context.ids.file(context.tx, context.emit, path)
     lengths = block_lengths(status.length_bytes, options.block_size_bytes)

@@ -16,7 +16,7 @@ from pyalluxio import path as paths
 from pyalluxio.errors import FailedPrecondition, InvalidPath, NewestVersionAway, SafeMode
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import LOST, RenameEntry, TtlAction, UpdateInodeEntry, UpdateInodeFileEntry
-from pyalluxio.master.ops import checks, load_metadata, older_version, write_through
+from pyalluxio.master.ops import checks, load_metadata, older_version, stored_permissions, write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
@@ -139,7 +139,12 @@ def revert(context: OpContext, path: str, stored: FoundStatus | None) -> str | N
     )
     update.ttl, update.ttl_action = max(0, context.now_ms - lost.creation_time_ms) + _KEPT_MS, TtlAction.DELETE
     context.emit(update)
-    _copy_attributes(context, lost, load_metadata.load_path(context, path, {path: stored}, options).id)
+    loaded = load_metadata.load_path(context, path, {path: stored}, options)
+    model, mount = older_version.guarded(context, lost), context.mounts.mount_of(path)
+    is_unchanged = stored_permissions.stay(lost, stored.fingerprint, mount, is_object=stored.is_object)
+    if context.settings.is_secure and not is_unchanged:
+        model = older_version.limited(context, model, loaded.acl)
+    _copy_attributes(context, model, loaded.id)
     return lost_path
 
 
@@ -150,7 +155,7 @@ def _copy_attributes(context: OpContext, lost: Inode, file_id: int) -> None:
             id=file_id,
             creation_time_ms=lost.creation_time_ms,
             ttl=lost.ttl_ms,
-            acl=acls.to_entry(older_version.guarded(context, lost).acl),
+            acl=acls.to_entry(lost.acl),
             pinned=lost.pinned,
             medium_type=lost.medium_types,
         )

@@ -72,9 +72,19 @@ def guarded(context: ReadContext, inode: Inode) -> Inode:
     if not (recorded and fingerprint_of(inode)):
         return inode
     acl, *folders = msgpack.decode(recorded, type=list[Acl])
-    if not set(folders) <= set(_closed_folders(context, inode)):  # it has left one, or that has changed
+    above = _closed_folders(context, inode)
+    if not all(any(_is_as_closed(now, then) for now in above) for then in folders):
         acl = plain(acl.owner, acl.group, 0o700)
+    return limited(context, inode, acl)
+
+
+def limited(context: ReadContext, inode: Inode, acl: Acl) -> Inode:
+    """Return an inode with only those of its readers whom `acl` lets read, too."""
     return structs.replace(inode, acl=narrower(inode.acl, acl, inode_of(context.tx, ROOT_INODE_ID).owner))
+
+
+def _is_as_closed(folder: Acl, earlier: Acl) -> bool:
+    return not folder.mode & ~earlier.mode & _ALL_ENTER and structs.replace(folder, mode=earlier.mode) == earlier
 
 
 def is_guarded(context: ReadContext, inode: Inode) -> bool:
@@ -106,25 +116,21 @@ def record(entry: UpdateInodeEntry, fingerprint: str, guard: bytes = b"") -> Non
     entry.xattr_update_strategy = XAttrStrategy.UNION_REPLACE
 
 
-def found(context: OpContext, path: str, file_id: int, known: str, fingerprint: str) -> None:
+def found(context: OpContext, path: str, file_id: int, known: str, fingerprint: str, acl: Acl) -> None:
     """Record the stored version that a file has replaced, if it is another one than was known when its writer began.
 
     Nothing is recorded if the file is persisted, moved or deleted by now, or has replaced yet another version.
+
+    acl  that the stored version would get if it were loaded
     """
     inode = lookup(context.tx, path).inode
     if inode is None or inode.id != file_id or inode.persistence_state == PERSISTED:
         return
     recorded = fingerprint_of(inode)
     if (not recorded or is_same(recorded, known)) and not is_same(recorded, fingerprint):
-        replace(context, inode, fingerprint, None if recorded else _acl_in(context, path, fingerprint))
-
-
-def _acl_in(context: ReadContext, path: str, fingerprint: str) -> Acl | None:
-    """Return the permissions of a stored file that was never loaded; None if all users have its owner's."""
-    stored = fingerprints.parse(fingerprint)
-    if stored is None or not stored.mode.isdecimal() or context.mounts.mount_of(path).shared:
-        return None
-    return plain(stored.owner, stored.group, int(stored.mode))
+        before, now = fingerprints.parse(recorded), fingerprints.parse(fingerprint)
+        keeps_permissions = before is not None and now is not None and before.matches_metadata(now)
+        replace(context, inode, fingerprint, None if keeps_permissions else acl)
 
 
 def replace(context: OpContext, inode: Inode, fingerprint: str, acl: Acl | None = None) -> None:

@@ -21,10 +21,11 @@ from functools import partial
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
-from pyalluxio.master.ops import older_version, write_through
+from pyalluxio.master.ops import load_metadata, older_version, write_through
+from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.path import is_temporary
+from pyalluxio.path import is_temporary, parent
 from pyalluxio.retry import now_s
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 
@@ -93,7 +94,14 @@ class OverwrittenFiles:
         found = await stored
         if found is None or not found.fingerprint or older_version.is_same(found.fingerprint, known):
             return
-        record = partial(older_version.found, path=path, file_id=file_id, known=known, fingerprint=found.fingerprint)
+
+        def record(context: OpContext) -> None:
+            if (folder := lookup(context.tx, parent(path)).inode) is not None:
+                acl, _ = load_metadata.acls_of(
+                    context, folder, found, context.mounts.mount_of(path), is_directory=False
+                )
+                older_version.found(context, path, file_id, known, found.fingerprint, acl)
+
         try:
             if written_s is None or await self._was_stored_before(path, found.last_modified_ms, written_s):
                 await self._master.write(None, record, (path,))
