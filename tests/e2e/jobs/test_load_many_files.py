@@ -63,7 +63,7 @@ def load(served: Cluster, quorum: quorums.Quorum, folder: Path) -> None:
             return found
 
         def has_loaded(count: int) -> bool:
-            assert loading.poll() is None, "it ended before anything failed"
+            assert loading.poll() is None, f"it ended before anything failed: {loading.communicate()[0][-2000:]}"
             try:
                 return bool(progress()["mProcessedFileCount"] >= count)
             except NotFound:

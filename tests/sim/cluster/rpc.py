@@ -33,6 +33,13 @@ BROKEN: Status = (StatusCode.UNAVAILABLE, "Socket closed")
 _CODES = {str(code.value[0]): code for code in StatusCode}
 
 
+class _Http(H2Connection):
+    """Accepts the frames that follow GOAWAY, as the protocol requires and h2 does not."""
+
+    def _receive_goaway_frame(self, frame: Any) -> Any:
+        return [], [events.ConnectionTerminated()]
+
+
 class _Connection(asyncio.Protocol):
     """One connection. Its calls queue what they send, and `flush` passes that on as far as the windows allow."""
 
@@ -41,7 +48,7 @@ class _Connection(asyncio.Protocol):
         self.waiting: list[SimCall] = []  # for their streams
         self.has_ended = False
         self._transport: Any = None
-        http = self._http = H2Connection(H2Configuration(header_encoding="ascii", validate_outbound_headers=False))
+        http = self._http = _Http(H2Configuration(header_encoding="ascii", validate_outbound_headers=False))
         http.encoder.encode = partial(http.encoder.encode, huffman=False)  # `traffic.py` reads the path
         sizes = dict.fromkeys((SettingCodes.INITIAL_WINDOW_SIZE, SettingCodes.MAX_FRAME_SIZE), WINDOW_BYTES)
         http.local_settings, http.max_inbound_frame_size = Settings(initial_values=sizes), WINDOW_BYTES
