@@ -346,8 +346,10 @@ class BlockDoesNotExist(NotFound):
     pass
 
 
-class BlockHasNoCopy(Unavailable):
+class BlockHasNoCopy(Unavailable, _SystemError):
     """Neither a live worker nor the under storage has the block; only a worker that restarts can bring it back."""
+
+    errno = errno.EIO
 
 
 class FileUnreadable(Unavailable, _SystemError):

@@ -340,8 +340,9 @@ async def test_a_file_to_be_persisted_that_is_lost_is_named() -> None:
         for worker in cluster.workers:
             worker.blocks.clear()
         async with asyncio.timeout(30):
-            with pytest.raises(NotFound, match=r"^Cannot read /f: Block \d+ is not here"):
+            with pytest.raises(BlockHasNoCopy, match=r"^Cannot read /f: Block \d+ is not here") as caught:
                 await cluster.fs.read_bytes("/f")
+    assert isinstance(caught.value, OSError) and not isinstance(caught.value, FileNotFoundError)
 
 
 async def test_blocks_that_found_no_room_are_read_from_the_under_storage() -> None:

@@ -439,16 +439,17 @@ class FileSources(Sources):
         if is_unreachable(error) or self._context.silent.are_all_silent(workers):
             self._context.prolong_for_outage(retry)
         waited_s, left_s, reason = retry.elapsed_s(), retry.remaining_s(), str(error)
+        is_hopeless = False
         if self._has_no_replica(error):
             left_s = min(left_s, self._settings.no_copy_wait_ms / 1000 - waited_s)
             reason = "no live worker has the block"
-            if self._is_lost() or left_s <= 0:
-                raise self._with_path(error)
-        delay_s = retry.delay_s(error)
+            is_hopeless = self._is_lost() or left_s <= 0
+        delay_s = None if is_hopeless else retry.delay_s(error)
         if delay_s is None:
             if error.status is Status.NOT_FOUND:  # the file may have been moved or deleted meanwhile
                 await self._explain(error)
-            raise self._with_path(error) from error
+            final = self._with_path(error)
+            raise final from (None if final is error else error)
         self._context.report_wait(self.status.path, reason, waited_s, left_s)
         await asyncio.sleep(delay_s)
         self.failed.clear()
@@ -471,6 +472,8 @@ class FileSources(Sources):
         if error.status not in _RETRYABLE_WITHOUT_UFS or isinstance(error, BlockHasNoCopy):
             return error
         text = f"Cannot read {self.status.path}: {error}"
+        if self._has_no_replica(error):  # NotFound would tell a program that the file does not exist
+            return BlockHasNoCopy(text)
         return FileUnreadable(text) if error.status is Status.UNAVAILABLE else from_status(error.status, text)
 
     def _has_no_replica(self, error: AlluxioError) -> bool:
