@@ -10,6 +10,7 @@ import dataclasses
 import errno
 import fcntl
 import gzip
+import itertools
 import os
 import random
 import re
@@ -406,8 +407,8 @@ def old_site(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 def test_the_faults_of_an_older_release_are_found(old_site: Site, name: str) -> None:
     """A test that never fails could be one that never looks."""
     kinds, calls, pattern = FAULTS_OF_0_4[name]
-    for seed in range(40):
-        program = generate(seed, kinds, calls, length=24)
+    for seed, length in itertools.product(range(40), (4, 24)):  # a long program may end at another fault first
+        program = generate(seed, kinds, calls, length)
         for failed, difference in running.differences(old_site, program):
             if re.search(pattern, str(difference)):
                 print(f"seed {seed}: {difference}")
