@@ -81,6 +81,8 @@ def is_emulator(client):
 def listed(client, bucket, operation, **parameters):
     """Return the entries of all pages; a service may end a page early, so the pages themselves are not compared."""
     entries = []
+    if operation == "list_objects" and is_emulator(client):  # unlike S3, it repeats common prefixes on each page
+        parameters.pop("PaginationConfig", None)
     for page in client.get_paginator(operation).paginate(Bucket=bucket, **parameters):
         files = [(each["Key"], each["Size"], each["ETag"]) for each in page.get("Contents", ())]
         entries += sorted([*files, *((each["Prefix"],) for each in page.get("CommonPrefixes", ()))])
