@@ -117,7 +117,8 @@ START_RETRY = RetryPolicy(100, 500)
 PATIENT_AFTER_S = 30.0
 PATIENT_SLEEP_MAX_MS = 5_000
 # A master that is about to lead has its port open, but not its services yet; a new leader does not know our channel.
-RETRYABLE_AT_START = RETRYABLE | {Status.DEADLINE_EXCEEDED, Status.NOT_FOUND}
+# ABORTED: a late registration, of an earlier attempt or process, has replaced this one.
+RETRYABLE_AT_START = RETRYABLE | {Status.DEADLINE_EXCEEDED, Status.NOT_FOUND, Status.ABORTED}
 
 
 def run(conf: Configuration) -> int:
