@@ -352,6 +352,10 @@ class BlockHasNoCopy(Unavailable, _SystemError):
     errno = errno.EIO
 
 
+class BlockIsGone(BlockHasNoCopy):
+    """The worker that had the only copy of a block has answered that it no longer has it."""
+
+
 class FileUnreadable(Unavailable, _SystemError):
     """A client has given up a read: neither a worker nor the under storage delivered a block in time."""
 

@@ -37,6 +37,7 @@ from pyalluxio.client.silent_workers import Detour, WorkerWait
 from pyalluxio.errors import (
     AlluxioError,
     BlockHasNoCopy,
+    BlockIsGone,
     FileUnreadable,
     InvalidArgument,
     NotFound,
@@ -473,7 +474,7 @@ class FileSources(Sources):
             return error
         text = f"Cannot read {self.status.path}: {error}"
         if self._has_no_replica(error):  # NotFound would tell a program that the file does not exist
-            return BlockHasNoCopy(text)
+            return BlockIsGone(text)
         return FileUnreadable(text) if error.status is Status.UNAVAILABLE else from_status(error.status, text)
 
     def _has_no_replica(self, error: AlluxioError) -> bool:

@@ -20,7 +20,7 @@ from pyalluxio.client.copy.file_copy import Source
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.write import block_links
 from pyalluxio.client.write.file_writer import AsyncFileWriter
-from pyalluxio.errors import AlluxioError, NotFound, StorageUnavailable
+from pyalluxio.errors import AlluxioError, BlockIsGone, NotFound, StorageUnavailable
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents, writing
@@ -159,7 +159,7 @@ class _JoinedParts(Source):
                     async for piece in pieces:
                         yield piece
                 except AlluxioError as error:
-                    code = "InvalidPart" if isinstance(error, NotFound) else "ServiceUnavailable"
+                    code = "InvalidPart" if isinstance(error, NotFound | BlockIsGone) else "ServiceUnavailable"
                     raise Refusal(code, f"Part {int(part.name)} cannot be read: send it again. {error}") from None
 
 
