@@ -7,11 +7,12 @@ import random
 
 import pytest
 from tests.support.master.master_harness import Disk
-from tests.support.master.overwrites import OLD, STORED, lose, replace_again
+from tests.support.master.overwrites import NEW, OLD, STORED, lose, replace_again
 from tests.support.master.periodic_checks import checks
 from tests.support.waiting import until
 
 from pyalluxio.errors import AccessDenied
+from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.state import acl as acls
 from pyalluxio.path import beside
 from pyalluxio.wire.auth.tls import SECURE
@@ -54,19 +55,26 @@ def test_the_narrower_of_two_acls():
         assert readers(acls.narrower(stricter, one, "root")) == readers(stricter)
 
 
-@pytest.mark.parametrize("seed", range(12))
-async def test_a_chain_of_lost_overwrites(seed):
+@pytest.mark.parametrize("seed", range(24))
+async def test_a_chain_of_lost_overwrites(seed, monkeypatch):
+    """Neither a name nor a size of blocks may leave the stored version without the inode that guards it."""
+    monkeypatch.setattr(load_metadata, "BLOCKS_MAX", 4)
     rng, disk = random.Random(seed), Disk(**{SECURE: "true"})
     versions = [some_plain_acl(rng) for _ in range(rng.randint(2, 4))]
     async with disk.master() as cluster:
-        await cluster.through_file("/d/f", OLD)
+        await cluster.through_file("/d/f", OLD * 10)
         worker = await cluster.worker()
         for number, acl in enumerate(versions):
             if number:
-                await replace_again(cluster, worker)
+                file_id = await replace_again(cluster, worker, blockSizeBytes=rng.choice((len(NEW), 1000)))
             await cluster.set("/d/f", owner=acl.owner)
             await cluster.set("/d/f", group=acl.group, mode=acl.mode)
-        found = readers(await reverted(cluster, worker))
+        path = rng.choice(("/d/f", "/d/f", "/g", beside("/d/f", 7), beside(f"/d/{'f' * 255}", file_id)))
+        if path != "/d/f":
+            await cluster.rename("/d/f", path)
+        elif rng.random() < 0.5:
+            await cluster.create(beside(path, file_id))  # the name that the lost version would get
+        found = readers(await reverted(cluster, worker, path))
         assert found <= set.intersection(*map(readers, versions)), versions
     disk.check()
 

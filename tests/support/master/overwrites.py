@@ -40,8 +40,10 @@ async def replaced(cluster: Harness, path: str = "/d/f") -> tuple[int, int]:
     return worker, await replace_again(cluster, worker, path)
 
 
-async def replace_again(cluster: Harness, worker: int, path: str = "/d/f", *, beside: bool = True) -> int:
-    new = await cluster.create(path, write_type=ASYNC_THROUGH, overwrite=True, replaceWhenComplete=beside)
+async def replace_again(
+    cluster: Harness, worker: int, path: str = "/d/f", *, beside: bool = True, **options: int
+) -> int:
+    new = await cluster.create(path, write_type=ASYNC_THROUGH, overwrite=True, replaceWhenComplete=beside, **options)
     await cluster.block(new.path, worker, len(NEW))
     soon = messages.ScheduleAsyncPersistencePOptions(persistenceWaitTime=0)
     await cluster.complete(new.path, fileId=new.fileId, asyncPersistOptions=soon)

@@ -121,12 +121,12 @@ def revert(context: OpContext, path: str, stored: FoundStatus | None) -> str | N
         return None
     update = UpdateInodeEntry(id=lost.id)
     older_version.forget(update)
-    would_expose = lost.ttl_action is TtlAction.DELETE_ALLUXIO and older_version.is_guarded(context, lost)
-    options = LoadOptions(lost.block_size_bytes, ttl_action=TtlAction.FREE if would_expose else lost.ttl_action)
-    if stored is None or stored.is_directory or load_metadata.problem_of(lost.name, stored, options):
+    if stored is None or stored.is_directory:
         context.emit(update)
         return None
     lost_path = paths.beside(path, lost.id)
+    if lookup(context.tx, lost_path).inode is not None:
+        lost_path = paths.beside(paths.join(paths.parent(path), f"{context.random_id():x}-{lost.name}"), lost.id)
     context.emit(
         RenameEntry(
             id=lost.id,
@@ -139,13 +139,25 @@ def revert(context: OpContext, path: str, stored: FoundStatus | None) -> str | N
     )
     update.ttl, update.ttl_action = max(0, context.now_ms - lost.creation_time_ms) + _KEPT_MS, TtlAction.DELETE
     context.emit(update)
-    loaded = load_metadata.load_path(context, path, {path: stored}, options)
+    loaded = _load(context, path, lost, stored)
     model, mount = older_version.guarded(context, lost), context.mounts.mount_of(path)
     is_unchanged = stored_permissions.stay(lost, stored.fingerprint, mount, is_object=stored.is_object)
     if context.settings.is_secure and not is_unchanged:
         model = older_version.limited(context, model, loaded.acl)
     _copy_attributes(context, model, loaded.id)
     return lost_path
+
+
+def _load(context: OpContext, path: str, lost: Inode, stored: FoundStatus) -> Inode:
+    """Give the stored version an inode, whatever its name and length: without one, nothing would guard it."""
+    block_size_bytes = lost.block_size_bytes
+    if stored.length_bytes > load_metadata.BLOCKS_MAX * block_size_bytes:
+        block_size_bytes = 1 << (stored.length_bytes // load_metadata.BLOCKS_MAX).bit_length()
+    would_expose = lost.ttl_action is TtlAction.DELETE_ALLUXIO and older_version.is_guarded(context, lost)
+    options = LoadOptions(block_size_bytes, ttl_action=TtlAction.FREE if would_expose else lost.ttl_action)
+    parent = inode_of(context.tx, lost.parent_id)
+    load_metadata.mark_stored(context, parent, paths.parent(path))
+    return load_metadata.add(context, parent, path, stored, options)
 
 
 def _copy_attributes(context: OpContext, lost: Inode, file_id: int) -> None:
