@@ -147,6 +147,24 @@ async def test_a_hung_master_does_not_keep_the_others_from_being_asked_again() -
     assert masters.asked.count("m1:1") == 2, "the open question is not asked twice"
 
 
+async def test_a_single_standby_leads_to_a_leader_that_is_slow_to_answer() -> None:
+    """A token names one master. Each round hung up on the leader before its handshake was over, so `join` failed."""
+    far, cluster = asyncio.Event(), ClusterInfo("ours", MASTERS[:2])
+
+    async def probe(address: str) -> ClusterInfo:
+        if address == "m1:1":
+            raise StandsBy("m2:2", cluster)
+        await far.wait()
+        return cluster
+
+    finder = LeaderFinder(["m1:1"], probe)
+    finder.forget("m1:1", has_refused=True)
+    with pytest.raises(NoLeader):
+        await finder.leader()
+    far.set()
+    assert await finder.leader() == "m2:2"
+
+
 async def test_an_answer_that_comes_between_two_rounds_counts() -> None:
     """A master that answers slower than the pause between rounds would never be found."""
     slow = asyncio.Event()

@@ -219,7 +219,7 @@ class LeaderFinder:
             others = self._known.beyond(answers, no_master_answered=no_master_answered)
             found = await ask(others, answers) if others else None
         self.refusal = None
-        if found is None and self.is_only_one:
+        if found is None and self.is_only_one and not self._asked:  # else the leader that it has named may yet answer
             found = self.addresses[0]
             if (answer := answers.get(found)) and answer.status in _WHILE_STARTING:
                 self.refusal = _no_leader(self.addresses, answers)
