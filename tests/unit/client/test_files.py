@@ -345,6 +345,17 @@ async def test_a_file_to_be_persisted_that_is_lost_is_named() -> None:
     assert isinstance(caught.value, OSError) and not isinstance(caught.value, FileNotFoundError)
 
 
+async def test_a_file_that_was_stored_and_evicted_since_its_open_is_not_missing() -> None:
+    async with small_cluster(workers=1, no_copy_wait_ms=0) as cluster:
+        await write(cluster, "/f", DATA, "CACHE_THROUGH")
+        status = cluster.names.files["/f"]
+        status.persistenceState, status.persisted = "TO_BE_PERSISTED", False
+        async with await cluster.fs.open_file("/f") as file:
+            status.persistenceState, status.persisted = "PERSISTED", True
+            cluster.workers[0].blocks.clear()
+            assert await file.read() == DATA
+
+
 async def test_blocks_that_found_no_room_are_read_from_the_under_storage() -> None:
     """They are there before the file is: whoever waits for a worker to bring them waits for ever."""
     async with small_cluster(workers=2) as cluster:

@@ -449,6 +449,9 @@ class FileSources(Sources):
         if delay_s is None:
             if error.status is Status.NOT_FOUND:  # the file may have been moved or deleted meanwhile
                 await self._explain(error)
+                if is_hopeless and is_in_ufs(self.status):  # or stored
+                    self.failed.clear()
+                    return
             final = self._with_path(error)
             raise final from (None if final is error else error)
         self._context.report_wait(self.status.path, reason, waited_s, left_s)
