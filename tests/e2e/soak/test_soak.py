@@ -4,7 +4,7 @@
     SEED=7 PYALLUXIO_SOAK_FAULTS=kill,pause bin/test -s ...               a certain schedule, of these faults only
 
 It prints each event, error and slow step as it happens, and keeps the hosts' logs. Without a variable it runs two
-minutes, always of the same schedule.
+minutes, always from the start of the same schedule.
 """
 
 from __future__ import annotations
@@ -60,6 +60,7 @@ def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path)
         team.findings += [f"{process}: {phrase}" for phrase in resources.excesses(uses)]
     assert not team.findings, "\n".join(team.findings[:10])
     assert team.steps.keys() >= STEPS
+    assert MINUTES < 60 or len(team.events) >= len(faults.FAULTS), "not every fault has had its turn"
     assert {role for _, role, _ in samples} == dict(resources.ROLES.values()).keys()
 
 

@@ -11,6 +11,7 @@ KILLED = "killed"  # the process had no time to abort its uploads
 # For so long after an event, processes may still find their connections dead.
 AFTERMATH_S = 10.0
 READS, APPENDS = ("read", "names", "query"), ("log_line", "close_log")
+WITHOUT_WORKER = ("rename", "delete")
 # "A reader gets one version of a file, or an error": the one that it has opened is no longer in the bucket.
 REPLACED = ("OUT_OF_RANGE", "ESTALE", "503", "disconnected")
 _IN_PYTHON = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
@@ -50,4 +51,5 @@ class Event:
             return False
         if BUCKET in self.failing or (NETWORK in own and door in ("endpoint", "bucket")):
             return True
-        return step not in READS and (WORKER in self.failing or NETWORK in own or (MOUNT in own and door == "mount"))
+        has_lost_worker = WORKER in self.failing and step not in WITHOUT_WORKER
+        return step not in READS and (has_lost_worker or NETWORK in own or (MOUNT in own and door == "mount"))

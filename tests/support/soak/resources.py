@@ -38,6 +38,7 @@ class Use(NamedTuple):
 
 
 CEILINGS = Use(1000, 500, 200, 2000)
+USUAL_LOGGED_KB_MAX = 20
 NOISE = Use(10, 8, 4, 1)
 Samples = dict[tuple[str, str, int], list[Use]]  # by host, role and process
 
@@ -80,11 +81,13 @@ def thirds(uses: Sequence[Use]) -> list[Use]:
 
 
 def excesses(uses: Sequence[Use]) -> Iterator[str]:
-    """Yield a phrase for each resource that passes its ceiling, or grows from each third of a long life to the next."""
+    """Yield a phrase for each resource that passes its ceiling, or still grows in a long life or in its later half."""
     for name, values, ceiling in zip(Use._fields, zip(*uses, strict=True), CEILINGS, strict=True):
         if max(values) > ceiling:
             yield f"{name} reached {max(values):g}"
-    if len(uses) >= SAMPLES_MIN:
-        for name, first, second, third, noise in zip(Use._fields, *thirds(uses), NOISE, strict=True):
+    for span in (span for span in (uses, uses[len(uses) // 2 :]) if len(span) >= SAMPLES_MIN):
+        for name, first, second, third, noise in zip(Use._fields, *thirds(span), NOISE, strict=True):
             if min(second - first, third - second) > noise:
                 yield f"{name} grew from {first:g} over {second:g} to {third:g}"
+        if (usual_kb := statistics.median(use.logged_kb for use in span)) > USUAL_LOGGED_KB_MAX:
+            yield f"logged_kb stayed at {usual_kb:g}"
