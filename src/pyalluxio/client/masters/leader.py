@@ -219,7 +219,8 @@ class LeaderFinder:
             others = self._known.beyond(answers, no_master_answered=no_master_answered)
             found = await ask(others, answers) if others else None
         self.refusal = None
-        if found is None and self.is_only_one and not self._asked:  # else the leader that it has named may yet answer
+        awaits_named_leader = self._asked and any(isinstance(answer, StandsBy) for answer in answers.values())
+        if found is None and self.is_only_one and not awaits_named_leader:
             found = self.addresses[0]
             if (answer := answers.get(found)) and answer.status in _WHILE_STARTING:
                 self.refusal = _no_leader(self.addresses, answers)
