@@ -17,6 +17,7 @@ from pyalluxio.master.state import acl as acls
 from pyalluxio.path import beside
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen.common_pb2 import DELETE_ALLUXIO, FREE
+from pyalluxio.wire.gen.file_system_master_pb2 import THROUGH
 
 USERS, GROUPS = ("ann", "bob", "eve"), ("red", "blue")
 MODES = (0o600, 0o640, 0o644, 0o604, 0o660, 0o044)
@@ -76,7 +77,27 @@ async def test_a_chain_of_lost_overwrites(seed, monkeypatch):
             await cluster.create(beside(path, file_id))  # the name that the lost version would get
         found = readers(await reverted(cluster, worker, path))
         assert found <= set.intersection(*map(readers, versions)), versions
+        for folder in ("/", "/d"):
+            await cluster.set(folder, mode=0o777)
+        for user in (user for user in USERS if (user, ()) not in found):
+            with pytest.raises(AccessDenied, match="permissions would be lost"):
+                await cluster.delete(path, user=user, alluxioOnly=True)
     disk.check()
+
+
+@pytest.mark.parametrize("mode", [0o600, 0o622])
+async def test_only_a_reader_may_drop_a_version_that_is_being_written_through(mode):
+    """Its object would stay, and become the content of the next file of that name."""
+    async with Disk(**{SECURE: "true"}).master() as cluster:
+        await cluster.through_file("/d/f", OLD)
+        await cluster.set("/d", mode=0o777)
+        new = await cluster.create("/d/f", write_type=THROUGH, overwrite=True, replaceWhenComplete=True)
+        await cluster.set(new.path, mode=mode)
+        with pytest.raises(AccessDenied, match="permissions would be lost"):
+            await cluster.delete(new.path, user="eve", alluxioOnly=True)
+        await cluster.ufs.put(f"/data{new.path}", NEW)
+        await cluster.delete(new.path, user="eve", alluxioOnly=True, unfinishedFileId=new.fileId)
+        assert [path for path in cluster.ufs.paths() if path.startswith(STORED)] == [STORED]
 
 
 async def test_a_new_reader_cannot_get_the_stored_version_by_dropping_the_new_one():

@@ -624,6 +624,8 @@ class FileSystemMaster:
             with self.view(user) as context:
                 if not is_wanted(context):
                     return
+                if delete.takes_object_along(context, request):
+                    request = replace(request, alluxio_only=False)
             is_given_up = request.unfinished_id is not None
             if (
                 is_given_up

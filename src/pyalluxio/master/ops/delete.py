@@ -60,7 +60,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.loaded import has_forgotten
-from pyalluxio.master.state.tx import BLOCKS, MOUNTS, PUBLICATIONS, SYNC_POINTS
+from pyalluxio.master.state.tx import BLOCKS, INODES, MOUNTS, PUBLICATIONS, SYNC_POINTS
 
 PLAN_INODES = 128  # at most 5 ms of work, with a permission check for each
 FAILURES_SHOWN_MAX = 20
@@ -504,11 +504,25 @@ def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
         _check_mounts(context, request)
     if not found.names:
         raise InvalidPath("Cannot delete the root directory")
-    # A writer may give up its version of a file that belongs to another user: temporary names are never loaded.
-    comes_back = request.alluxio_only and (not paths.is_temporary(path) or older_version.is_guarded(context, inode))
+    comes_back = request.alluxio_only and not _may_give_up(context, path, inode)
     if not (request.is_expiry and inode.owner == context.user):
         checks.check_deletion(context, path, inode, is_top=True, alluxio_only=comes_back)
     return found, inode
+
+
+def _may_give_up(context: ReadContext, path: str, inode: Inode) -> bool:
+    """Return whether the caller may drop a version that belongs to another user, as its writer has to.
+
+    A temporary name is never loaded. But the next file of that name would get what is stored there.
+    """
+    is_version = paths.is_temporary(path) and not inode.is_directory and not older_version.is_guarded(context, inode)
+    return is_version and not checks.is_closed(context, inode.acl)
+
+
+def takes_object_along(context: ReadContext, request: DeleteRequest) -> bool:
+    """Return whether a writer gives up a version that it may not read, and so may not leave in the storage."""
+    inode = None if request.unfinished_id is None else context.tx.get(INODES, request.unfinished_id)
+    return inode is not None and paths.is_temporary(request.path) and checks.is_closed(context, inode.acl)
 
 
 def _living_child(context: ReadContext, directory: Inode) -> str:
