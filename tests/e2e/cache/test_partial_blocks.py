@@ -134,7 +134,7 @@ def in_mount(started: Site, tmp_path_factory: pytest.TempPathFactory) -> Iterato
         folder_for = functools.cache(lambda read_type: host.mount(options[read_type]).here)
 
         def open_file(path: str, read_type: str = "CACHE") -> io.BufferedReader:
-            file = (folder_for(read_type) / path[1:]).open("rb")
+            file = mounted.open_as_advised(folder_for(read_type) / path[1:])
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # or the kernel would answer
             return file
 

@@ -47,8 +47,9 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def run(around: Cluster, text: str) -> str:
     """Run a program whose configuration names the cluster; return what it prints."""
+    (script := around.folder / "example.py").write_text(text)  # from Python 3.14 on, a pool's processes import it
     done = subprocess.run(
-        [sys.executable, "-P", "-c", text],
+        [sys.executable, "-P", script],
         env={**cluster.environment({}), "ALLUXIO_CONF_DIR": str(around.folder / "conf")},
         cwd=around.folder,
         capture_output=True,

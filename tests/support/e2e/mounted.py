@@ -6,6 +6,7 @@ Commands run inside the namespace. The test's own process reaches the mounts thr
 from __future__ import annotations
 
 import contextlib
+import io
 import json
 import os
 import shlex
@@ -125,6 +126,12 @@ class Host:
 
     def log_text(self) -> str:
         return "".join(file.read_text() for file in sorted(self.folder.glob("logs/*")))
+
+
+def open_as_advised(path: Path) -> io.BufferedReader:
+    """Open a file with a buffer of its `st_blksize`. From 3.14 on, Python would ask for 128 KiB after each seek."""
+    file = io.FileIO(path)
+    return io.BufferedReader(file, os.fstat(file.fileno()).st_blksize)
 
 
 def finish(process: subprocess.Popen[str], *, code: int = 0, timeout_s: float = COMMAND_TIMEOUT_S) -> str:
