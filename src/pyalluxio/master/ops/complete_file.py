@@ -76,11 +76,9 @@ def plan(context: ReadContext, request: CompleteFileRequest) -> tuple[UfsStep, .
 
 
 def _check_published(context: ReadContext, inode: Inode, path: str, length: int) -> None:
-    """Refuse a file that no worker has stored: its writer would get whatever the under storage has at its path.
-
-    At a temporary path there is no other program's object, and so no record.
-    """
-    if paths.is_temporary(path) or checks.is_superuser(context) or not is_on(context.tx, Feature.PUBLISHED_CONTENT):
+    """Refuse a file that no worker has stored: its writer would get whatever the under storage has at its path."""
+    recording = Feature.TEMPORARY_CONTENT if paths.is_temporary(path) else Feature.PUBLISHED_CONTENT
+    if checks.is_superuser(context) or not is_on(context.tx, recording):
         return
     record = write_through.published(inode)
     if record is None or record[0] != length:

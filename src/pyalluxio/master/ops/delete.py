@@ -487,7 +487,7 @@ def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
     if inode is None:
         raise FileDoesNotExist.at(path)
     if request.unfinished_id is not None and (
-        inode.id != request.unfinished_id or (inode.completed and not paths.is_temporary(path))
+        inode.id != request.unfinished_id or inode.is_directory or (inode.completed and not paths.is_temporary(path))
     ):
         raise FileDoesNotExist(f'Path "{path}" is no longer an unfinished file of this writer.')
     if request.file_id not in (None, inode.id):
@@ -513,7 +513,7 @@ def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
 def _may_give_up(context: ReadContext, path: str, inode: Inode) -> bool:
     """Return whether the caller may drop a version that belongs to another user, as its writer has to.
 
-    A temporary name is never loaded. But the next file of that name would get what is stored there.
+    A temporary name is never loaded. But below feature level 6, the next file of that name could get its object.
     """
     is_version = paths.is_temporary(path) and not inode.is_directory and not older_version.is_guarded(context, inode)
     return is_version and not checks.is_closed(context, inode.acl)

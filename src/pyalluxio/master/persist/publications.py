@@ -323,7 +323,8 @@ class Publications:
                 write = replace(write, is_superusers=checks.is_superuser(of_writer))
             # A secure leader of 0.4 completes only what its journal shows as stored. Clients that can cope with that
             # after a fail-over are those that have not asked for the block of a small file.
-            needs_record = context.settings.is_secure and not (is_small and not file.block_ids)
+            can_cope = is_small and not file.block_ids and not paths.is_temporary(entry.path)
+            needs_record = context.settings.is_secure and not can_cope
             granted = publish.grant(context, entry, write, seen_hash, is_bucket=is_bucket)
             return granted, publish.is_journaled(context) and not needs_record
 

@@ -56,6 +56,7 @@ class Feature(Enum):
     APPENDS = (5, "an append makes a version that shares the blocks of the old one")
     # An older leader would drop the records of what such a worker has missed.
     PARKED_HOLDERS = (6, "a worker keeps its table of leases across a restart")
+    TEMPORARY_CONTENT = (6, "in secure mode, a file with a temporary name records its object, too")
 
     @property
     def level(self) -> int:

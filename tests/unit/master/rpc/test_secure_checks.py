@@ -20,6 +20,7 @@ from pyalluxio.master.rpc.security import audited_refusals
 from pyalluxio.master.rpc.security.audit_log import FILE_NAME
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.features import Feature
+from pyalluxio.path import beside
 from pyalluxio.processes.master.file_handlers import audit_of_refusals, file_handlers
 from pyalluxio.wire.auth.sasl import CERTIFICATE, TOKEN, Identity
 from pyalluxio.wire.auth.tls import SECURE
@@ -222,18 +223,29 @@ async def test_attributes_do_not_replace_permissions(site: Harness) -> None:
         await site.set("/top/mine", user="eve", persisted=True)
 
 
-async def test_a_writer_cannot_complete_a_file_with_the_object_of_another(site: Harness) -> None:
+@pytest.mark.parametrize(
+    ("path", "feature"), [("/top/hers", Feature.CREDENTIALS), (beside("/top/hers", 7), Feature.TEMPORARY_CONTENT)]
+)
+async def test_a_writer_cannot_complete_a_file_with_the_object_of_another(
+    site: Harness, path: str, feature: Feature
+) -> None:
     """Whoever may write in a folder would own, and so read, each stored file in it that the cluster has not loaded."""
-    await site.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(Feature.CREDENTIALS.level)))
-    file_id = (await site.create("/top/hers", user="eve", write_type=THROUGH)).fileId
-    await site.ufs.put("/data/top/hers", b"private")
+    await site.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(feature.level)))
+    file_id = (await site.create(path, user="eve", write_type=THROUGH)).fileId
+    await site.ufs.put(f"/data{path}", b"private")
     for length in (7, -1):
-        request = messages.CompleteFilePRequest(path="/top/hers", options={"ufsLength": length})
+        request = messages.CompleteFilePRequest(path=path, options={"ufsLength": length})
         with pytest.raises(AccessDenied, match="no worker has stored"):
             await site.call("complete_file", request, "eve")
     await site.master.file_system.write(None, lambda context: write_through.record_published(context, file_id, 7, ""))
     request.options.ufsLength = 7
     await site.call("complete_file", request, "eve")
+
+
+async def test_a_folder_is_no_unfinished_file(site: Harness) -> None:
+    """Giving up ignores the storage's failures, so its files would stay there without their permissions."""
+    with pytest.raises(FileDoesNotExist, match="unfinished file"):
+        await site.delete("/top/team", recursive=True, unfinishedFileId=(await site.status("/top/team")).fileId)
 
 
 async def test_a_used_operation_id_does_not_make_a_user_the_writer_of_a_file(site: Harness) -> None:
