@@ -55,6 +55,7 @@ def pretend(platform: str) -> None:
             module = importlib.import_module(name)
             for attribute in [each for each in vars(module) if each.startswith(tuple(beginnings.split()))]:
                 delattr(module, attribute)
+    os.process_cpu_count = os.cpu_count  # as Python 3.13 defines it without sched_getaffinity
     if platform == "win32":
         sys.modules.update(dict.fromkeys(UNIX_MODULES))
         os.environ["USERNAME"] = "root"
