@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import random
 
@@ -9,11 +10,15 @@ import pytest
 from tests.support.master.master_harness import Disk
 from tests.support.master.overwrites import NEW, OLD, STORED, lose, replace_again
 from tests.support.master.periodic_checks import checks
+from tests.support.master.publishing import BEGIN, END, publish, step
 from tests.support.waiting import until
 
 from pyalluxio.errors import AccessDenied
+from pyalluxio.journal.entries import FeatureLevelEntry
 from pyalluxio.master.ops import load_metadata
+from pyalluxio.master.ops.older_version import hash_in
 from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state.features import HIGHEST
 from pyalluxio.path import beside
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen.common_pb2 import DELETE_ALLUXIO, FREE
@@ -98,6 +103,28 @@ async def test_only_a_reader_may_drop_a_version_that_is_being_written_through(mo
         await cluster.ufs.put(f"/data{new.path}", NEW)
         await cluster.delete(new.path, user="eve", alluxioOnly=True, unfinishedFileId=new.fileId)
         assert [path for path in cluster.ufs.paths() if path.startswith(STORED)] == [STORED]
+
+
+@pytest.mark.parametrize("seed", range(12))
+async def test_a_file_is_never_completed_with_a_late_object_of_another(seed):
+    """The worker of a deleted file has stalled, and its object arrives while the next file of that name is written."""
+    rng = random.Random(seed)
+    async with Disk(**{SECURE: "true"}).master() as cluster:
+        await cluster.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(HIGHEST)))
+        await cluster.through_file("/d/other", OLD)
+        await cluster.set("/d", mode=0o777)
+        new = await cluster.create(rng.choice(("/d/f", beside("/d/f", 7))), user="eve", write_type=THROUGH)
+        named = rng.choice(({}, {"fileId": new.fileId}))
+        if has_stored := rng.random() < 0.7:
+            file = {"fileId": new.fileId, "number": 1}
+            await step(cluster, BEGIN, new.ufsPath, length=6, isCompletedAtOnce=bool(named), **file)
+            own = await publish(cluster, new, b"public")
+            await step(cluster, END, new.ufsPath, **file, **own)
+        await publish(cluster, new, b"secret")
+        with contextlib.nullcontext() if has_stored else pytest.raises(AccessDenied):
+            await cluster.complete(new.path, user="eve", ufsLength=6, **named)
+        recorded = hash_in((await cluster.status(new.path)).ufsFingerprint)
+        assert recorded == (own["contentHash"].replace(" ", "_") if has_stored else "")
 
 
 async def test_a_new_reader_cannot_get_the_stored_version_by_dropping_the_new_one():

@@ -72,7 +72,10 @@ def plan(context: ReadContext, request: CompleteFileRequest) -> tuple[UfsStep, .
     resolution = context.mounts.resolve(request.path)
     mount_id = resolution.mount.mount_id
     mode = inode.acl.masked_mode if paths.is_temporary(request.path) else None
-    return (ReadFingerprint(request.path, resolution.ufs_path, mount_id, request.content_hash, inode.group, mode),)
+    # By the worker's hash, a late object of an earlier file at this path does not pass for this file's own.
+    record = write_through.published(inode) if context.settings.is_secure else None
+    content_hash = record[1] if record is not None and record[1] else request.content_hash
+    return (ReadFingerprint(request.path, resolution.ufs_path, mount_id, content_hash, inode.group, mode),)
 
 
 def _check_published(context: ReadContext, inode: Inode, path: str, length: int) -> None:

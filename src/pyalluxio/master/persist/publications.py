@@ -428,8 +428,9 @@ class Publications:
         if publication is not None and master.settings.is_secure and completion.file_id is not None:
             if publication.state is State.UNKNOWN:  # its report may have gone to the previous leader
                 await self._for_writer(publication, self._reconciler.look)
-            is_reported = publication.state is State.STORED and publication.entry.length == completion.ufs_length
-            completion = replace(completion, is_reported=is_reported)
+            if publication.state is State.STORED and publication.entry.length == completion.ufs_length:
+                content_hash = publication.entry.content_hash or completion.content_hash
+                completion = replace(completion, is_reported=True, content_hash=content_hash)
 
         def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = NO_RESULTS) -> None:
             complete_file.run(context, request, results)
