@@ -17,7 +17,6 @@ an `except OSError` or `except TimeoutError` around calls that raise errors of t
 from __future__ import annotations
 
 import errno
-import traceback
 from collections.abc import Sequence
 from enum import IntEnum
 from typing import Any, ClassVar
@@ -73,6 +72,8 @@ class AlluxioError(Exception):
 
     def full_traceback(self) -> str:
         """Return the traceback for a bug report: with the client's own frames, and the errors that led to this one."""
+        import traceback  # on Python 3.14 it would slow down the start of every command
+
         visible = tuple((one.filename, one.lineno or 0, one.name) for one in traceback.extract_tb(self.__traceback__))
         own = "".join(traceback.format_exception_only(self)), visible + self.hidden_frames
         parts = [
