@@ -336,7 +336,8 @@ def _feed(file: BinaryIO, update: Callable[[bytes], object]) -> None:
 
 def _spilled(content: Sequence[bytearray | memoryview], folder: str | None) -> BinaryIO:
     """Return a file without a name, which therefore disappears with its process, that begins with `content`."""
-    file = tempfile.TemporaryFile(prefix="alluxio-upload-", dir=folder)  # noqa: SIM115 - closed by `discard`
+    # Python 3.14 would give each one a buffer of 128 KiB, beyond the limit.
+    file = tempfile.TemporaryFile(buffering=4096, prefix="alluxio-upload-", dir=folder)  # noqa: SIM115 - see `discard`
     try:
         _append(file, content)
     except OSError:
