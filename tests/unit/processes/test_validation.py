@@ -178,4 +178,4 @@ def examine_hanging() -> None:
 
     assert SeparateProcess(hang).answer(0.2) is None
     assert SeparateProcess(lambda: "fine").answer(20) == "fine"
-    assert SeparateProcess(lambda: str(1 // 0)).answer(20) == "integer division or modulo by zero"
+    assert SeparateProcess(lambda: str(1 / 0)).answer(20) == "division by zero"
