@@ -49,6 +49,7 @@ class Bucket(ThreadingHTTPServer):
 class _Request(BaseHTTPRequestHandler):
     server: Bucket
     protocol_version = "HTTP/1.1"
+    rbufsize = 8 * KB  # this server's memory is counted, too, and Python 3.14 would take 128 KB
 
     def log_message(self, *arguments: Any) -> None:
         """Log nothing."""
