@@ -15,7 +15,7 @@ from tests.support.waiting import until
 
 from pyalluxio.errors import AccessDenied
 from pyalluxio.journal.entries import FeatureLevelEntry
-from pyalluxio.master.ops import load_metadata
+from pyalluxio.master.ops import load_metadata, lost_files
 from pyalluxio.master.ops.older_version import hash_in
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.features import HIGHEST
@@ -64,7 +64,8 @@ def test_the_narrower_of_two_acls():
 @pytest.mark.parametrize("seed", range(24))
 async def test_a_chain_of_lost_overwrites(seed, monkeypatch):
     """Neither a name nor a size of blocks may leave the stored version without the inode that guards it."""
-    monkeypatch.setattr(load_metadata, "BLOCKS_MAX", 4)
+    for module in (load_metadata, lost_files):
+        monkeypatch.setattr(module, "BLOCKS_MAX", 4)
     rng, disk = random.Random(seed), Disk(**{SECURE: "true"})
     versions = [some_plain_acl(rng) for _ in range(rng.randint(2, 4))]
     async with disk.master() as cluster:

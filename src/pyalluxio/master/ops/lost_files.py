@@ -14,7 +14,7 @@ from collections.abc import Iterable
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FailedPrecondition, InvalidPath, NewestVersionAway, SafeMode
-from pyalluxio.ids import file_id_of_block
+from pyalluxio.ids import BLOCKS_MAX, file_id_of_block
 from pyalluxio.journal.entries import LOST, RenameEntry, TtlAction, UpdateInodeEntry, UpdateInodeFileEntry
 from pyalluxio.master.ops import checks, load_metadata, older_version, stored_permissions, write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
@@ -151,8 +151,8 @@ def revert(context: OpContext, path: str, stored: FoundStatus | None) -> str | N
 def _load(context: OpContext, path: str, lost: Inode, stored: FoundStatus) -> Inode:
     """Give the stored version an inode, whatever its name and length: without one, nothing would guard it."""
     block_size_bytes = lost.block_size_bytes
-    if stored.length_bytes > load_metadata.BLOCKS_MAX * block_size_bytes:
-        block_size_bytes = 1 << (stored.length_bytes // load_metadata.BLOCKS_MAX).bit_length()
+    if stored.length_bytes > BLOCKS_MAX * block_size_bytes:
+        block_size_bytes = 1 << (stored.length_bytes // BLOCKS_MAX).bit_length()
     would_expose = lost.ttl_action is TtlAction.DELETE_ALLUXIO and older_version.is_guarded(context, lost)
     options = LoadOptions(block_size_bytes, ttl_action=TtlAction.FREE if would_expose else lost.ttl_action)
     parent = inode_of(context.tx, lost.parent_id)
