@@ -337,7 +337,8 @@ def _feed(file: BinaryIO, update: Callable[[bytes], object]) -> None:
 def _spilled(content: Sequence[bytearray | memoryview], folder: str | None) -> BinaryIO:
     """Return a file without a name, which therefore disappears with its process, that begins with `content`."""
     # Python 3.14 would give each one a buffer of 128 KiB, beyond the limit.
-    file = tempfile.TemporaryFile(buffering=4096, prefix="alluxio-upload-", dir=folder)  # noqa: SIM115 - see `discard`
+    opened = tempfile.TemporaryFile(buffering=4096, prefix="alluxio-upload-", dir=folder)  # noqa: SIM115 - see `discard`
+    file = cast("BinaryIO", opened)
     try:
         _append(file, content)
     except OSError:
