@@ -166,7 +166,7 @@ class SimDisk:
         self.spent_s = 0.0
         if not is_power_cut:
             self.image = image
-            self.synced_index = self.log.last_index
+            self._sync()  # as the next process does when it opens the log
             return
         cut = self.rng.randint(self.synced_index, self.log.last_index)
         if self.log.last_index - self.synced_index > 1:  # such tails are rare, so half of them are torn
@@ -177,6 +177,7 @@ class SimDisk:
             if left > self.synced_index:
                 self._witness.count("unsynced tail torn")
         self._truncate(Index(left + 1))
+        self._sync()  # what has survived one power cut is on the disk, and survives the next
         self.image = None if self.snapshot is None else self.snapshot.image
 
     def lose_tail(self) -> None:

@@ -122,6 +122,11 @@ def test_a_change_that_is_first_applied_with_older_ones_may_be_read() -> None:
     assert sim.checker.seen[HEALED]
 
 
+def test_an_entry_that_survived_a_power_cut_survives_the_next() -> None:
+    """Its member acknowledges it without writing it again."""
+    Simulation(167500859849).run()
+
+
 def test_the_same_seed_gives_the_same_run() -> None:
     """A failure that cannot be repeated cannot be understood: not even another process may make a difference."""
     code = "from tests.sim.simulation import Simulation as S; s = S(17); s.run(); print(s.event_hash, len(s.events))"
