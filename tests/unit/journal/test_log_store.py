@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import random
 from collections.abc import Callable
 from pathlib import Path
 
@@ -281,6 +282,27 @@ def test_a_full_disk_leaves_a_prefix_and_the_append_can_be_repeated(
     store.sync()
     store.close()
     assert content(small(tmp_path)) == data_entries(0, 40)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_what_a_start_finds_is_durable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
+    """A follower acknowledges entries that it has without writing them again, though a kill came before their sync."""
+    rng, synced_bytes = random.Random(seed), {}
+
+    def note(fd: int) -> None:
+        synced_bytes[os.fstat(fd).st_ino] = os.fstat(fd).st_size
+
+    for name in ("fsync", "fdatasync"):
+        monkeypatch.setattr(os, name, note)
+    for _ in range(30):
+        synced_bytes.pop(tmp_path.stat().st_ino, None)
+        store = small(tmp_path)
+        for path in (*tmp_path.iterdir(), tmp_path):
+            assert synced_bytes.get(path.stat().st_ino) == path.stat().st_size, path
+        store.append(data_entries(store.last_index + 1, store.last_index + rng.randint(1, 8)))
+        if rng.random() < 0.3:
+            store.sync()
+        store.close()  # as after a kill, nothing more is synced
 
 
 def test_a_failed_fsync_is_final(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

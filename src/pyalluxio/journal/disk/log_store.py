@@ -244,6 +244,7 @@ class LogStore:
                 break
         if self._segments and self._segments[-1].is_open:
             self._reopen(self._segments[-1])
+        fsync_folder(self._folder)  # a killed process may have left the name of a segment, or its vote, unsynced
 
     def _load_segment(self, name: SegmentName, *, is_newest: bool) -> None:
         path = self._folder / str(name)
@@ -328,7 +329,7 @@ class LogStore:
         if self.torn_tail is not None or os.fstat(self._fd).st_size != newest.end_offset:
             os.ftruncate(self._fd, newest.end_offset)
             os.pwrite(self._fd, HEADER, 0)
-            os.fsync(self._fd)
+        os.fsync(self._fd)  # a killed process may not have synced its last entries, which this one will acknowledge
 
     # --- appending -------------------------------------------------------------------------------------------------
 
