@@ -223,6 +223,18 @@ def test_with_age_0_every_answer_is_that_of_the_bucket_alone(s3, endpoint):
     assert {200, 404, 412} <= statuses.keys()
 
 
+@pytest.mark.parametrize("prefix", ["", "log/"])
+@pytest.mark.parametrize("markers", [[], ["log/"]])
+def test_a_folder_that_another_program_has_emptied_is_listed_if_it_has_a_marker(s3, endpoint, prefix, markers):
+    fs, cached = endpoint
+    bucket = mounted(s3, fs, {MAX_AGE: "0"})
+    cached.put_object(Bucket=bucket, Key="log/1", Body=b"1")
+    for key in markers:
+        s3.put(bucket, key, b"")
+    s3.client.delete_object(Bucket=bucket, Key="log/1")
+    assert [key for key, *_ in listed(cached, bucket, "list_objects_v2", Prefix=prefix)] == markers
+
+
 def test_no_answer_is_older_than_the_maximum_age(s3, endpoint):
     """Without a bound, a job misses rows for ever. `make full` has the default ages, and the gate shorter ones."""
     fs, cached = endpoint

@@ -10,8 +10,10 @@ gets a marker, or the next sync would take it for deleted.
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from contextlib import aclosing
+from collections.abc import Iterable
+from contextlib import aclosing, suppress
 from functools import partial
 
 from pyalluxio import path as paths
@@ -30,6 +32,7 @@ from pyalluxio.ufs.objects.object_store import ObjectUfs
 log = logging.getLogger(__name__)
 
 KEEP_TIMEOUT_S = 5.0
+MARKERS_TIMEOUT_S = 3.0
 # Azure may keep real directories, which nothing tells from markers.
 _WITH_DIRECTORIES = ("abfs", "wasb")
 
@@ -52,6 +55,45 @@ async def delete_key(master: FileSystemMaster, user: str, request: DeleteRequest
         raise
     except AlluxioError as error:
         log.info("The empty directory %s stays until its metadata is synced: %s", path, error)
+
+
+async def with_markers(master: FileSystemMaster, directories: Iterable[str]) -> set[str]:
+    """Return those that have a marker, of directories which the endpoint made for keys and another program emptied.
+
+    The namespace records them. Those that the bucket does not show by the deadline are left to the next listing.
+    """
+    marked = set()
+    with suppress(AlluxioError, TimeoutError):
+        async with asyncio.timeout(MARKERS_TIMEOUT_S):
+            for path in directories:
+                with suppress(UfsFileDoesNotExist):  # a sync removes it
+                    if await _record_marker(master, path):
+                        marked.add(path)
+    return marked
+
+
+async def _record_marker(master: FileSystemMaster, path: str) -> bool:
+    with master.view() as context:
+        ufs_path, mount = context.mounts.resolve(path)
+        directory = _empty(master, context, path)
+    ufs = master.under_storages.of_mount(mount.mount_id)
+    if directory is None or not isinstance(ufs, ObjectUfs) or ufs.type_name.startswith(_WITH_DIRECTORIES):
+        return False
+    if master.under_storages.health(mount.mount_id).is_away or not await _has_only_marker(ufs, ufs_path):
+        return False
+
+    def record(context: OpContext) -> None:
+        if (now := _empty(master, context, path)) is not None and now.id == directory.id:
+            _set_kind(context, now, key_folders.WRITTEN)
+
+    await master.write(None, record, (path,))
+    return True
+
+
+async def _has_only_marker(ufs: ObjectUfs, ufs_path: str) -> bool:
+    """Raises UfsFileDoesNotExist: the directory has neither a marker nor keys."""
+    async with aclosing(ufs.children(ufs_path)) as parts:  # type: ignore[type-var]
+        return not await anext(parts, None)
 
 
 def keep_after_failed_write(master: FileSystemMaster, path: str) -> None:
@@ -112,8 +154,7 @@ async def _forget_if_ended(master: FileSystemMaster, path: str) -> bool:
                 await ufs.keep_parent(f"{ufs_path}/key")
             return False
         try:
-            async with aclosing(ufs.children(ufs_path)) as parts:  # type: ignore[type-var]
-                has_only_marker = not await anext(parts, None)
+            has_only_marker = await _has_only_marker(ufs, ufs_path)
         except UfsFileDoesNotExist:
             if ufs.lists_emptied_folders:
                 async with fence.confirmed():

@@ -9,12 +9,14 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.master.namespace.calls import empty_prefixes
 from pyalluxio.master.namespace.calls.listings import Listing
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import key_folders, list_keys
 from pyalluxio.master.ops.list_keys import KeyPage, KeysRequest
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.wire.gen import key_listing_pb2
 
 
@@ -41,10 +43,15 @@ async def page(
         with master.view(user) as context:
             found = list_keys.page(context, request, source)
             mount_id = context.mounts.mount_of(request.path).mount_id
+            top = None if found.entries else inode_at(context.tx, request.path)
         if found.unlisted is None or found.next != request.after:
             break
         await found.unlisted.fill()
-    if not request.recursive and any(_is_bare_prefix(inode) for _, inode in found.entries):
+    if top is not None and _is_bare_prefix(top) and not (request.prefix or request.after):
+        await empty_prefixes.with_markers(master, [request.path])  # the endpoint asks for its status next
+    elif request.recursive:
+        await _show_markers(master, request.path, found)
+    elif any(_is_bare_prefix(inode) for _, inode in found.entries):
         # The endpoint hides such a directory as a leftover, but a bucket may have keys there that are not loaded.
         is_bucket = master.under_storages.of_mount(mount_id).is_object_store
         found.entries = [
@@ -52,6 +59,13 @@ async def page(
             for at, inode in found.entries
         ]
     return found
+
+
+async def _show_markers(master: FileSystemMaster, top: str, found: KeyPage) -> None:
+    """Let the empty directories of a page count as objects if another program has written their keys."""
+    bare = {at: paths.join(top, at[:-1]) for at, inode in found.entries if _is_bare_prefix(inode)}
+    if bare and (marked := await empty_prefixes.with_markers(master, bare.values())):
+        found.entries = [(at, replace(one, xattr=None) if bare.get(at) in marked else one) for at, one in found.entries]
 
 
 def _is_bare_prefix(inode: Inode) -> bool:
