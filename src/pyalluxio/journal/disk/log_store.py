@@ -226,6 +226,7 @@ class LogStore:
     # --- loading ---------------------------------------------------------------------------------------------------
 
     def _load(self, on_damage: Callable[[errors.JournalCorrupt], None] | None) -> None:
+        fsync_folder(self._folder)  # a killed process may have left the name of a segment, or its vote, unsynced
         self._read_base(on_damage)
         names = self._without_leftovers(
             sorted(
@@ -244,7 +245,6 @@ class LogStore:
                 break
         if self._segments and self._segments[-1].is_open:
             self._reopen(self._segments[-1])
-        fsync_folder(self._folder)  # a killed process may have left the name of a segment, or its vote, unsynced
 
     def _load_segment(self, name: SegmentName, *, is_newest: bool) -> None:
         path = self._folder / str(name)

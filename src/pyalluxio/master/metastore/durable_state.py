@@ -72,6 +72,7 @@ class DurableState:
             trust = Trust.LOST
         self.remove_replaced()
         self.snapshots.let_go()
+        self.snapshots.sync()
         if trust is Trust.LOST:
             self._replace_by_snapshot()
         self._marker.set_dirty()

@@ -122,6 +122,11 @@ class Snapshots:
         self._folder = folder
         self.numbers = SnapshotNumbers()
 
+    def sync(self) -> None:
+        """Make durable what a killed process has published: the log is purged on the word of the newest snapshot."""
+        if self._folder.is_dir():
+            _fsync(self._folder)
+
     def newest_folder(self) -> Path | None:
         """Return the folder of the newest complete snapshot."""
         try:
