@@ -124,7 +124,9 @@ def test_a_change_that_is_first_applied_with_older_ones_may_be_read() -> None:
 
 def test_an_entry_that_survived_a_power_cut_survives_the_next() -> None:
     """Its member acknowledges it without writing it again."""
-    Simulation(167500859849).run()
+    sim = Simulation(167500859849)
+    sim.run()
+    assert sim.checker.seen["power cut"] >= 2 and sim.checker.seen[HEALED]
 
 
 def test_the_same_seed_gives_the_same_run() -> None:
