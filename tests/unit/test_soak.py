@@ -29,7 +29,7 @@ def test_an_event_explains_only_its_own_errors(failing, error, is_allowed):
 
 def test_steady_growth_is_a_finding_and_a_plateau_is_none():
     uses = [Use(memory_mb=min(80 + n, 300), descriptors=40 + n // 10, threads=12, logged_kb=1) for n in range(720)]
-    assert {tuple(phrase.split()[:2]) for phrase in excesses(uses)} == {("descriptors", "grew")}
+    assert [phrase.split()[:2] for phrase in excesses(uses)] == [["descriptors", "grew"]] * 2  # also in its later half
     assert "memory_mb grew" in next(excesses([Use(max(100, 2 * n - 620), 40, 12, 1) for n in range(720)]))
     assert next(excesses([Use(100, 40, 12, 1900)] * 720)) == "logged_kb stayed at 1900"
     assert list(excesses([Use(80, 40, 900, 0)])) == ["threads reached 900"]

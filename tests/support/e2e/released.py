@@ -80,7 +80,8 @@ def compare_features(fs: FileSystem, folder: Path) -> None:
 def features(fs: FileSystem) -> dict[str, Any]:
     """Return the jobs, the quotas, the watched paths and the extended attributes, in the form of `features.json`."""
     # A sample's waiting file is listed as a job during the moment in which it is persisted.
-    jobs = [(job, fs.jobs.outcome(job.number)) for job in sorted(fs.jobs.all()) if job.name != "Persist"]
+    waiting_id = fs.get_status("/busy/growing").file_id if fs.exists("/busy/growing") else None
+    jobs = [(job, fs.jobs.outcome(job.number)) for job in sorted(fs.jobs.all()) if job.number != waiting_id]
     infos = fs.list_status("/stored", recursive=True)
     return {
         "jobs": [[job.number, job.name, job.state, list(job.paths), outcome.file_count] for job, outcome in jobs],
