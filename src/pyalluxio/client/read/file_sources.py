@@ -449,7 +449,7 @@ class FileSources(Sources):
         if delay_s is None:
             if error.status is Status.NOT_FOUND:  # the file may have been moved or deleted meanwhile
                 await self._explain(error)
-                if is_hopeless and is_in_ufs(self.status):  # or stored
+                if is_hopeless and is_in_ufs(self.status):  # it was persisted meanwhile, so the storage has it
                     self.failed.clear()
                     return
             final = self._with_path(error)

@@ -287,7 +287,7 @@ class Reconciler:
             case Step.RECORD if not paths.is_temporary(entry.path):  # there, any object goes with its file
                 write_through.record_published(context, entry.file_id, entry.length, entry.content_hash)
                 publish.save(context, entry)
-            case Step.RECORD if context.settings.is_secure:  # but its writer may complete only what it has stored
+            case Step.RECORD if context.settings.is_secure:  # a temporary file, too, is completed only with this record
                 write_through.record_published(context, entry.file_id, entry.length, entry.content_hash)
             case Step.ADOPT if found is not None:
                 publish.adopt(context, entry, found, folder, self._block_size_bytes)
