@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
 
+from pyalluxio.master.namespace.freshness.inheritance import Evidence, Inheritance
 from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.freshness.sync_times import END, SyncTimes
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.listing_calls import length
 from tests.support.master.master_harness import Harness
@@ -125,3 +129,29 @@ async def test_who_has_seen_a_new_file_gets_no_older_listing_from_the_next_leade
         pair.bucket.store(f"part=0/{name}")
     await pair.old.status("/part=0/_SUCCESS", interval_ms=0)
     assert len(await (await pair.fail_over()).names("/part=0")) == 4
+
+
+@pytest.mark.parametrize("capacity", [1, 7, 1000])
+@pytest.mark.parametrize("seed", range(3))
+def test_a_repeated_question_is_kept_once(seed, capacity):
+    """One busy file filled every master with 100,000 checks of itself, and each new standby fetched them all."""
+    chance, inheritance, logged = random.Random(seed), Inheritance(SyncTimes(10), capacity), []
+    spans = [("", END), ("", "m"), ("m", END), ("", "", (1,))]
+    kinds = [(), (Descendants.ALL, "", END), *((Descendants.ONE, *span) for span in spans)]
+    for now_s in range(1, 300):
+        path, kind = chance.choice(["/a", "/b"]), chance.choice(kinds)
+        inheritance.log(piece := Evidence(path, now_s, *kind))
+        logged.append(((path, kind), piece))
+        position = chance.randrange(now_s)
+        expected, fetched, has_more = dict(logged[position:][-capacity:]).values(), [], True
+        while has_more:
+            pieces, position, has_more = inheritance.after(position, 5)
+            fetched += pieces
+        assert fetched == sorted(expected, key=lambda each: each.asked_s)
+
+
+def test_a_late_answer_does_not_replace_a_younger_one():
+    inheritance = Inheritance(SyncTimes(10), 10)
+    for asked_s in (5, 3):
+        inheritance.log(Evidence("/a", asked_s))
+    assert inheritance.after(0, 10) == ([Evidence("/a", 5)], 2, False)

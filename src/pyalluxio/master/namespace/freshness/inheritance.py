@@ -14,6 +14,7 @@ Absent paths and pages of objects without inodes are not passed on.
 from __future__ import annotations
 
 from collections import OrderedDict, deque
+from collections.abc import Hashable
 from itertools import islice
 
 from msgspec import Struct
@@ -38,6 +39,13 @@ class Evidence(Struct, frozen=True, gc=False):
     upto: str = ""
     version: tuple[int, ...] = ()
 
+    @property
+    def subject(self) -> Hashable:
+        """What was asked."""
+        if not self.descendants:
+            return self.path
+        return self.path, self.descendants, self.after, self.upto, bool(self.version)
+
 
 def stale_entry(path: str) -> Entry:
     """Return the entry by which standbys learn that a tree was declared stale. It changes no state."""
@@ -58,7 +66,8 @@ class Inheritance:
     def __init__(self, own: SyncTimes, capacity: int) -> None:
         self._own = own
         self._capacity = capacity
-        self._log: deque[Evidence] = deque(maxlen=capacity)
+        self._log: deque[Evidence | None] = deque()  # None where a later piece has the same subject
+        self._positions: dict[Hashable, int] = {}  # in the log, by subject
         self._logged_count = 0
         self._times = SyncTimes(capacity)
         self._folders: OrderedDict[str, Evidence] = OrderedDict()
@@ -68,20 +77,32 @@ class Inheritance:
         """Forget everything: there were entries that `applied` has not seen."""
         self._cleared_s, self._newest_s = now_s, NEVER_S
         self._log.clear()
+        self._positions.clear()
         self._times.clear()
         self._folders.clear()
 
     # --- a leader --------------------------------------------------------------------------------------------------
 
     def log(self, evidence: Evidence) -> None:
+        """Keep a piece in place of the older one about its subject: most checks are of a few busy paths."""
+        subject = evidence.subject
+        if (position := self._positions.get(subject)) is not None:
+            earlier = self._log[position - self._logged_count]
+            if earlier and earlier.asked_s > evidence.asked_s and earlier.version == evidence.version:
+                evidence = earlier  # the answers have overtaken each other
+            self._log[position - self._logged_count] = None
+        self._positions[subject] = self._logged_count
         self._log.append(evidence)
         self._logged_count += 1
+        if len(self._log) > self._capacity and (oldest := self._log.popleft()):
+            del self._positions[oldest.subject]
 
     def after(self, position: int, count_max: int) -> tuple[list[Evidence], int, bool]:
         """Return valid evidence from a position of the log on, the next position, and whether more follows."""
         rest = min(len(self._log), max(0, self._logged_count - position))
         part = list(islice(reversed(self._log), max(0, rest - count_max), rest))[::-1]
-        valid = [each for each in part if each.asked_s > self._invalid_s(each.path, each.descendants, each.asked_s)]
+        kept = filter(None, part)
+        valid = [each for each in kept if each.asked_s > self._invalid_s(each.path, each.descendants, each.asked_s)]
         return valid, self._logged_count - rest + len(part), rest > len(part)
 
     def _invalid_s(self, path: str, descendants: Descendants, asked_s: float) -> float:
