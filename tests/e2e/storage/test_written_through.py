@@ -20,6 +20,7 @@ from tests.support.e2e import cluster, mounted, proxy
 from tests.support.e2e.proxy import refused
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import S3Server, s3_server
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.e2e
 
@@ -258,3 +259,29 @@ def test_no_acknowledged_commit_is_lost(setting: Setting) -> None:
         results = list(pool.map(commit, "abc", [setting.s3, setting.s3, S3Server(setting.odd.endpoint).client]))
     for won in results:
         assert {key: setting.read(key) for key in won} == won
+
+
+def test_uploads_leave_no_parts_in_the_bucket_if_workers_join(s3: S3Server, tmp_path: Path) -> None:
+    """Later parts then go to another worker than the one that has begun to store the object."""
+    bucket, first = s3.new_bucket(), os.urandom(5 << 20)
+    always_asks = {"alluxio.user.worker.list.refresh.interval": "1ms"}
+    with (
+        cluster.running(tmp_path) as servers,
+        servers.file_system() as fs,
+        proxy.running(tmp_path / "proxy", servers.client, properties=always_asks) as endpoint,
+    ):
+        fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=s3.options)
+        client, uploads = endpoint.s3(), [{"Bucket": bucket, "Key": str(number)} for number in range(8)]
+        for upload in uploads:
+            upload["UploadId"] = client.create_multipart_upload(**upload)["UploadId"]
+            part = {"PartNumber": 1, "ETag": client.upload_part(**upload, PartNumber=1, Body=first)["ETag"]}
+        wait_until(lambda: len(s3.unfinished_uploads(bucket)) == len(uploads), 30, "the head starts")
+        for _ in range(2):
+            servers.add_worker()
+        for upload in uploads[:4]:
+            last = {"PartNumber": 2, "ETag": client.upload_part(**upload, PartNumber=2, Body=b"end")["ETag"]}
+            client.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part, last]})
+            assert s3.client.get_object(Bucket=bucket, Key=upload["Key"])["Body"].read() == first + b"end"
+        for upload in uploads[4:]:
+            client.abort_multipart_upload(**upload)
+        wait_until(lambda: not s3.unfinished_uploads(bucket), 30, "the end of the head starts")

@@ -135,7 +135,7 @@ async def _make(
         return
     except _NotLinked as reason:
         log.info("The %d parts of %s are copied: %s", len(parts), request.address.new_path, reason)
-    await store.drop_head_start(upload)
+    await store.drop_head_start(upload, parts)
     content = _JoinedParts(store, parts)
 
     async def fill(writer: AsyncFileWriter) -> None:

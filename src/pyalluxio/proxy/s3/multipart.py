@@ -122,8 +122,9 @@ async def _write_part(
 
 async def abort(request: Request) -> None:
     async with named_upload(request) as (store, upload):
+        parts = await store.parts(upload)
         await store.remove(upload)
-        await store.drop_head_start(upload)
+        await store.drop_head_start(upload, parts.values())
     await request.exchange.answer(204)
 
 

@@ -10,18 +10,19 @@ If objects are written through, the worker of the parts begins to store the obje
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import json
 import logging
 import re
 import secrets
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from pyalluxio import path as paths
-from pyalluxio.client.file_info import FileInfo, WorkerInfo
+from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
 from pyalluxio.client.write import block_links
@@ -184,12 +185,23 @@ class Uploads:
         except AlluxioError as error:
             log.info("Part %d of %s is not stored ahead: %s", number, upload.address.new_path, error)
 
-    async def drop_head_start(self, upload: Upload) -> None:
-        """Free what a worker has stored ahead; otherwise it does so after some idle minutes."""
+    async def drop_head_start(self, upload: Upload, parts: Iterable[FileInfo]) -> None:
+        """Free what workers have stored ahead; otherwise they do so after some idle minutes.
+
+        If a worker has joined meanwhile, the earlier parts are not where the next one would go.
+        """
+        if (start := upload.head_start) is None:
+            return
+        addresses = {location.address for part in parts for block in part.blocks for location in block.locations}
         with suppress(AlluxioError):
-            if upload.head_start is not None and (workers := await self.fs.context.workers()):
-                address = SameWorker(upload.id).pick(workers, Locality(frozenset())).address
-                await block_links.drop_head_start(self.fs.context, upload.head_start, address)
+            if workers := await self.fs.context.workers():  # it may have evicted the parts
+                addresses.add(SameWorker(upload.id).pick(workers, Locality(frozenset())).address)
+
+        async def drop_at(address: WorkerAddress) -> None:
+            with suppress(AlluxioError):
+                await block_links.drop_head_start(self.fs.context, start, address)
+
+        await asyncio.gather(*map(drop_at, addresses))
 
     async def stop_caching(self, upload: Upload) -> None:
         """Let further parts go to the under storage, whichever proxy gets them."""
