@@ -28,8 +28,9 @@ from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write import block_links
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
 from pyalluxio.errors import NotFound, PermissionDenied, Unauthenticated
+from pyalluxio.processes.proxy_address import PERSONAL
 from pyalluxio.wire import holds
-from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.auth.tls import SECURE, Tls
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, SMALL_BLOCKS, WORKER
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_link_pb2 as links
@@ -40,8 +41,9 @@ from pyalluxio.wire.gen.common_pb2 import NONE, READ_WRITE
 from pyalluxio.wire.gen.hold_pb2 import HoldFilesRequest
 from pyalluxio.wire.links.descriptor_socket import DescriptorClient
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.server import own_user
 from tests.peer import official
-from tests.support.e2e import secure
+from tests.support.e2e import proxy, secure
 from tests.support.e2e.cluster import HOST, PROCESSES
 from tests.support.e2e.secure import SecureCluster
 from tests.support.e2e.worker_processes import FIRST_SERVING, MAIN, metric, port_of, steer, until_serving
@@ -658,3 +660,27 @@ def test_an_official_client_on_the_workers_host_uses_the_network(
             tmp_path / "client", insisting, official.SHELL, "copyFromLocal", str(tmp_path / "file"), "/alice/no"
         )
     assert "through the network" in official.run(tmp_path / "client", insisting, official.SHELL, "cat", "/alice/java")
+
+
+def test_an_endpoint_that_is_no_superuser_aborts_what_was_stored_ahead(site: SecureCluster, tmp_path: Path) -> None:
+    """The worker checks the right to the upload's folder, so that has to exist until then."""
+    own = {
+        "alluxio.proxy.s3.uploads.folder": "/proxy/uploads",
+        PERSONAL: "true",
+        own_user.PROPERTY: "true",
+        SECURE: "true",
+    }
+    with (
+        s3_server() as service,
+        site.file_system("root") as fs,
+        proxy.running(tmp_path, site.certified("proxy"), with_keys=False, properties=own) as endpoint,
+    ):
+        bucket, s3 = service.new_bucket(), endpoint.s3()
+        fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=service.options, shared=True)
+        upload = {"Bucket": bucket, "Key": "aborted"}
+        upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+        s3.upload_part(**upload, PartNumber=1, Body=LARGE * 2)
+        wait_until(lambda: service.unfinished_uploads(bucket), 30, "the head start")
+        s3.abort_multipart_upload(**upload)
+        wait_until(lambda: not service.unfinished_uploads(bucket), 30, "the end of the head start")
+        fs.unmount(f"/{bucket}")

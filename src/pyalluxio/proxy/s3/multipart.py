@@ -122,9 +122,9 @@ async def _write_part(
 
 async def abort(request: Request) -> None:
     async with named_upload(request) as (store, upload):
-        parts = await store.parts(upload)
+        # In this order: in secure mode, workers check the right to the upload's folder.
+        await store.drop_head_start(upload, (await store.parts(upload)).values())
         await store.remove(upload)
-        await store.drop_head_start(upload, parts.values())
     await request.exchange.answer(204)
 
 
