@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+import grpc
 import pytest
 
 from pyalluxio.wire.auth.callers import common_name_of
@@ -105,7 +106,8 @@ async def test_closed_connections_free_their_buffers_without_the_collector(serve
     channel = await linked(alice(server := await serve()))
     assert accepted
     await channel.close()
-    await server.stop(0)  # a closed channel of grpcio 1.66 keeps its socket until the collector runs
+    if grpc.__version__.startswith("1.66."):  # its closed channel keeps the socket until the collector runs
+        await server.stop(0)
     await until(lambda: not accepted, 30)
 
 

@@ -287,7 +287,7 @@ async def test_a_block_file_that_was_cut_does_not_hide_the_other_copy(tmp_path: 
 @pytest.mark.parametrize("way", ["stream", "positioned"])
 async def test_a_lost_block_is_reported_after_a_short_time(way: str) -> None:
     """A job that reads a file whose only worker died would hang for five minutes a block."""
-    async with small_cluster(no_copy_wait_ms=2000, block_read_ms=60_000) as cluster:
+    async with small_cluster(no_copy_wait_ms=200, block_read_ms=60_000) as cluster:
         await write(cluster, "/f", DATA)
         async with await cluster.fs.open_file("/f") as file:
             cluster.workers[0].blocks.clear()
