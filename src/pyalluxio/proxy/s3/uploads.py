@@ -194,7 +194,7 @@ class Uploads:
             return
         addresses = {location.address for part in parts for block in part.blocks for location in block.locations}
         with suppress(AlluxioError):
-            if workers := await self.fs.context.workers():  # it may have evicted the parts
+            if workers := await self.fs.context.workers():  # the upload's worker may have evicted its parts
                 addresses.add(SameWorker(upload.id).pick(workers, Locality(frozenset())).address)
 
         async def drop_at(address: WorkerAddress) -> None:
