@@ -33,5 +33,5 @@ def source_of(commit: str, folder: Path, *further: str) -> Path:
 
 
 # The commits of the releases, with their highest feature levels.
-LEVELS = {"3ea65ff": 0, "f4286669": 2, "100f9ef8": 3, "6d7f78d7": 5}
+LEVELS = {"3ea65ff": 0, "f4286669": 2, "100f9ef8": 3, "6d7f78d7": 5, "612c462d": 6}
 FIRST, *_, LAST = LEVELS
