@@ -36,6 +36,7 @@ from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.master_client import Advice, MasterClient
 from pyalluxio.client.masters.patience import DURATION, Patience
 from pyalluxio.client.path_calls import PathCalls, StrPath
+from pyalluxio.client.read.fallback_scope import falls_back_only_in
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
     AlluxioError,
@@ -58,8 +59,15 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+_ONLY_READING = frozenset(
+    {"exists", "get_status", "get_object_status", "check_access", "require_readable", "mount_table", "workers"}
+    | {"iterate_status", "list_status", "list_status_partial", "glob", "walk", "find"}
+    | {"open_file", "read_bytes", "read_many", "get", "prefetch", "prefetching"}
+)
+
 
 @end_at_caller
+@falls_back_only_in(_ONLY_READING)
 class AsyncFileSystem(PathCalls):
     """A cluster as a file system; belongs to one event loop, safe for many of its tasks."""
 

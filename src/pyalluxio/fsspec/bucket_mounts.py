@@ -56,6 +56,7 @@ class BucketMounts:
 
     def __init__(self, table: Iterable[MountPoint], endpoint: str, default: str) -> None:
         points = list(table)
+        self.are_saved = not any(point.mount_id for point in points)  # the fallback knows no ids
         self._by_bucket: dict[str, list[Mounted]] = {}
         for point in points:
             scheme, _, prefix = point.ufs_uri.rstrip("/").partition("://")

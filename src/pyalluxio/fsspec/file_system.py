@@ -37,6 +37,7 @@ from pyalluxio.client.copy.file_copy import ClusterFile, copy_to_cluster, copy_t
 from pyalluxio.client.copy.moving import Mover, is_other_mount
 from pyalluxio.client.file_system import authority_of
 from pyalluxio.client.read.announcements import Announcement, PrefetchingSampler, move_window, off_the_loop
+from pyalluxio.client.read.fallback_scope import falls_back_only_in
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.read.prefetching import reading_many
 from pyalluxio.client.trees import fixed_prefix
@@ -78,6 +79,15 @@ CHUNK_BYTES = 4 << 20
 _LISTINGS = frozenset({"use_listings_cache", "listings_expiry_time", "max_paths"})
 _MISSING = (NotFound, NotDirectory)
 _NOT_LISTABLE = (*_MISSING, PermissionDenied)
+_ONLY_READING = frozenset(
+    {"info", "stat", "exists", "lexists", "isdir", "isfile", "size", "sizes", "created", "modified", "ukey", "checksum"}
+    | {"ls", "listdir", "walk", "find", "glob", "expand_path", "du", "disk_usage", "tree", "get_mapper"}
+    | {"cat", "cat_file", "cat_ranges", "read_bytes", "read_text", "read_block", "head", "tail"}
+    | {"get", "get_file", "download", "open_reader", "close_reader", "prefetch", "prefetching"}
+    | {"client", "run", "with_client", "begin_here", "post", "unstrip_protocol"}  # these serve other calls
+)
+# `_mv_file` is the only call of fsspec without a blocking form.
+falls_back_to_read = falls_back_only_in(_ONLY_READING, opening={"open", "open_async"}, changing={"mv_file"})
 
 
 class NotEmpty(DirectoryNotEmpty, OSError):
@@ -86,6 +96,7 @@ class NotEmpty(DirectoryNotEmpty, OSError):
     errno = errno.ENOTEMPTY
 
 
+@falls_back_to_read
 class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
     """A cluster for every program that knows fsspec; see `fsspec.spec.AbstractFileSystem` for the calls."""
 

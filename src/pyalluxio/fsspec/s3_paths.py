@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import importlib
 import logging
 import os
@@ -26,11 +27,12 @@ from fsspec.asyn import AsyncFileSystem, get_loop, sync, sync_wrapper
 from fsspec.spec import make_instance
 
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.read.fallback_scope import needs_master
 from pyalluxio.errors import FileDoesNotExist, InvalidArgument, IsDirectory, NotDirectory, NotFound
 from pyalluxio.fsspec import s3_options
 from pyalluxio.fsspec.bucket_mounts import ENDPOINT, BucketMounts, Mounted
 from pyalluxio.fsspec.details import Details
-from pyalluxio.fsspec.file_system import CHUNK_BYTES, AlluxioFileSystem, batched
+from pyalluxio.fsspec.file_system import CHUNK_BYTES, AlluxioFileSystem, batched, falls_back_to_read
 from pyalluxio.fsspec.pandas_parquet import Redirection
 from pyalluxio.ufs import attributes, fingerprint
 
@@ -111,6 +113,7 @@ class _Cluster(AlluxioFileSystem):
         return details | {"ETag": f'"{etag}"', "LastModified": modified, "StorageClass": "STANDARD"}
 
 
+@falls_back_to_read
 class CachedS3FileSystem(AsyncFileSystem):  # type: ignore[misc]
     """What `fsspec.filesystem("s3")` returns after `cache_s3`; it takes the options of s3fs."""
 
@@ -145,30 +148,41 @@ class CachedS3FileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     # --- finding the file system of a path --------------------------------------------------------------------------
 
-    async def _table(self) -> BucketMounts:
-        if self._mounts is None or time.monotonic() > self._mounts_until_s:
-            self._mounts_until_s = time.monotonic() + MOUNTS_VALID_S  # concurrent calls use the old one
-            of_variables = os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL", "")
-            endpoint = s3_options.endpoint_of(self._options) or of_variables
-            try:
-                client = await self._cluster.client()
-                table = await client.mount_table(check_ufs=False)
-                if endpoint and self._of_site is None:
-                    advice = await client.context.lookups.advice(cluster=True, paths=False)
-                    self._of_site = next((value for name, value, _ in advice.cluster if name == ENDPOINT), "")
-            except BaseException:
-                self._mounts_until_s = 0.0
-                raise
-            self._mounts = BucketMounts(table.values(), endpoint, self._of_site or of_variables)
+    async def _fetch_mounts(self) -> BucketMounts:
+        self._mounts_until_s = time.monotonic() + MOUNTS_VALID_S  # concurrent calls use the old ones
+        of_variables = os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL", "")
+        endpoint = s3_options.endpoint_of(self._options) or of_variables
+        try:
+            client = await self._cluster.client()
+            table = await client.mount_table(check_ufs=False)
+            if endpoint and self._of_site is None:
+                advice = await client.context.lookups.advice(cluster=True, paths=False)
+                self._of_site = next((value for name, value, _ in advice.cluster if name == ENDPOINT), "")
+        except BaseException:
+            self._mounts_until_s = 0.0
+            raise
+        self._mounts = BucketMounts(table.values(), endpoint, self._of_site or of_variables)
         return self._mounts
 
     async def _mounted(self, path: str) -> Mounted | None:
-        """Return the place of a path in the cluster; None if it has none."""
-        return None if self._why_direct else (await self._table()).find(self._strip_protocol(path))
+        """Return the place of a path in the cluster; None if it has none.
+
+        In an outage, the saved mounts suffice to send a change straight to its bucket. One that goes to the cluster
+        waits for a master's, since the mount point may have another bucket by now.
+        """
+        if self._why_direct:
+            return None
+        key, mounts = self._strip_protocol(path), self._mounts
+        if mounts is None or time.monotonic() > self._mounts_until_s:
+            mounts = await asyncio.create_task(self._fetch_mounts(), context=contextvars.Context())
+        if mounts.are_saved and needs_master() and mounts.find(key) is not None:
+            mounts = await self._fetch_mounts()
+        return mounts.find(key)
 
     def _mounted_now(self, path: str) -> Mounted | None:
-        if self._mounts is not None and time.monotonic() <= self._mounts_until_s:
-            return self._mounts.find(self._strip_protocol(path))
+        mounts = self._mounts
+        if mounts is not None and not mounts.are_saved and time.monotonic() <= self._mounts_until_s:
+            return mounts.find(self._strip_protocol(path))
         found: Mounted | None = sync(self.loop, self._mounted, path)
         return found
 

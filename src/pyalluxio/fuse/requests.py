@@ -13,7 +13,7 @@ from functools import partial
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.read.fallback import masters_only
+from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.fuse.inodes.attributes import SYMLINK, Attributes, inode_number, kind_of
 from pyalluxio.fuse.inodes.kernel_cache import KernelCache
 from pyalluxio.fuse.inodes.links import is_unclear
@@ -46,10 +46,12 @@ CAPACITY_VALID_S = 5.0
 _BLOCK_BYTES = 4096
 _FILES_FREE = 1 << 32
 _UNKNOWN_KIND = 0  # DT_UNKNOWN: programs that need the type ask for the status
-_CHANGING = frozenset(
-    {Op.SETATTR, Op.SETXATTR, Op.REMOVEXATTR, Op.FLUSH, Op.FSYNC, Op.RELEASE}
-    | {Op.CREATE, Op.MKNOD, Op.MKDIR, Op.SYMLINK, Op.LINK, Op.RENAME, Op.RENAME2, Op.UNLINK}
+# These may get answers from the storage in an outage. For OPEN, its flags decide.
+_ONLY_READING = frozenset(
+    {Op.LOOKUP, Op.GETATTR, Op.ACCESS, Op.READLINK, Op.GETXATTR, Op.LISTXATTR, Op.STATFS}
+    | {Op.OPEN, Op.READ, Op.OPENDIR, Op.READDIRPLUS, Op.RELEASEDIR}
 )
+_WITH_SECOND_NODE = frozenset({Op.LINK, Op.RENAME, Op.RENAME2})  # its id comes first in the body
 _GIVING_ACCESS = frozenset({Op.OPEN, Op.CREATE, Op.SETATTR})
 # A descriptor may be handed to a process of any user.
 _OF_OPEN_FILES = frozenset(
@@ -108,8 +110,8 @@ class Requests:
             return _refuse_user
         if request.op in _GIVING_ACCESS and self._tree.options.separates_users:
             handler = partial(for_caller, handler)
-        if request.op in _CHANGING:
-            handler = partial(_as_change, handler)
+        if not _only_reads(request):
+            handler = partial(self._as_change, handler)
         handler = self.continuation.handler(request, handler)
         if self._interrupted.pending:
             handler = self._interrupted.handler(request, handler)
@@ -118,6 +120,15 @@ class Requests:
         if self._local_users is not None:
             return partial(self._as_its_user, self._local_users, handler)
         return handler
+
+    async def _as_change(self, handler: Handler, request: Request) -> bytes:
+        """Serve a request with a master's answers alone, also about the nodes that the kernel has looked up for it."""
+        with masters_only():
+            if self._tree.has_fallback and request.op not in _OF_OPEN_FILES:
+                second = NUMBER.unpack_from(request.body) if request.op in _WITH_SECOND_NODE else ()
+                for node_id in (request.node_id, *second):
+                    await self._tree.confirm(self._nodes[node_id], request.uid)
+            return await handler(request)
 
     async def _as_its_user(self, local_users: LocalUsers, handler: Handler, request: Request) -> bytes:
         if request.op in _OF_OPEN_FILES:
@@ -350,7 +361,7 @@ class Requests:
         return self._opened(await self._open_handle(node, flags, request.pid), node, is_written=is_writing(flags))
 
     async def _open_handle(self, node: Node, flags: int, pid: int) -> int:
-        with masters_only(when=is_writing(flags) or node.is_written):
+        with masters_only(when=node.is_written):
             handle_id = await self._files.open(node, flags, pid)
         if node.shown_bytes is not None or node.was_resized:
             try:
@@ -486,9 +497,10 @@ class Requests:
         return node
 
 
-async def _as_change(handler: Handler, request: Request) -> bytes:
-    with masters_only():
-        return await handler(request)
+def _only_reads(request: Request) -> bool:
+    if request.op == Op.OPEN and len(request.body) >= WORD.size:
+        return not is_writing(*WORD.unpack_from(request.body))
+    return request.op in _ONLY_READING
 
 
 async def _refuse_user(request: Request) -> bytes:

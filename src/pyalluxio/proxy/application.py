@@ -13,7 +13,7 @@ from typing import TypeVar
 from msgspec import Struct
 
 from pyalluxio import path as paths
-from pyalluxio.client.read.fallback import only_reads
+from pyalluxio.client.read.fallback_scope import only_reads
 from pyalluxio.errors import AlluxioError, PermissionDenied, Unauthenticated, Unavailable
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.proxy import credentials, signatures

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import NamedTuple
 
@@ -18,6 +19,7 @@ from pyalluxio.client import FileSystem
 from pyalluxio.client.file_info import MountPoint
 from pyalluxio.client.read.direct_storage import Mount
 from pyalluxio.errors import NotFound, OutOfRange, Unavailable
+from pyalluxio.fsspec.s3_paths import Cache, CachedS3FileSystem
 from pyalluxio.fuse.inodes import links
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import mounted
@@ -73,6 +75,57 @@ def place(cluster: Cluster, s3: S3Server, tmp_path: Path, monkeypatch: pytest.Mo
             os.kill(process.pid, signal.SIGCONT)
         else:
             process.start()
+
+
+def test_changes_wait_for_a_master_with_all_their_lookups(place: Place, tmp_path: Path) -> None:
+    """They acted on the bucket's word once the master was back: `touch` emptied a file, and `rm` deleted another."""
+    top, bucket, properties = place.path, place.bucket, place.properties
+    spec = fsspec.filesystem("alluxio", properties=properties, skip_instance_cache=True)
+    keys = CachedS3FileSystem(alluxio=Cache(properties=properties), skip_instance_cache=True)
+    (local := tmp_path / "local").write_bytes(b"local")
+
+    def append_by_key() -> None:
+        with keys.open(f"{bucket}/log", "ab") as file:
+            file.write(b"+")
+
+    with FileSystem(properties=properties) as fs, ThreadPoolExecutor(16) as pool:
+        for name in ("a1", "source", "log", "tree/old"):
+            fs.write_bytes(f"{top}/{name}", b"stored", write_type="CACHE_THROUGH", recursive=True)
+        late = {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": 3_600_000, "overwrite": True, "recursive": True}
+        for name in ("kept", "a[1]", "source", "log", "tree/new", "x.tmp", "key", "renamed", "moved", "into/f"):
+            fs.write_bytes(f"{top}/{name}", b"newest", **late)
+        assert spec.exists(f"{top}/kept") and keys.exists(f"{bucket}/kept")
+        os.kill(place.cluster.master.pid, signal.SIGSTOP)
+        try:
+            reads = [pool.submit(fs.list_status, top), pool.submit(spec.ls, top), pool.submit(keys.ls, bucket)]
+            assert all(read.result(60) for read in reads)
+            touches = [
+                pool.submit(one.touch, f"{at}/kept", truncate=False) for one, at in ((spec, top), (keys, bucket))
+            ]
+            changes = [
+                pool.submit(spec.rm, f"{top}/a[1]"),
+                pool.submit(spec.delete, f"{top}/*.tmp"),
+                pool.submit(spec.cp_file, f"{top}/source", f"{top}/copy"),
+                pool.submit(spec.mv, f"{top}/moved", f"{top}/into"),
+                pool.submit(spec.put, str(local), f"{top}/into"),
+                pool.submit(keys.rm, f"{bucket}/key"),
+                pool.submit(append_by_key),
+                pool.submit(fs.copy, f"{top}/tree", f"{top}/second", recursive=True),
+                pool.submit(fs.replace, f"{top}/renamed", f"{top}/replaced"),
+            ]
+            assert not wait(touches + changes, timeout=1.5).done
+            for one, at in ((fs, top), (spec, top), (keys, bucket)):  # beside the waiting changes
+                with pool.submit(one.open, f"{at}/folder/small").result(60) as file:
+                    assert file.read() == b"small"
+        finally:
+            os.kill(place.cluster.master.pid, signal.SIGCONT)
+        for change in changes:
+            change.result(60)
+        assert all(isinstance(touch.exception(60), NotImplementedError) for touch in touches)
+        expected = dict.fromkeys(("kept", "copy", "into/moved", "second/new", "replaced"), b"newest")
+        expected |= {"a1": b"stored", "log": b"newest+", "into/local": b"local"}
+        assert {name: fs.read_bytes(f"{top}/{name}") for name in expected} == expected
+        assert not [name for name in ("a[1]", "x.tmp", "key") if fs.exists(f"{top}/{name}")]
 
 
 def test_readers_continue_without_a_cluster_and_return_to_it(place: Place, s3: S3Server, tmp_path: Path) -> None:

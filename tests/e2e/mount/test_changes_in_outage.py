@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import random
 import signal
+import subprocess
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
 from io import FileIO
@@ -64,6 +65,43 @@ def test_a_status_from_the_bucket_is_not_taken_for_another_file(tmp_path: Path, 
             assert fs.get_status(f"/data/chmod{early}/f").mode == 0o600
             assert fs.get_status(f"/data/chown{early}/f").owner == "54321"
             assert fs.list_status(f"/data/unlink{early}") == []
+
+
+def test_a_change_does_not_rest_on_the_lookup_before_it(tmp_path: Path, s3: S3Server) -> None:
+    """A link got the bucket's older bytes or its made-up mode, and that mode let other users write and delete."""
+    with ExitStack() as stack:
+        cluster = stack.enter_context(clusters.running(tmp_path))
+        fs = stack.enter_context(cluster.file_system(user_file_writetype_default="CACHE_THROUGH"))
+        fs.mount("/data", f"s3://{s3.new_bucket()}/", properties=s3.options, shared=True)
+        commands = {"link": "ln f g", "newer": "ln f g", "cut": "truncate -s 4 f"}
+        of_guest = {"write": "echo x > f", "unlink": "unlink f", "create": "mkdir g"} if os.geteuid() == 0 else {}
+        for name in commands | of_guest:
+            fs.create_directory(f"/data/{name}", mode=0o755)
+            fs.write_bytes(f"/data/{name}/f", b"old", mode=0o640)
+        for name in ("newer", "cut"):
+            late = {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": 3_600_000}
+            fs.write_bytes(f"/data/{name}/f", b"newest", overwrite=True, **late)
+        host = stack.enter_context(mounted.host(tmp_path / "host", {**cluster.client, **FALLBACK, **s3.options}))
+        options = "attr_timeout=0,entry_timeout=0,alluxio.user.ufs.fallback.enabled=true"
+        here = host.mount(options + ",allow_other" * bool(of_guest), "/data").here
+        pool = stack.enter_context(ThreadPoolExecutor(8))
+
+        def succeeds(name: str, command: str) -> bool:
+            user = 54321 if name in of_guest else None
+            return not subprocess.run(
+                ["sh", "-c", command], cwd=here / name, user=user, group=user, timeout=60, check=False
+            ).returncode
+
+        os.kill(cluster.master.pid, signal.SIGSTOP)
+        try:
+            assert pool.submit((here / "newer/f").read_bytes).result(60) == b"old"
+            calls = {name: pool.submit(succeeds, name, command) for name, command in (commands | of_guest).items()}
+            wait(calls.values(), timeout=2)
+        finally:
+            os.kill(cluster.master.pid, signal.SIGCONT)
+        assert [name for name, call in calls.items() if call.result()] == list(commands)
+        assert fs.get_status("/data/link/g").mode == 0o640
+        assert (fs.read_bytes("/data/newer/g"), fs.read_bytes("/data/cut/f")) == (b"newest", b"newe")
 
 
 class Program:

@@ -1,7 +1,7 @@
 """Statuses and listings from the masters, and from the under storage while none answers.
 
 `fallback_rules.py` says who may read which storage. In all other cases, and while the storage cannot answer either, a
-call waits for the masters. Changes never come here.
+call waits for the masters. So does every lookup that is part of a change (`fallback_scope.py`).
 """
 
 from __future__ import annotations
@@ -10,8 +10,7 @@ import asyncio
 import contextlib
 import logging
 from bisect import bisect_right
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextvars import ContextVar
+from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -26,6 +25,7 @@ from pyalluxio.client.masters.presence import MastersAway, Presence, is_answer
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read import direct_storage, fallback_keys, fallback_rules
 from pyalluxio.client.read.direct_storage import DirectStorage, Mount, Saved
+from pyalluxio.client.read.fallback_scope import needs_master, only_reads
 from pyalluxio.client.read.fallback_sources import FallbackSources
 from pyalluxio.client.read.file_sources import FileSources
 from pyalluxio.conf.masked import shown
@@ -49,22 +49,6 @@ REPORT_EVERY_S = 60.0
 PAGED_FOR_S = 60.0
 PAGED_MAX = 16
 _WRITE = 2
-
-
-# Whether the request that a gateway is serving only reads. A deletion, for example, must not take the storage's word
-# that its file is missing.
-only_reads: ContextVar[bool] = ContextVar("only_reads", default=False)
-_needs_master: ContextVar[bool] = ContextVar("needs_master", default=False)
-
-
-@contextlib.contextmanager
-def masters_only(*, when: bool = True) -> Iterator[None]:
-    """Wait for a master's statuses, since a change depends on them. The storage has no ids, and may lack files."""
-    before = _needs_master.set(when or _needs_master.get())
-    try:
-        yield
-    finally:
-        _needs_master.reset(before)
 
 
 class Gateway:
@@ -184,6 +168,9 @@ class Fallback:
         if self._gateway is not None:
             self._gateway.terms, self._gateway.renewed_at_s = terms, asyncio.get_running_loop().time()
 
+    def _may_answer(self, path: str, *, recursive: bool = False) -> bool:
+        return not needs_master() and self._may_read(path, recursive=recursive)
+
     def _may_read(self, path: str, *, recursive: bool = False) -> bool:
         if self._gateway is not None and not (only_reads.get() and self._gateway.lends_to(self._user)):
             return False
@@ -197,7 +184,7 @@ class Fallback:
     def _at(
         self, path: str, of_master: Callable[[], Awaitable[T]], of_storage: Callable[[], Awaitable[T]]
     ) -> Awaitable[T]:
-        return self._either(of_master, of_storage) if self._may_read(path) else of_master()
+        return self._either(of_master, of_storage) if self._may_answer(path) else of_master()
 
     async def _either(self, of_master: Callable[[], Awaitable[T]], of_storage: Callable[[], Awaitable[T]]) -> T:
         try:
@@ -218,8 +205,6 @@ class Fallback:
     # --- one path ---------------------------------------------------------------------------------------------------
 
     async def get_status(self, path: str, options: Any) -> FileInfo:
-        if _needs_master.get():
-            return await self._master.get_status(path, options)
         of_storage = partial(self._storage.status, path)
         if options.withObjectAttributes:
             of_storage = partial(self._storage.object_status, path, with_tags=options.withObjectTags)
@@ -260,7 +245,9 @@ class Fallback:
                 raise Unavailable("This client knows no worker yet.")
             return self._context.workers_known
 
-        return await self._at(paths.ROOT, partial(self._master.workers, with_usage=with_usage), last_known)
+        # Also within a change: this list is a master's, and the client keeps it between calls anyway.
+        of_master = partial(self._master.workers, with_usage=with_usage)
+        return await (self._either(of_master, last_known) if self._may_read(paths.ROOT) else of_master())
 
     async def mount_table(self, check_ufs: bool = True) -> dict[str, MountPoint]:
         async def fetch() -> dict[str, MountPoint]:
@@ -288,7 +275,7 @@ class Fallback:
     def list_status(
         self, path: str, options: Any, unanswered: Callable[[str], None] | None = None
     ) -> AsyncIterator[list[FileInfo]]:
-        may_read = self._may_read(path, recursive=options.recursive)
+        may_read = self._may_answer(path, recursive=options.recursive)
         return (self._list_either if may_read else self._master.list_status)(path, options, unanswered)
 
     async def _list_either(
@@ -324,8 +311,6 @@ class Fallback:
 
     async def list_status_partial(self, path: str, options: Any, **part: Any) -> tuple[list[FileInfo], bool, int]:
         of_master = partial(self._master.list_status_partial, path, options, **part)
-        if _needs_master.get():
-            return await of_master()
         return await self._at(path, of_master, partial(self._stored_page, path, options.recursive, **part))
 
     async def _stored_page(

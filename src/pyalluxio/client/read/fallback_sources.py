@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 from pyalluxio.client.masters.presence import MastersAway, Presence
 from pyalluxio.client.options import get_status
 from pyalluxio.client.read.block_sources import BlockSource
+from pyalluxio.client.read.fallback_scope import needs_master
 from pyalluxio.client.read.file_sources import FileReplaced, FileSources, has_other_content
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, OutOfRange, UfsFileChanged, Unavailable
 from pyalluxio.ufs import UfsReader, fingerprint
@@ -148,7 +149,7 @@ class FallbackSources(FileSources):
                 return
         self._status_at_s = self._context.clock()
         if sync_interval_ms is not None and self.status.is_persisted:
-            stored = await self._storage.status(self.status.path)
+            stored = await (self._known(sync_interval_ms) if needs_master() else self._storage.status(self.status.path))
             if has_other_content(self.status, stored):
                 raise FileReplaced(self.status, stored)
 

@@ -21,7 +21,7 @@ from pyalluxio.client.hits import Hit
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.client.read.fallback import masters_only
+from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.status_cache import StatusCache, is_cached_file
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.fuse.inodes import owners
@@ -148,13 +148,14 @@ class Tree:
     async def status_for(self, node: Node | None, path: str, **options: Any) -> FileInfo | None:
         """Like `status`, for the path of a node. Only a master can say that a written one is gone."""
         status = await self.status(path, **options)
-        if status is None and self._has_fallback and node is not None and node.is_written:
+        if status is None and self.has_fallback and node is not None and node.is_written:
             with masters_only():
                 return await self.status(path, **options)
         return status
 
     @property
-    def _has_fallback(self) -> bool:
+    def has_fallback(self) -> bool:
+        """Whether the storage may answer in an outage."""
         return self.fs.context.lookups is not self.fs.context.master
 
     async def look_up(self, parent: Node, name: str, pid: int = 0, *, confirm_absence: bool = False) -> Node | None:
@@ -329,6 +330,24 @@ class Tree:
             raise stale()
         if status is not None:
             self.keep_status(node, status, asked_s)
+
+    async def confirm(self, node: Node, uid: int) -> None:
+        """Before a change, replace what the storage has said of a node in an outage. The caller is outside the gate.
+
+        Raises ESTALE if the master has another file, or if the kernel has admitted the caller by made-up permissions.
+        The kernel then looks the path up again, and repeats its checks.
+        """
+        is_checked_by_kernel = self.options.only_kernel_checks and uid not in (0, os.geteuid())
+        has_writer = node.attributes.kind == stat.S_IFREG and node.is_written  # a descriptor's call is not repeated
+        differs = False
+        for each in list(node.upwards()) if is_checked_by_kernel and not has_writer else [node]:
+            if (shown := each.attributes).is_direct and self.nodes.find_path(each) is not None:
+                async with self.gate.using(each):
+                    await self.refresh(each)
+                real = each.attributes
+                differs |= (shown.owner, shown.group, shown.full_mode) != (real.owner, real.group, real.full_mode)
+        if is_checked_by_kernel and differs:
+            raise stale()
 
     async def make_current(self, node: Node) -> None:
         """Refresh a node's attributes if they have expired. An open file keeps those of the version that was opened."""

@@ -27,7 +27,6 @@ from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.client.read.fallback import masters_only
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirectory, NotFound
@@ -468,8 +467,7 @@ class Files:
         if node.is_deleted or node.attributes.kind != stat.S_IFREG:
             return AfterLock.STAY
         async with tree.gate.using(node), contextlib.nullcontext() if draft is None else draft.lock:
-            with masters_only(when=draft is not None):
-                asked_s, status = monotonic(), await tree.status(tree.nodes.last_path(node))
+            asked_s, status = monotonic(), await tree.status(tree.nodes.last_path(node))
             latest = None if status is None else Attributes.of(status)
             is_file = latest is not None and latest.kind == stat.S_IFREG
             is_admitted = status is None or not is_file or await self._admit(node, status)

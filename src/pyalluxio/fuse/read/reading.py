@@ -19,7 +19,7 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.cached_blocks import KEPT_S, CachedBlocks
-from pyalluxio.client.read.fallback import masters_only
+from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.errors import (
     FINAL_IN_STORAGE,

@@ -20,7 +20,7 @@ from time import monotonic
 
 from pyalluxio.client.append import marks
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.read.fallback import masters_only
+from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.errors import (
     AlluxioError,
     FailedPrecondition,

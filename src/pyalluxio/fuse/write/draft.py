@@ -23,7 +23,7 @@ from typing import Any
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.client.read.fallback import masters_only
+from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidFileSize, NotFound, Unauthenticated, Unimplemented
