@@ -380,6 +380,14 @@ def get_status(
     return options
 
 
+def check_access(defaults: Defaults, bits: int, *, sync_interval_ms: int | None = None) -> Any:
+    """Return the options of CheckAccess, for three bits of a mode."""
+    return pb.CheckAccessPOptions(
+        bits=bits + 1,  # type: ignore[arg-type]  # the wire counts from 1
+        commonOptions=common(defaults, sync_interval_ms=sync_interval_ms),
+    )
+
+
 def exists(defaults: Defaults, *, load_metadata_type: str | None = None) -> Any:
     """Return the options of Exists."""
     return pb.ExistsPOptions(loadMetadataType=_load_type(defaults, load_metadata_type), commonOptions=common(defaults))

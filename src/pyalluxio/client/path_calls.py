@@ -361,10 +361,7 @@ class PathCalls:
     async def check_access(self, path: StrPath, bits: str) -> None:
         """Raise PermissionDenied unless this user has the permissions `bits` (such as `rw-`) on a path."""
         path = self._path_to_read(path)
-        wanted = pb.CheckAccessPOptions(
-            bits=acl_text.bits_of(bits) + 1,  # type: ignore[arg-type]  # the wire counts from 1
-            commonOptions=options.common(self._defaults_at(path)),
-        )
+        wanted = options.check_access(self._defaults_at(path), acl_text.bits_of(bits))
         await self._lookups.check_access(path, wanted)
 
     async def require_readable(self, status: FileInfo, user: str) -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from pyalluxio.cli.main import run as run_program
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import AlluxioError, OutOfRange
 from pyalluxio.fsspec import AlluxioFileSystem
 from tests.peer import official
 from tests.support.e2e.cluster import Cluster, running
@@ -70,6 +70,25 @@ def test_an_open_file_stays_readable_when_its_mode_changes(served: Cluster) -> N
             return data
 
     assert asyncio.run(read()) == b"own"
+
+
+@pytest.mark.parametrize("owner", ["ann", "nobody"])
+def test_a_reader_follows_only_to_a_file_that_it_may_open(served: Cluster, owner: str) -> None:
+    """A reader that had returned nothing yet continued with whichever file had taken its path."""
+    path, private = f"/replaced-for-{owner}", b"private " * 200_000
+    spec = AlluxioFileSystem(properties={**served.client, USER: "nobody"})
+    with served.file_system() as files, served.file_system(security_login_username="nobody") as other:
+        files.write_bytes(path, bytes(len(private)), mode=0o644, write_type="THROUGH")
+        with other.open(path) as plain, other.open_file(path) as positioned, spec.open(path) as of_fsspec:
+            files.delete(path)
+            files.write_bytes(path, private, mode=0o600, write_type="MUST_CACHE")
+            files.set_attribute(path, owner=owner)
+            for read in (plain.read, of_fsspec.read, lambda: positioned.pread(0, len(private))):
+                if owner == "nobody":
+                    assert read() == private
+                else:
+                    with pytest.raises(OutOfRange, match="was replaced"):
+                        read()
 
 
 def test_fsspec_checks_a_file_that_it_has_just_listed(served: Cluster) -> None:

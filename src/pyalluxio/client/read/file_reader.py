@@ -4,7 +4,8 @@ Every read is split into ranges of blocks. `cached_blocks.py` gets those that ar
 reads and `close` work from any thread (`client/callers_thread.py`). `failover.BlockRead` gets the others, on the event
 loop. `read_ahead.py` chooses the ranges of both.
 
-A file that is replaced before any of it was returned is read in its new version. After that, reading it fails.
+A file that is replaced before any of it was returned is read in its new version, if the user may open that. Otherwise,
+and after the first bytes, reading it fails.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from pyalluxio.client import options
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.read.block_reader import LocalBlockReader
 from pyalluxio.client.read.block_sources import NOTHING
@@ -24,7 +26,7 @@ from pyalluxio.client.read.file_sources import FileReplaced, FileSources, has_ot
 from pyalluxio.client.read.parquet_footer import MAGIC
 from pyalluxio.client.read.read_ahead import ReadAhead, Stream
 from pyalluxio.client.tracebacks import end_at_caller
-from pyalluxio.errors import FileIncomplete, InvalidArgument, IsDirectory, NotFound
+from pyalluxio.errors import FileIncomplete, InvalidArgument, IsDirectory, NotFound, PermissionDenied
 from pyalluxio.wire.blocks.buffers import blank, writable_view
 from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCK_BYTES_MAX
 
@@ -389,11 +391,14 @@ class AsyncFileReader:
     async def _open_again(self, replaced: FileReplaced) -> None:
         """Continue with the version that the path refers to now.
 
-        Raises:   FileReplaced: that version is too short for the position, or the opened file was only moved.
+        Raises:   FileReplaced: that version is too short for the position, the user may not read it, or the opened
+                  file was only moved.
         """
         if replaced.now.file_id != self.version.file_id and await self._exists_elsewhere():
             raise replaced
         check_readable(replaced.now)
+        if not await self._may_open(replaced.now):
+            raise replaced
         position = 0 if self._from_end is None else replaced.now.length + self._from_end
         with self._version_lock:
             # While the master was asked, another read of the old version may have begun.
@@ -407,6 +412,19 @@ class AsyncFileReader:
             self._use_version(replaced.now, self._sources.read_type)
             self.allow_for(in_sequence.run.callers_ahead_bytes)
         await self._release(ahead, in_sequence)
+
+    async def _may_open(self, status: FileInfo) -> bool:
+        """Return whether this user may read a file whose status has not come from an open."""
+        if status.is_readable_by_all or status.is_direct:  # the storage checks its readers itself
+            return True
+        master, defaults = self._context.master, self._context.defaults_at(status.path)
+        try:
+            # Official masters do not check an open, and this call alone does not say which file it has checked.
+            await master.check_access(status.path, options.check_access(defaults, 0o4, sync_interval_ms=-1))
+            opening = options.get_status(defaults, sync_interval_ms=-1, for_reading=True, update_timestamps=False)
+            return not has_other_content(status, await master.get_status(status.path, opening))
+        except PermissionDenied:
+            return False
 
     async def _exists_elsewhere(self) -> bool:
         try:
