@@ -76,7 +76,8 @@ R = TypeVar("R")
 # Files that one call reads or writes at a time. Each may take a file descriptor, of which a process has 1024.
 BATCH_SIZE = 64
 CHUNK_BYTES = 4 << 20
-_LISTINGS = frozenset({"use_listings_cache", "listings_expiry_time", "max_paths"})
+# pandas repeats a refused open with `anon`, which is meant for S3. It has to get the same refusal again.
+_IGNORED_OPTIONS = frozenset({"anon", "use_listings_cache", "listings_expiry_time", "max_paths"})
 _MISSING = (NotFound, NotDirectory)
 _NOT_LISTABLE = (*_MISSING, PermissionDenied)
 _ONLY_READING = frozenset(
@@ -123,7 +124,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         batch_size  files that one call reads or writes at the same time
         """
         named = {name: str(value) for name, value in options.items() if name.startswith("alluxio.")}
-        unknown = sorted(options.keys() - named.keys() - _LISTINGS)
+        unknown = sorted(options.keys() - named.keys() - _IGNORED_OPTIONS)
         if unknown:
             raise InvalidArgument(
                 f"Unknown option {', '.join(unknown)}: storage options are target, properties, batch_size and the "

@@ -91,6 +91,15 @@ def test_a_reader_follows_only_to_a_file_that_it_may_open(served: Cluster, owner
                         read()
 
 
+def test_pandas_gets_the_refusal(served: Cluster) -> None:
+    """It repeats a refused open with `anon=True`, and the program saw only an error about that option."""
+    pandas, options = pytest.importorskip("pandas"), {**served.client, USER: "nobody"}
+    with pytest.raises(PermissionError, match="nobody"):
+        pandas.read_csv(f"alluxio://{PRIVATE}", storage_options=options)
+    with pytest.raises(PermissionError, match="nobody"):
+        pandas.DataFrame({"a": [1]}).to_csv("alluxio:///new.csv", storage_options=options)
+
+
 def test_fsspec_checks_a_file_that_it_has_just_listed(served: Cluster) -> None:
     """It opens small cached files from a listing without asking the master."""
     files = AlluxioFileSystem(properties={**served.client, USER: "nobody"}, skip_instance_cache=True)
