@@ -33,6 +33,11 @@ ROOT_INODE_ID = InodeId(0)
 NO_PARENT_ID = InodeId(-1)
 ROOT_MOUNT_ID = MountId(1)
 
+STABLE_IDS: Final = range(1 << 62, 1 << 63)  # see `master/state/loaded.py`; no file id is as large
+# The extended attributes in which a file names its first version: after appends, and after changes on a mount.
+ORIGIN_ATTRIBUTE: Final = "pyalluxio.append.origin"
+LINEAGE_ATTRIBUTE: Final = "fuse.lineage"
+
 
 def block_id(container: int, sequence: int) -> BlockId:
     """Return the id of block number `sequence` of a container."""

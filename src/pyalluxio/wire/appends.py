@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from pyalluxio.ids import ORIGIN_ATTRIBUTE
+
 PREFIX = "pyalluxio.append."
-ORIGIN = f"{PREFIX}origin"  # the stable id of the version from which this one has grown by appends alone
+ORIGIN = ORIGIN_ATTRIBUTE  # the stable id of the version from which this one has grown by appends alone
 STORED = f"{PREFIX}stored"  # a `StoredPart`
 MARKS = f"{PREFIX}marks"  # the latest appends; see `client/append/marks.py`
 # In ORIGIN, the id of a file whose writer does not know it yet.

@@ -21,6 +21,7 @@ from msgspec import Struct
 
 from pyalluxio.client.acl import bits_of
 from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
+from pyalluxio.ids import LINEAGE_ATTRIBUTE
 from pyalluxio.path import STICKY
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.attributes import for_new_content
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 
 SYMLINK = "fuse.symlink"
 MTIME = "fuse.mtime"
-LINEAGE = "fuse.lineage"
+LINEAGE = LINEAGE_ATTRIBUTE
 REQUEST = "fuse.request"
 USER_PREFIX = "user."
 # Of an object (proxy/s3/attributes.py): a new version keeps these, and not the ETag.

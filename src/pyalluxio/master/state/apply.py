@@ -170,6 +170,7 @@ def _add(tx: Tx, inode: Inode, effects: list[Effect]) -> None:
     if tx.get(EDGES, edge) is not None or tx.get(INODES, inode.id) is not None:
         raise InvariantViolated(f'Inode {inode.id} "{inode.name}" already exists below {inode.parent_id}.')
     loaded.put_new(tx, inode, parent)
+    loaded.reserve_inherited(tx, None, inode)
     tx.put(EDGES, edge, inode.id)
     tx.put(COUNTERS, INODE_COUNT, (tx.get(COUNTERS, INODE_COUNT) or 0) + 1)
     indexes.add(tx, inode, effects)
@@ -206,6 +207,7 @@ def _remove(tx: Tx, inode: Inode, effects: list[Effect]) -> Inode:
     parent.child_count -= 1
     tx.put(COUNTERS, INODE_COUNT, (tx.get(COUNTERS, INODE_COUNT) or 0) - 1)
     loaded.remove(tx, inode.id)
+    loaded.reserve_inherited(tx, inode, None)
     indexes.remove(tx, inode, effects)
     return parent
 
@@ -231,8 +233,9 @@ def _rename(tx: Tx, entry: e.RenameEntry, effects: list[Effect]) -> None:
     _touch(new_parent, entry.op_time_ms)
     loaded.put(tx, new_parent)
     effects.append(Moved(inode.id, inode.parent_id, inode.name))
-    inode = inode.copy()
+    before, inode = inode, inode.copy()
     inode.parent_id, inode.name = new_parent_id, new_name
+    loaded.reserve_inherited(tx, before, inode)
     loaded.put(tx, inode)
     tx.put(EDGES, (new_parent_id, new_name), inode.id)
     sessions.drop_finished_writer(tx, inode)
@@ -275,6 +278,7 @@ def _update_inode(tx: Tx, entry: e.UpdateInodeEntry, effects: list[Effect]) -> N
     if entry.xattr:
         inode.xattr = merged_xattr(inode.xattr, entry.xattr, entry.xattr_update_strategy)
         intents.follow(tx, entry, before, inode)
+        loaded.reserve_inherited(tx, before, inode)
     if entry.pinned is not None:
         if not entry.medium_type:
             inode.medium_types = ()

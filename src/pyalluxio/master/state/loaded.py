@@ -8,13 +8,16 @@ Inodes without that entry stay: those that clients have created, those of older 
 
 The entry also has the inode's stable id, which clients show as its inode number. It follows from that of its folder,
 its name and its version, so it is the same at the next loading, even if the folder was renamed. A renamed inode takes
-its own along; an equal object that appears at the old name then gets no entry.
+its own along; an equal object that appears at the old name then gets no entry. The same holds while a later version
+continues the file under that id, as after an append.
 """
 
 from __future__ import annotations
 
 from msgspec.structs import replace
 
+from pyalluxio import path as paths
+from pyalluxio.ids import LINEAGE_ATTRIBUTE, ORIGIN_ATTRIBUTE, STABLE_IDS
 from pyalluxio.master.state import intents
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.intents import FORGOTTEN
@@ -31,6 +34,25 @@ def stable_id(tx: ReadTx, inode_id: int) -> int:
     """Return the stable id of a loaded inode, and 0 for any other."""
     row = tx.get(LOADED, inode_id)
     return 0 if row is None else row[0]
+
+
+def inherited_ids(inode: Inode | None) -> set[int]:
+    """Return the stable ids that a file has from earlier versions. Under a temporary name it has not replaced them."""
+    if inode is None or not inode.xattr or inode.xattr.keys().isdisjoint((ORIGIN_ATTRIBUTE, LINEAGE_ATTRIBUTE)):
+        return set()
+    own, _, origin = inode.xattr.get(ORIGIN_ATTRIBUTE, b"").partition(b" ")
+    values = origin if own == b"%d" % inode.id else b"", inode.xattr.get(LINEAGE_ATTRIBUTE, b"")
+    numbers = {int(value) for value in values if value.isdigit() and len(value) < 20}  # any client can write them
+    return set() if paths.is_temporary(inode.name) else {number for number in numbers if number in STABLE_IDS}
+
+
+def reserve_inherited(tx: Tx, before: Inode | None, after: Inode | None) -> None:
+    """Keep the inherited ids of a new, changed or deleted inode from being given to another object."""
+    old, new = inherited_ids(before), inherited_ids(after)
+    for number in sorted(old - new):
+        tx.delete(MOVED_IDS, number)
+    for number in sorted(new):
+        tx.put(MOVED_IDS, number, True)
 
 
 def has_forgotten(inode: Inode) -> bool:

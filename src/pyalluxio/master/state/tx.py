@@ -55,7 +55,7 @@ INTENTS: Table[tuple[int, int], bool] = Table("intents")  # (inode id, number): 
 REPLICATION_LIMITED: Table[int, bool] = Table("replication_limited")
 # The id of a loaded inode -> its stable id, and whether it still only repeats the storage.
 LOADED: Table[int, tuple[int, bool]] = Table("loaded")
-MOVED_IDS: Table[int, bool] = Table("moved_ids")  # the stable ids of loaded inodes that were renamed
+MOVED_IDS: Table[int, bool] = Table("moved_ids")  # the stable ids that went to another name or to a later version
 OPERATIONS: Table[tuple[int, int], int] = Table("operations")  # operation id -> its slot in the ring
 OPERATION_RING: Table[int, tuple[int, int]] = Table("operation_ring")  # slot -> operation id
 PATH_PROPERTIES: Table[str, dict[str, str]] = Table("path_properties")

@@ -8,6 +8,7 @@ from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.journal.entries import TO_BE_PERSISTED as STATE_TO_BE_PERSISTED
 from pyalluxio.master.state import intents
 from pyalluxio.master.state.inode import NO_REPLICATION_MAX, Inode
+from pyalluxio.master.state.loaded import inherited_ids
 from pyalluxio.master.state.ttl import due_time_ms
 from pyalluxio.master.state.tx import (
     CONTAINER_LIMIT,
@@ -71,6 +72,7 @@ def validate(tx: ReadTx) -> None:
     limited = {inode.id for inode in files if inode.replication_max != NO_REPLICATION_MAX}
     _check({key for key, _ in tx.scan(REPLICATION_LIMITED)} >= limited, "the replication-limited table is wrong")
     kept_ids = {stable_id for _, (stable_id, repeats_storage) in tx.scan(LOADED) if not repeats_storage}
+    kept_ids.update(*map(inherited_ids, inodes.values()))
     _check({key for key, _ in tx.scan(MOVED_IDS)} <= kept_ids, "a moved stable id has no lasting inode")
     for inode_id, (_, repeats_storage) in tx.scan(LOADED):
         _check(inode_id in inodes, f"the loaded inode {inode_id} is missing")
