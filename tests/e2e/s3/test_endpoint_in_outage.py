@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import signal
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -70,6 +73,50 @@ def test_one_setting_lets_the_endpoint_read_but_not_change(s3: S3Server, tmp_pat
         with proxy.refused("ServiceUnavailable"):
             newcomer.delete_object(Bucket=bucket, Key="missing")
         assert endpoint.send("GET", "/health/ready").status == 200
+
+
+def test_an_unchanged_object_meets_its_etag_in_an_outage_and_after_it(s3: S3Server, tmp_path: Path) -> None:
+    """A large PUT, and a file in a folder, have another ETag than their storage, so downloads got a false 412."""
+    with ExitStack() as stack:
+        cluster = stack.enter_context(clusters.running(tmp_path, master={ENABLED: "true", PERMISSIONS: "false"}))
+        with cluster.file_system(user_ufs_fallback_enabled="false") as fs:
+            bucket = mounted_bucket(fs, s3, read_only=False)
+            fs.create_directory("/folder", write_type="CACHE_THROUGH")
+        own = {"alluxio.user.rpc.retry.max.duration": "60s", "alluxio.proxy.processes": "1"}
+        client = stack.enter_context(proxy.running(tmp_path / "proxy", cluster.client | OF_CLIENTS | own)).s3("ann")
+        large, replaced, read, unread = (
+            (bucket, "large"),
+            (bucket, "replaced"),
+            ("folder", "read"),
+            ("folder", "unread"),
+        )
+        sizes = {large: (16 << 20) + 1, replaced: 9, read: 9, unread: 9}
+        tags = {at: client.put_object(Bucket=at[0], Key=at[1], Body=bytes(size))["ETag"] for at, size in sizes.items()}
+
+        def continues(at: tuple[str, str], etag: str) -> bool:
+            reply = client.get_object(Bucket=at[0], Key=at[1], Range="bytes=5-6", IfMatch=etag)
+            return (reply["Body"].read(), reply["ETag"]) == (bytes(2), etag)
+
+        assert all(continues(at, tags[at]) for at in (large, replaced, read))
+        pool = stack.enter_context(ThreadPoolExecutor(1))
+        cluster.workers[0].kill()  # it would answer under its leases
+        os.kill(cluster.master.pid, signal.SIGSTOP)
+        try:
+            assert continues(large, tags[large]) and continues(read, tags[read])
+            assert client.list_objects_v2(Bucket=bucket, Prefix="large")["Contents"][0]["ETag"] == tags[large]
+            for at in (large, replaced):
+                s3.put(*at, b"another version")
+                with proxy.refused("PreconditionFailed"):
+                    continues(at, tags[at])
+            of_outage = client.head_object(Bucket="folder", Key="unread")["ETag"]
+            undecided = pool.submit(continues, unread, tags[unread])
+            assert not wait([undecided], timeout=0.5).done
+        finally:
+            os.kill(cluster.master.pid, signal.SIGCONT)
+        assert undecided.result(60) and continues(unread, of_outage)
+        with proxy.refused("PreconditionFailed"):
+            continues(read, of_outage)
+        client.delete_object(Bucket="folder", Key="unread", IfMatch=of_outage)
 
 
 def test_the_default_gives_no_wrong_answer_and_no_wider_access(s3: S3Server, tmp_path: Path) -> None:

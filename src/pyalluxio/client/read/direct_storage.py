@@ -13,6 +13,7 @@ import hashlib
 import logging
 import os
 import tempfile
+from collections import OrderedDict
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -43,6 +44,7 @@ log = logging.getLogger(__name__)
 
 MOUNTS = "alluxio.user.ufs.fallback.mounts"
 NO_BLOCK_ID = -1
+ETAGS_MAX = 10_000
 _OF_STORAGES = "alluxio.underfs."
 _ON_THE_SERVERS = "fs.gcs.credential.path"
 _ENDPOINT = "alluxio.underfs.s3.endpoint"
@@ -122,6 +124,15 @@ class DirectStorage:
         self._user = user
         self._named = mounts_in(configuration)
         self._open: dict[bytes, Ufs] = {}  # by the encoded mount
+        self._etags: OrderedDict[str, tuple[str, str]] = OrderedDict()  # by path: fingerprint and ETag; oldest first
+
+    def note_etag(self, path: str, ufs_fingerprint: str, etag: str) -> None:
+        """Remember the ETag that the cluster has for a stored version, unless the storage has the same one."""
+        if self._choice is not False and ufs_fingerprint and etag not in ufs_fingerprint:
+            self._etags[path] = ufs_fingerprint, etag
+            self._etags.move_to_end(path)
+            if len(self._etags) > ETAGS_MAX:
+                self._etags.popitem(last=False)
 
     def configure(self, configuration: Configuration) -> None:
         self.configuration, self._choice = configuration, fallback_rules.choice(configuration)
@@ -251,7 +262,7 @@ class DirectStorage:
     def _directory(self, path: str) -> FileInfo:
         """Return the status of a mount point, or of a directory above one."""
         name, is_point = paths.name(path), path in self.mounts
-        return FileInfo(_id_of(path), name, path, True, 0, 0o755, self._user, "", is_mount_point=is_point)
+        return FileInfo(direct_id(path, ""), name, path, True, 0, 0o755, self._user, "", is_mount_point=is_point)
 
     def _info(self, path: str, ufs: Ufs, ufs_path: str, mount: Mount, found: UfsStatus) -> FileInfo:
         block_bytes, length = self.configuration.size_bytes("alluxio.user.block.size.bytes.default"), found.length_bytes
@@ -260,8 +271,11 @@ class DirectStorage:
         )
         mode, modified_ms = 0o700 if found.mode == MODE_UNKNOWN else found.mode, found.last_modified_ms or 0
         etag = {ETAG: etag_of(found.content_hash, is_opaque=found.is_hash_opaque)} if found.content_hash else {}
+        version = fingerprint.text_of(ufs.type_name, found)
+        if (noted := self._etags.get(path)) is not None and fingerprint.is_same_content(noted[0], version):
+            etag = {ETAG: noted[1].encode()}
         return FileInfo(
-            _id_of(f"{path}\0{found.content_hash or ''}"),
+            direct_id(path, found.content_hash or ""),
             paths.name(path),
             path,
             found.is_directory,
@@ -272,7 +286,7 @@ class DirectStorage:
             persistence_state="PERSISTED",
             is_persisted=True,
             ufs_path=ufs_path,
-            ufs_fingerprint=fingerprint.text_of(ufs.type_name, found),
+            ufs_fingerprint=version,
             block_size_bytes=block_bytes,
             blocks=blocks,
             xattr={**found.xattr, **etag},
@@ -295,8 +309,9 @@ def _missing(path: str) -> FileDoesNotExist:
     return FileDoesNotExist(f'Path "{path}" does not exist in the under storage, and no master answers.')
 
 
-def _id_of(version: str) -> int:
-    """Return a negative id, see `FileInfo.is_direct`; -1 stands for no file."""
+def direct_id(path: str, content_hash: str) -> int:
+    """Return the negative id of a version, see `FileInfo.is_direct`; -1 stands for no file."""
+    version = f"{path}\0{fingerprint.written_hash(content_hash)}"
     return -2 - (int.from_bytes(hashlib.blake2b(version.encode(errors="replace"), digest_size=8).digest()) >> 2)
 
 

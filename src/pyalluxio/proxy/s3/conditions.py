@@ -37,6 +37,12 @@ def verdict(headers: Mapping[str, str], etag: str, modified_ms: int, prefix: str
     return Verdict.NOT_MODIFIED if since_s is not None and modified_s <= since_s else Verdict.GO_ON
 
 
+def listed_etags(headers: Mapping[str, str], prefix: str = "") -> str:
+    """Return the ETags that the conditions of a read name."""
+    names = f"{prefix}if-match", f"{prefix}if-none-match", f"{prefix}if-range"
+    return ",".join(headers[name] for name in names if name in headers)
+
+
 def of_write(headers: Mapping[str, str]) -> tuple[bool, str | None]:
     """Return whether an existing object must stay, and the `If-Match` that it must meet to be replaced.
 

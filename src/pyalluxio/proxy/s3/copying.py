@@ -12,7 +12,7 @@ from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import form_decoded
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3 import attributes, conditions, documents, writing
+from pyalluxio.proxy.s3 import attributes, conditions, documents, etags, writing
 from pyalluxio.proxy.s3.attributes import ETAG
 from pyalluxio.proxy.s3.conditions import Verdict
 from pyalluxio.proxy.s3.names import Address
@@ -87,7 +87,7 @@ async def source_of(request: Request, *, described: bool = False) -> FileInfo:
     if query not in ("", "versionId=null"):
         raise Refusal("NoSuchVersion", "Objects have no versions here: leave versionId out.")
     source = await request.object(address, described=described, with_tags=described)
-    etag = attributes.etag_of(source)
+    etag = etags.as_named(source, conditions.listed_etags(headers, f"{SOURCE}-"))
     if conditions.verdict(headers, etag, source.last_modification_time_ms, f"{SOURCE}-") is not Verdict.GO_ON:
         raise conditions.failure(etag)
     return source

@@ -6,7 +6,7 @@ import asyncio
 
 from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound, Unavailable
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3 import attributes, conditions, documents, folders
+from pyalluxio.proxy.s3 import conditions, documents, etags, folders
 from pyalluxio.proxy.s3.attributes import FOLDER, IMPLIED, WRITTEN
 from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.request import Request
@@ -78,8 +78,7 @@ async def _delete(request: Request, address: Address, only_etag: str | None) -> 
     found = await request.status(address.path, load_metadata_type="ALWAYS")
     if found is None or found.is_directory != address.is_folder:
         return None
-    etag = attributes.etag_of(found)
-    if only_etag is not None and not conditions.matches(only_etag, etag):
+    if only_etag is not None and not conditions.matches(only_etag, etag := etags.as_named(found, only_etag)):
         raise conditions.failure(etag)
     try:
         await folders.delete_key(request, found)  # a directory with content only loses its marker

@@ -11,12 +11,13 @@ from functools import lru_cache
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
+from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import FileIncomplete, IsDirectory, NotFound
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import header_lines
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3 import attributes, conditions, documents
+from pyalluxio.proxy.s3 import attributes, conditions, documents, etags
 from pyalluxio.proxy.s3.conditions import AskedRange, Verdict
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.ufs.attributes import KEPT_HEADERS, OF_OBJECT, is_header_value
@@ -82,13 +83,23 @@ async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | N
     exchange = request.exchange
     if isinstance(version, Hit):
         length, data = version.length, version.data
-        description = _described.get(version.stamp) or _describe_hit(version, is_kept=asked is not None)
+        description = _described.get(version.stamp) or _describe_hit(request, version, is_kept=asked is not None)
     else:
         length, data = 0 if version.is_directory else version.length, None
         description = _describe(attributes.etag_of(version), version.last_modification_time_ms, version.xattr)
+        if not version.is_direct and not version.is_directory:
+            _note_etag(request, version.ufs_fingerprint, description[0])
     etag, modified_ms, lines, stored = description
     if not _CONDITIONS.isdisjoint(exchange.headers):
+        if (listed := conditions.listed_etags(exchange.headers)) and not conditions.matches(listed, etag):
+            named = etags.as_named(version.status if isinstance(version, Hit) else version, listed)
+            etag, _, lines, _ = _describe(named, modified_ms, {})
         verdict = conditions.verdict(exchange.headers, etag, modified_ms)
+        if verdict is Verdict.FAILED and isinstance(version, FileInfo) and etags.may_be_unknown(version, listed):
+            with masters_only():
+                version = await request.object(described=True, will_read=exchange.method == "GET")
+            await _send(request, version, asked)
+            return
         if verdict is Verdict.FAILED:
             raise conditions.failure(etag)
         if verdict is Verdict.NOT_MODIFIED:
@@ -111,11 +122,18 @@ async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | N
         await exchange.send_all(code, lines, file_content.views(request.fs, status, start, end), end - start)
 
 
-def _describe_hit(hit: Hit, *, is_kept: bool) -> _Description:
+def _note_etag(request: Request, ufs_fingerprint: str, etag: str) -> None:
+    """Let the object keep its ETag in an outage."""
+    if (gateway := request.users.gateway) is not None and (path := request.address.path) is not None:
+        gateway.storage.note_etag(path, ufs_fingerprint, etag)
+
+
+def _describe_hit(request: Request, hit: Hit, *, is_kept: bool) -> _Description:
     message = hit.message  # converting it to a status would take longer than all the rest
     xattr = message.xattr
     etag = attributes.etag(xattr.get(attributes.ETAG) or b"", message.fileId, hit.length)
     description = _describe(etag, message.lastModificationTimeMs, xattr)
+    _note_etag(request, message.ufsFingerprint, etag)
     if is_kept:
         if len(_described) >= VERSIONS_KEPT:
             _described.clear()

@@ -16,10 +16,9 @@ from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import AlreadyExists, DirectoryExists, FileReplaced, NotDirectory, NotFound, PermissionDenied
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3 import attributes, conditions, folders
+from pyalluxio.proxy.s3 import attributes, conditions, etags, folders
 from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, WRITTEN
 from pyalluxio.proxy.s3.request import Request
-from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.attributes import of_object
 from pyalluxio.ufs.registry import is_bucket
 
@@ -193,13 +192,11 @@ async def matching_object(request: Request, if_match: str) -> FileInfo:
         except (NotFound, NotDirectory):
             refusal = _no_object(request)
             continue
-        stored = fingerprint.parse(found.ufs_fingerprint)
-        etags = (attributes.etag_of(found), None if stored is None else stored.content_hash)
         if found.is_directory != address.is_folder:
             refusal = _no_object(request)
         elif not (found.is_directory or found.is_completed):
             refusal = _being_written(address.new_path)
-        elif any(etag is not None and conditions.matches(if_match, etag) for etag in etags):
+        elif conditions.matches(if_match, etags.as_named(found, if_match)):
             return found
         else:
             refusal = conditions.failure(attributes.etag_of(found))
