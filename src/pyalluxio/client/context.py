@@ -265,7 +265,7 @@ class Context:
         if self.master.patience is not None and not self._configuration.is_set_by_user(BLOCK_READ_DURATION):
             self.master.patience.prolong(reading)
 
-    def report_wait(self, path: str, reason: str, waited_s: float, left_s: float) -> None:
+    def report_wait(self, path: str, reason: str, waited_s: float, left_s: float | None) -> None:
         """Log that a file waits for a worker, once that has taken some seconds."""
         now_s, reported_at_s = self.clock(), self._wait_reported_at_s
         if waited_s < REPORT_WAIT_AFTER_S or (
@@ -273,7 +273,8 @@ class Context:
         ):
             return
         self._wait_reported_at_s = now_s
-        log.warning("%s is waiting for a worker, for up to %.0f s more: %s", path, left_s, reason)
+        limit = "" if left_s is None else f", for up to {left_s:.0f} s more"
+        log.warning("%s is waiting for a worker%s: %s", path, limit, reason)
 
     def in_background(self, work: Coroutine[Any, Any, None]) -> bool:
         """Run work without waiting for it, such as a request to cache; False if too much of it is running."""

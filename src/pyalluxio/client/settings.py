@@ -8,12 +8,13 @@ from __future__ import annotations
 import random
 import socket
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.client.options import Defaults
 from pyalluxio.client.policy import READ_POLICY, LocalFirst, Locality, Owner, Policy, policy_of
 from pyalluxio.portable import IS_LINUX
 from pyalluxio.retry import RetryPolicy
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -23,6 +24,15 @@ BLOCK_READ_DURATION = "alluxio.user.block.read.retry.max.duration"
 NO_COPY_WAIT_MS = 20_000
 
 LOOPBACK = frozenset({"localhost", "127.0.0.1", "::1"})
+
+
+class BucketDeadlines(NamedTuple):
+    """The longest steps that wait for a bucket; see `wire/bucket_waits.py`. A timeout that a user has set applies."""
+
+    read_s: float = BUCKET_STEP_MAX_S
+    write_s: float = BUCKET_STEP_MAX_S
+    flush_s: float = BUCKET_STEP_MAX_S
+    close_s: float = BUCKET_STEP_MAX_S
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +54,7 @@ class Settings:
     write_timeout_s: float = 180.0
     flush_timeout_s: float = 1_800.0
     close_timeout_s: float = 1_800.0
+    for_bucket: BucketDeadlines = field(default_factory=BucketDeadlines)
     ufs_read_concurrency_max: int = (1 << 31) - 1
     status_expires_s: float = 300.0
     workers_refresh_s: float = 120.0
@@ -75,6 +86,9 @@ class Settings:
         def seconds(key: str) -> float:
             return conf.duration_ms(key) / 1000
 
+        def for_bucket(key: str) -> float:
+            return seconds(key) if conf.is_set_by_user(key) else BUCKET_STEP_MAX_S
+
         return cls(
             defaults=defaults,
             locality=locality(conf),
@@ -92,6 +106,12 @@ class Settings:
             write_timeout_s=seconds("alluxio.user.streaming.data.write.timeout"),
             flush_timeout_s=seconds("alluxio.user.streaming.writer.flush.timeout"),
             close_timeout_s=seconds("alluxio.user.streaming.writer.close.timeout"),
+            for_bucket=BucketDeadlines(
+                read_s=for_bucket("alluxio.user.streaming.data.read.timeout"),
+                write_s=for_bucket("alluxio.user.streaming.data.write.timeout"),
+                flush_s=for_bucket("alluxio.user.streaming.writer.flush.timeout"),
+                close_s=for_bucket("alluxio.user.streaming.writer.close.timeout"),
+            ),
             ufs_read_concurrency_max=conf.integer("alluxio.user.ufs.block.read.concurrency.max"),
             status_expires_s=seconds("alluxio.user.file.in.stream.status.expiration.time"),
             workers_refresh_s=seconds("alluxio.user.worker.list.refresh.interval"),

@@ -12,6 +12,8 @@ Rule 3: readers avoid a worker that has lost a hedge, until a probe finds it fas
 Rule 4: a worker that answers no probe for seconds is silent. It gets no new work, not even writes, while there are
         others, until it answers again. A slow one answers, and is waited for.
 Rule 5: a wait ends early only if a worker that can do the same answers: the fault may be this host's own line.
+Rule 6: a step ends when its worker has been silent for the step's timeout. That is the only short limit of a step that
+        waits for a bucket (`wire/bucket_waits.py`); others have a timer of their own as well.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import AlluxioError, Status, Unavailable
+from pyalluxio.errors import AlluxioError, DeadlineExceeded, Status, Unavailable
 from pyalluxio.hedging.policy import REPLICA_AFTER_S, SAMPLES_MAX, STORAGE_AFTER_S, Hedges, stuck_after_s
 from pyalluxio.hedging.waits import Wait, Watchdog
 from pyalluxio.shielding import shield
@@ -69,7 +71,7 @@ class Context(Protocol):
     @property
     def moved(self) -> Counts: ...
 
-    def report_wait(self, path: str, reason: str, waited_s: float, left_s: float) -> None: ...
+    def report_wait(self, path: str, reason: str, waited_s: float, left_s: float | None) -> None: ...
 
 
 class Detour(NamedTuple):
@@ -176,11 +178,12 @@ class SilentWorkers:
         *,
         is_replaceable: bool = False,
     ) -> WorkerWait:
-        """Return a context manager that watches a step of up to `timeout_s`, and reports it if it takes long.
+        """Return a context manager that watches a step, and reports it if it takes long.
 
         is_replaceable  the caller can do without any worker
 
         Raises:   Unavailable, from the `with` statement: the worker is silent, and another one can take over.
+                  DeadlineExceeded: it has been silent for `timeout_s`.
         """
         return WorkerWait(self, path, self._worker(address), timeout_s, can_take_over, is_replaceable)
 
@@ -227,30 +230,34 @@ class SilentWorkers:
             self._forget(worker)
         self._watchdog.close()
 
-    async def _until_replaceable(
+    async def _until_given_up(
         self,
         path: str,
         address: WorkerAddress,
         timeout_s: float,
         can_take_over: CanTakeOver | None,
         is_replaceable: bool,
-    ) -> None:
-        """Report a worker that does not answer, and much later one that does and has not finished yet."""
+    ) -> AlluxioError:
+        """Probe the worker of a step, and report the wait. Return the step's error if it has to end."""
         context = self._context
-        began_s = context.clock() - ASK_AFTER_S
+        began_s, waited_s, silent_s = context.clock() - ASK_AFTER_S, 0.0, 0.0
         while True:
             self._needed_at_s = context.clock()
             answers = await shield(self._question(address))
-            waited_s = context.clock() - began_s
+            before_s, waited_s = waited_s, context.clock() - began_s
+            # A round that takes longer than this includes a pause of this process.
+            silent_s = 0.0 if answers else silent_s + min(waited_s - before_s, ASK_AFTER_S + ANSWERS_WITHIN_S)
             if not answers:
-                context.report_wait(path, f"{address} does not answer", waited_s, timeout_s - waited_s)
-                if is_replaceable:
-                    return
-                if can_take_over is not None and await self._any_answers(self._substitutes(can_take_over)):
-                    return
+                context.report_wait(path, f"{address} does not answer", waited_s, max(0.0, timeout_s - silent_s))
+                if is_replaceable or (can_take_over and await self._any_answers(self._substitutes(can_take_over))):
+                    return Unavailable(f"The worker at {address} does not answer: it hangs, or its host is gone.")
+                if silent_s >= timeout_s:
+                    return DeadlineExceeded(
+                        f"The worker at {address} has not answered for {timeout_s:g} s: it hangs, or its host is gone."
+                    )
             elif waited_s >= REPORT_BUSY_AFTER_S:
                 why = f"{address} has been busy with it for {waited_s:.0f} s; its disk or the under storage is slow"
-                context.report_wait(path, why, waited_s, timeout_s - waited_s)
+                context.report_wait(path, why, waited_s, None)
             await asyncio.sleep(ASK_AFTER_S)
 
     def _substitutes(self, can_take_over: CanTakeOver) -> list[WorkerAddress]:
@@ -464,5 +471,4 @@ class WorkerWait(Wait):
         self._workers._avoid(self._worker, self.watchdog.hedges.replica_after_s(self._kind))
 
     async def _give_up_if_silent(self) -> None:
-        await self._workers._until_replaceable(*self._step_of)
-        self.end(Unavailable(f"The worker at {self._worker.address} does not answer: it hangs, or its host is gone."))
+        self.end(await self._workers._until_given_up(*self._step_of))

@@ -29,6 +29,7 @@ from pyalluxio.errors import AlluxioError, Cancelled, InvariantViolated, Status,
 from pyalluxio.obs.request_id import current_id, new_id
 from pyalluxio.wire.blocks.read_frames import BLOCK, CHECKED, DATA_BYTES_MAX, request
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.bucket_waits import is_in_bucket
 from pyalluxio.wire.links.read_link import Damaged, LinkFailed, ReadLink
 
 if TYPE_CHECKING:
@@ -234,10 +235,7 @@ def _is_part(what: ReadRange) -> bool:
 
 
 def _is_whole_in_bucket(what: ReadRange) -> bool:
-    if what.ufs is None or what.length != what.ufs.block_size:
-        return False
-    scheme, separator, _ = what.ufs.ufs_path.partition("://")
-    return bool(separator) and scheme not in ("file", "hdfs")
+    return what.ufs is not None and what.length == what.ufs.block_size and is_in_bucket(what.ufs.ufs_path)
 
 
 # --- a file on this host ----------------------------------------------------------------------------------------------

@@ -54,6 +54,7 @@ from pyalluxio.wire.blocks.small_blocks import (
     SMALL_BLOCK_BYTES_MAX,
     WORKER,
 )
+from pyalluxio.wire.bucket_waits import is_in_bucket
 from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.methods import method
 
@@ -214,7 +215,12 @@ class FileSources(Sources):
         if self.steps is not None and place.kind is SourceKind.UFS and self.steps.note_request(what.length):
             what, self.fetching_workers = what._replace(fetches_whole=True), {block.block_id: place.address}
             watch = partial(watch, size_bytes_min=block.length)  # its first byte comes after all of them
-        return WorkerSource(context, place, what, settings.read_timeout_s, watch)
+        return WorkerSource(context, place, what, self._deadline_s(place), watch)
+
+    def _deadline_s(self, place: Source) -> float:
+        """Return how long a worker that answers its probes may take for the next bytes."""
+        waits_for_bucket = place.kind is SourceKind.UFS and is_in_bucket(self.status.ufs_path)
+        return self._settings.for_bucket.read_s if waits_for_bucket else self.timeout_s
 
     def _is_on_unlisted_worker(self, block: BlockInfo) -> bool:
         """Return whether only an old list of workers would send a read to the storage, as just after a restart."""
@@ -382,7 +388,7 @@ class FileSources(Sources):
         length = min(what.length, DETOUR_BYTES_MAX) if place.kind is SourceKind.UFS else what.length
         what = what._replace(length=length, promote=False, ufs=what.ufs and what.ufs._replace(no_cache=True))
         watch = partial(self.watch, read, place)
-        source = WorkerSource(self._context, place, what, self._settings.read_timeout_s, watch)
+        source = WorkerSource(self._context, place, what, self._deadline_s(place), watch)
         source.is_detour = True
         return source
 

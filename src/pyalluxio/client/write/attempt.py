@@ -26,6 +26,7 @@ from pyalluxio.client.write.plan import WRITTEN_THROUGH
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, ResourceExhausted, Unavailable
 from pyalluxio.ids import ROOT_INODE_ID, first_block_id
 from pyalluxio.wire.blocks.small_blocks import LENGTH_AS_STORED
+from pyalluxio.wire.bucket_waits import is_in_bucket
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -92,6 +93,14 @@ class Attempt:
         self.completed: FileInfo | None = None
         self._may_exist = not file.is_deferred
         self._renew()
+
+    @property
+    def storage_limits(self) -> WriteLimits:
+        """The deadlines of steps that may wait for the under storage. `limits` then bounds their worker's silence."""
+        if not is_in_bucket(self.file.created.ufs_path):
+            return self.limits
+        deadlines = self.settings.for_bucket
+        return WriteLimits(self.limits.chunk_bytes, deadlines.write_s, deadlines.flush_s, deadlines.close_s)
 
     @property
     def block_size_bytes(self) -> int:

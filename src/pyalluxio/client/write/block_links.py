@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, InvalidArgument, Unimplemented
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
 from pyalluxio.wire.gen import block_link_pb2
 from pyalluxio.wire.methods import method
 
@@ -98,9 +99,12 @@ class LinkedWrite:
             headStart=self._head_start_id,
         )
         timeout_s = STORED_WITHIN_S + self.length_bytes / STORED_BYTES_PER_S
+        deadline_s = max(timeout_s, BUCKET_STEP_MAX_S) if is_in_bucket(attempt.file.created.ufs_path) else timeout_s
         self.state = State.PUBLISHING
         with attempt.publishing(address, timeout_s, in_parts=True):
-            reply = await attempt.context.channel(address).unary(method(BLOCK_LINKS, "StoreBlocks"), request, timeout_s)
+            reply = await attempt.context.channel(address).unary(
+                method(BLOCK_LINKS, "StoreBlocks"), request, deadline_s
+            )
         return str(reply.contentHash) or None
 
     def cancel(self) -> None:

@@ -82,6 +82,7 @@ class Placement:
         is_needed: bool = True,
         survives_restart: bool = True,
         when_full: Callable[[WorkerAddress], Awaitable[T]] | None = None,
+        timeout_s: float | None = None,
     ) -> T:
         """Return the result of `open_on` for the first worker on which it succeeds.
 
@@ -91,11 +92,13 @@ class Placement:
         is_needed         False if the file can do without this step, which then never waits
         survives_restart  False if waiting for a restart is useless, since that ends the file's other streams
         when_full         the last resort for a full worker, if no other one is left
+        timeout_s         for how long the last worker may be silent; by default as for a write
 
         Raises:   the error of a worker, or Unavailable if none could be tried.
         """
         failure: AlluxioError | None = None
         full: WorkerAddress | None = None
+        timeout_s = timeout_s or self._settings.write_timeout_s
         restarts: Retry | None = None
         registration: Retry | None = None
         while True:
@@ -108,7 +111,7 @@ class Placement:
             except AlluxioError as none_left:
                 if full is not None and when_full is not None:
                     self.failed.discard(full)
-                    with self.step(full, self._settings.write_timeout_s):
+                    with self.step(full, timeout_s):
                         return await when_full(full)
                 if is_needed and not workers:
                     registration = registration or self._context.master.retry()
@@ -125,7 +128,7 @@ class Placement:
                 self.forget_failures()
                 continue
             try:
-                with self._context.silent.waiting(self._path, address, self._settings.write_timeout_s, self._is_usable):
+                with self._context.silent.waiting(self._path, address, timeout_s, self._is_usable):
                     opened = await open_on(address)
             except AlluxioError as error:
                 if not _is_fault_of_worker(error):

@@ -135,7 +135,7 @@ class SmallWrite:
                 await put_block(context.channel(address), block, self._content, attempt.limits)
             else:
                 cached = block if attempt.options.is_cached else None
-                reply = await put_file(context.channel(address), command, self._content, attempt.limits, cached)
+                reply = await put_file(context.channel(address), command, self._content, attempt.storage_limits, cached)
         except Unimplemented:
             context.only_streams.add(address)
             raise NeedsStream(f"The worker at {address} takes only streams.") from None
@@ -172,7 +172,13 @@ class SmallWrite:
                 await shield(call)
 
         try:
-            await workers.open(ask, 0, block_id=block_id, survives_restart=not workers.can_start_over)
+            await workers.open(
+                ask,
+                0,
+                block_id=block_id,
+                survives_restart=not workers.can_start_over,
+                timeout_s=attempt.limits.close_timeout_s,
+            )
         except AlluxioError as error:
             if PUBLISHED_ELSEWHERE not in str(error) or len(self._calls) < 2:
                 raise

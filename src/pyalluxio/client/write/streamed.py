@@ -272,9 +272,8 @@ class _Replica:
 
 
 async def _block_stream(attempt: Attempt, block_id: int, space: Space, address: WorkerAddress) -> RemoteWriter:
-    return await RemoteWriter.open(
-        attempt.context.channel(address), _command_of(attempt, block_id, space), attempt.limits
-    )
+    limits = attempt.storage_limits if attempt.options.may_overflow else attempt.limits
+    return await RemoteWriter.open(attempt.context.channel(address), _command_of(attempt, block_id, space), limits)
 
 
 def _command_of(attempt: Attempt, block_id: int, space: Space) -> Any:
@@ -299,7 +298,8 @@ class StorageStream:
     async def open(cls, attempt: Attempt) -> StorageStream:
         async def open_on(address: WorkerAddress) -> StorageStream:
             channel = attempt.context.channel(address)
-            return cls(attempt, address, await RemoteWriter.open(channel, attempt.ufs_command(), attempt.limits))
+            writer = await RemoteWriter.open(channel, attempt.ufs_command(), attempt.storage_limits)
+            return cls(attempt, address, writer)
 
         attempt.workers.forget_failures()  # a worker that is too full for a block can still store the file
         return await attempt.workers.open(open_on, 0)
@@ -326,7 +326,7 @@ class StorageStream:
     async def _ask(self, **fields: Any) -> str:
         self.has_failed = True
         with self._workers.step(self.address, self._limits.flush_timeout_s):
-            await self._writer.confirm(self._limits.flush_timeout_s, **fields)
+            await self._writer.confirm(self._attempt.storage_limits.flush_timeout_s, **fields)
         self.has_failed = False
         return self._writer.block_error
 
@@ -344,7 +344,7 @@ class StorageStream:
         """Check that the worker answers, if another one could take over: silence in `publish` leaves a doubt."""
         if self._workers.can_start_over:
             with self._workers.step(self.address, self._limits.flush_timeout_s):
-                await self._writer.confirm(self._limits.flush_timeout_s)
+                await self._writer.confirm(self._attempt.storage_limits.flush_timeout_s)
 
     async def publish(self) -> str | None:
         """Give the file its name; return its content hash, if the storage has one."""

@@ -40,6 +40,9 @@ OPEN_AGAIN_AFTER_S, OPEN_AGAIN_AFTER_MAX_S = 1.0, 60.0
 OPENING_MAX = 4
 IDLE_S = 60.0
 LINKS_MAX = 4096
+# A link may be quiet for long while its worker waits for a bucket. Keepalive finds out if the worker's host has
+# restarted meanwhile. Silence ends a link only after 22 minutes, since its owner decides how long to wait for that.
+_KEEPALIVE = {"TCP_KEEPIDLE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 127}
 
 _ALL: set[weakref.ref[ReadLink]] = set()  # of this process
 
@@ -178,6 +181,10 @@ class ReadLinks:
         try:
             connection.setblocking(False)
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            for name, value in _KEEPALIVE.items():
+                if hasattr(socket, name):
+                    connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
             await connect(connection, place[-1])
         except BaseException:
             connection.close()

@@ -32,6 +32,7 @@ from pyalluxio.wire.blocks.checksums import PIECE_BYTES, SPAN_BYTES, Bytes, Mism
 from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.blocks.read_frames import CACHED_ONLY, CHECKED, DATA_BYTES_MAX, HAS_RANGE, LAST
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.bucket_waits import is_in_bucket
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.read_port import ReadLink, Rest
@@ -453,8 +454,7 @@ def _suffices(block: CachedBlock, request: Any, terms: _Terms) -> bool:
 def _awaits_commit(request: Any) -> bool:
     """Return whether a reply ends only when the block that it has fetched is cached; not for small reads of buckets."""
     options = request.open_ufs_block_options
-    scheme, has_scheme, _ = options.ufs_path.partition("://")
-    is_bucket = has_scheme and scheme not in ("file", "hdfs")
+    is_bucket = is_in_bucket(options.ufs_path)
     return bool(request.length > SMALL_BLOCK_BYTES_MAX or (request.length >= options.block_size and not is_bucket))
 
 
