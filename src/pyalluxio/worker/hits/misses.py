@@ -10,15 +10,19 @@ Rule 1: a reader waits for that return unless its ticket is leased, was not reca
 Rule 2: a ticket is returned in any case, also if its reader has left: others may wait for it.
 Rule 3: after any doubt the reader asks the leader. Only a final refusal of the bucket is its answer, and only if it is
         reading: an archived object can still be opened.
+Rule 4: a slow GET is not broken off. Its ticket is returned unused, and its reader comes back by way of the leader
+        for the same bytes (`ufs/late_objects.py`).
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Awaitable
+from contextlib import AbstractAsyncContextManager, suppress
 from typing import Any, Final, NamedTuple, Protocol
 
+from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.attributes import as_xattr
@@ -40,6 +44,7 @@ from pyalluxio.worker.leases.table import Leased, LeaseTable, boot_time_s
 from pyalluxio.worker.leases.table_writer import leased_of, stamp_of
 from pyalluxio.worker.rpc.arrivals import Arrival
 from pyalluxio.worker.rpc.sending import Source
+from pyalluxio.worker.ufs.late_objects import LateObject, ObjectPlace
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 log = logging.getLogger(__name__)
@@ -61,6 +66,9 @@ class Keeper(Protocol):
 
     async def adopt(self, call: Call, arrival: Arrival) -> bytes:
         """Do the same at once, and return the serialized Status of the file; empty if the leader has refused."""
+
+    async def share_late(self, place: ObjectPlace, request: Awaitable[LateObject]) -> None:
+        """Await a GET that has outlasted its ticket, and let the readers of its block have the result."""
 
 
 class Wish(NamedTuple):
@@ -134,7 +142,7 @@ class Misses:
         try:
             if opening.HasField("ticket"):
                 report = pb.FetchedObject(question=question, ticket=opening.ticket)
-                return await self._by_ticket(call, report, holder, wish, began_s + FETCHED_WITHIN_S)
+                return await self._by_ticket(call, report, holder, wish, began_s)
         except AlluxioError as error:  # of the main process
             log.debug("%s has to be opened at the leader: %s", path, error)
         if not opening.isOwner:
@@ -165,13 +173,27 @@ class Misses:
                     return error
         return Answer(file.length, file.stamp, file.status, data if len(data) == file.length else b"")
 
-    async def _by_ticket(self, call: Call, report: Any, holder: int, wish: Wish, until_s: float) -> Found:
+    async def _by_ticket(self, call: Call, report: Any, holder: int, wish: Wish, began_s: float) -> Found:
         ticket, flags = report.ticket, wish.flags
+
+        def return_unused() -> None:
+            self._main.hand_over(Arrival(report.SerializeToString(), holder, call.identity.user, "", b"", 0, 0))
+
+        request = quiet_task(self._get(ticket, with_attributes=bool(flags & frames.WITH_ATTRIBUTES)))
         try:
-            fetched, uri = await self._get(ticket, until_s, with_attributes=bool(flags & frames.WITH_ATTRIBUTES))
-        except (AlluxioError, TimeoutError) as error:
-            if isinstance(error, AlluxioError) and wish.ends_with(error):
-                self._main.hand_over(Arrival(report.SerializeToString(), holder, call.identity.user, "", b"", 0, 0))
+            await asyncio.wait((request,), timeout=began_s + frames.STORAGE_WAIT_S - boot_time_s())
+            if not request.done():
+                return_unused()
+                path = (await self._mounts.get(ticket.mountId)).path_below(ticket.ufsPath)
+                await self._main.share_late((ticket.mountId, path), _late_object(request))
+                return None
+        finally:
+            request.cancel()
+        try:
+            fetched, uri = request.result()
+        except AlluxioError as error:
+            if wish.ends_with(error):
+                return_unused()
                 return error
             log.debug("The leader has to look up %s: %r", ticket.ufsPath, error)
             fetched, uri = None, ""
@@ -181,7 +203,7 @@ class Misses:
         if fetched is not None:
             describe(report.found, fetched)
         is_valid = ticket.HasField("number") and self._table.honours(Standing(holder, ticket.leadership, ticket.number))
-        is_valid = is_valid and boot_time_s() < until_s
+        is_valid = is_valid and boot_time_s() < began_s + FETCHED_WITHIN_S
         is_expected = not ticket.HasField("contentHash") or ticket.contentHash == report.found.contentHash
         headers = _headers(report.found) if flags & frames.ONLY_HEADERS else b""
         report.wantsStatus = not (is_valid and is_expected and data and (headers or not flags & frames.WITH_STATUS))
@@ -192,19 +214,25 @@ class Misses:
         file = self._file_of(pb.Status.FromString(await self._main.adopt(call, arrival)), call, wish)
         return None if file is None else Answer(file.length, file.stamp, file.status, data)
 
-    async def _get(self, ticket: Any, until_s: float, *, with_attributes: bool) -> tuple[Fetched | None, str]:
+    async def _get(self, ticket: Any, *, with_attributes: bool) -> tuple[Fetched | None, str]:
         """Return the object of a ticket whatever its version is, and the URI of its mount."""
         self._requested_bytes += ticket.lengthMax
         try:
-            async with asyncio.timeout(until_s - boot_time_s()):
-                mount = await self._mounts.get(ticket.mountId)
-                if isinstance(mount.ufs, ObjectUfs) and self._requested_bytes <= REQUESTED_BYTES_MAX:
-                    return await mount.ufs.fetch(
-                        ticket.ufsPath, ticket.lengthMax, with_attributes=with_attributes
-                    ), mount.uri
+            mount = await self._mounts.get(ticket.mountId)
+            if isinstance(mount.ufs, ObjectUfs) and self._requested_bytes <= REQUESTED_BYTES_MAX:
+                fetched = await mount.ufs.fetch(ticket.ufsPath, ticket.lengthMax, with_attributes=with_attributes)
+                return fetched, mount.uri
         finally:
             self._requested_bytes -= ticket.lengthMax
         return None, ""
+
+
+async def _late_object(request: Awaitable[tuple[Fetched | None, str]]) -> LateObject:
+    with suppress(AlluxioError):  # the read of the block sends its own request, and reports the error of that
+        fetched, _ = await request
+        if fetched is not None and fetched.content and fetched.found.content_hash:
+            return LateObject(fetched.content, fetched.found.content_hash)
+    return LateObject()
 
 
 def describe(found: Any, fetched: Fetched) -> None:

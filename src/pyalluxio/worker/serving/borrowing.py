@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing, asynccontextmanager, closing
 from functools import partial
 from typing import Any
@@ -32,6 +32,7 @@ from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link, Message
 from pyalluxio.worker.serving.messages import LentFile, Progress, opening, packed, unpacked
 from pyalluxio.worker.serving.transfers import COUNTED_BYTES, HostedTransfers
+from pyalluxio.worker.ufs.late_objects import LateObject, ObjectPlace
 from pyalluxio.worker.uploads.transfer import Transfer
 
 _READ_BLOCK, _WRITE_BLOCK = method(SERVICE, "ReadBlock"), method(SERVICE, "WriteBlock")
@@ -105,6 +106,12 @@ class Borrower:
 
     async def adopt(self, call: Call, arrival: Arrival) -> bytes:
         return await self._ask(messages.ADOPT, packed(arrival), call)
+
+    async def share_late(self, place: ObjectPlace, request: Awaitable[LateObject]) -> None:
+        with closing(self._link.begin(opening(messages.LATE, Call(ANONYMOUS)))) as exchange:
+            exchange.post(packed(place))
+            await exchange.pass_on(packed(await request))
+            await exchange.receive()
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         return float(unpacked(await self._ask(messages.RIGHT, packed((block_id, grant)), call))[0])

@@ -19,7 +19,7 @@ from __future__ import annotations
 import os
 import socket
 from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
 from contextlib import ExitStack, asynccontextmanager, suppress
 from functools import partial
 from typing import Any
@@ -51,6 +51,7 @@ from pyalluxio.worker.rpc.sending import Source
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.messages import opening, packed, unpacked
+from pyalluxio.worker.ufs.late_objects import LateObject, ObjectPlace
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 # So many links may be on their way to one process.
@@ -191,6 +192,9 @@ class SharedHits:
                 exchange.post(await self.adopt(call, Arrival(*unpacked(message.payload))))
                 return
             self.hand_over(Arrival(*unpacked(message.payload)))
+
+    async def share_late(self, place: ObjectPlace, request: Awaitable[LateObject]) -> None:
+        await self._reads.fetches.ufs_blocks.late.receive(place, request)
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         assert self._guard is not None, "only secure mode has rights"

@@ -133,6 +133,11 @@ class KnownFiles:
             "the same under storage mounted. A network file system may show a change up to a minute later."
         )
 
+    async def is_version_of(self, file_id: InodeId, ufs_path: str, source: UfsReader) -> bool:
+        """Return whether hashes prove that `source` has the bytes of a file. A difference is not reported."""
+        known = (self._files.get(file_id) or await self._ask(file_id, ufs_path)).known
+        return bool(known.content_hash and source.content_hash) and _difference(known, ufs_path, source) is None
+
     async def stored(self, file_id: InodeId) -> KnownFile | None:
         """Return a file if it is in the under storage by now, according to the master."""
         try:

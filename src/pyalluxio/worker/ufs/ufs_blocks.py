@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from pyalluxio.client.read.overflowed import open_verified
 from pyalluxio.errors import BlockDoesNotExist, UfsFileChanged, UfsFileDoesNotExist
-from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
+from pyalluxio.ids import BlockId, InodeId, file_id_of_block, sequence_number
 from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
@@ -22,6 +22,7 @@ from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 from pyalluxio.worker.ufs.known_files import Checked, KnownFiles
+from pyalluxio.worker.ufs.late_objects import LateObjects
 from pyalluxio.worker.ufs.range_copy import (
     HOSTED_BYTES_MIN,
     HostedReader,
@@ -45,6 +46,7 @@ class UfsBlocks:
         attributes: FetchedAttributes | None = None,
         open_hosted: OpenHosted | None = None,
     ) -> None:
+        self.late = LateObjects()
         self._open_hosted = open_hosted
         self._attributes = attributes
         self._mounts = mounts
@@ -87,7 +89,10 @@ class UfsBlocks:
         if ufs_path and mount.ufs.is_object_store and not content_hash:
             self._files.ask_ahead(file_id, path)
         try:
-            source = None if ufs_path else await open_verified(mount.ufs, path, offset_in_file, length)
+            if ufs_path:
+                source = await self._open_late(file_id, mount_id, path, offset_in_file)
+            else:
+                source = await open_verified(mount.ufs, path, offset_in_file, length)
             if source is None:
                 describes = bool(describes and ufs_path and reports and reports.wants(file_id))
                 wanted = StoredRange(mount_id, path, offset_in_file, length, describes)
@@ -116,6 +121,10 @@ class UfsBlocks:
             await source.close()
             raise
         return reader
+
+    async def _open_late(self, file_id: InodeId, mount_id: int, path: str, offset: int) -> UfsReader | None:
+        source = await self.late.open((mount_id, path), offset)
+        return source if source is not None and await self._files.is_version_of(file_id, path, source) else None
 
 
 class UfsBlockReader:
