@@ -8,7 +8,7 @@ from collections.abc import Iterable
 import pytest
 
 from pyalluxio.client.read import file_pattern
-from pyalluxio.client.read.file_pattern import Coverage, Ranges
+from pyalluxio.client.read.file_pattern import Coverage, Ranges, Run
 
 MB = 1 << 20
 FILE_MB = 2000
@@ -118,3 +118,23 @@ def test_scattered_reads_take_bounded_memory() -> None:
     assert ranges.total_bytes == file_pattern.RANGES_MAX
     ranges.add(0, 11)
     assert ranges.around(5) == range(11)
+
+
+@pytest.mark.parametrize(("s_per_mb", "ahead_mb"), [(0.01, 80), (2.0, 1), (60.0, 0.5)])
+def test_a_slow_line_gets_little_read_ahead(s_per_mb: float, ahead_mb: float) -> None:
+    """The reader of a file's first megabytes would share its line with eight times as many that it never reads."""
+    run = Run(0)
+    for _ in range(10):
+        run.reached += MB
+        run.note_wait(MB, s_per_mb)
+    assert run.ahead_bytes(is_cached=False) == ahead_mb * MB
+    assert run.ahead_bytes(is_cached=True) == 80 * MB
+
+
+def test_read_ahead_recovers_from_a_stall() -> None:
+    """One outage would slow down all the rest of a large file."""
+    run = Run(0)
+    for waited_s in [60.0] + [0.01] * 100:
+        run.reached += MB
+        run.note_wait(MB, waited_s)
+    assert run.ahead_bytes(is_cached=False) > 64 * MB

@@ -4,6 +4,7 @@ A `Run` is what a reader has read in order. It earns the read-ahead, for cached 
 
 Rule 1: a reader that began at the start and has never jumped probably wants the whole file, and gets a multiple of its
         run. Any other gets a quarter of it, so the columns of a table or the layers of a model waste at most that.
+        On a slow line, neither gets more than arrives in `AHEAD_S`: it would only delay the bytes that are needed.
 
 A loader takes a model's tensors by layer, while the file has them by name. It jumps every few megabytes, so no run
 earns much, and yet it reads every byte. So the `Coverage` of a large file adds up all reads, and they earn in a similar
@@ -25,6 +26,8 @@ GROWTH, SHARE_AFTER_JUMP = 8, 4
 # Up to this much, read-ahead grows quickly after a jump, too: small reads would each wait for the storage.
 SMALL_AHEAD_BYTES_MAX = 256 << 10
 FIRST_REQUEST_BYTES_MAX = 1 << 20
+# A run has shown the speed of its line once it has waited for half of this time. Any line gets the minimum.
+AHEAD_S, SLOW_AHEAD_BYTES_MIN = 2.0, 512 << 10
 NEVER = 1 << 63
 
 # A shorter file has been read for the most part before its readers could prove anything.
@@ -43,6 +46,7 @@ class Run:
     expected_to = 0  # the caller has announced that it reads on to here
     limit = NEVER  # and no further
     callers_ahead_bytes = 0  # how far the caller's own read-ahead may reach, which proves nothing
+    _received_bytes, _waited_s = 0.0, 0.0  # of its latest reads that were not hits
 
     def __init__(self, start: int) -> None:
         self.start = self.sought_to = self.reached = start
@@ -54,8 +58,20 @@ class Run:
         self.sought_to = self.reached = position
         self.has_jumped |= is_jump
 
+    def note_wait(self, received_bytes: int, waited_s: float) -> None:
+        """Record how long a read has waited. Earlier ones count for at most `AHEAD_S`, so a stall is soon forgotten."""
+        weight = AHEAD_S / max(AHEAD_S, self._waited_s)
+        self._received_bytes = weight * self._received_bytes + received_bytes
+        self._waited_s = weight * self._waited_s + waited_s
+
     def ahead_bytes(self, *, is_cached: bool) -> int:
         """Return how much to request beyond the next read. In a cached block, every seek ends the run."""
+        earned_bytes = self._earned_bytes(is_cached=is_cached)
+        if is_cached or self._waited_s < AHEAD_S / 2:
+            return earned_bytes
+        return min(earned_bytes, max(SLOW_AHEAD_BYTES_MIN, int(AHEAD_S * self._received_bytes / self._waited_s)))
+
+    def _earned_bytes(self, *, is_cached: bool) -> int:
         start, has_jumped = (self.sought_to, self.sought_to > 0) if is_cached else (self.start, self.has_jumped)
         run_bytes = self.reached - start
         if run_bytes <= min(self.callers_ahead_bytes, FIRST_REQUEST_BYTES_MAX):

@@ -34,6 +34,7 @@ from pyalluxio.client.read.file_sources import FileSources, is_cold
 from pyalluxio.client.read.unread import GRANTED_BYTES_MIN, UNREAD
 from pyalluxio.errors import AlluxioError
 from pyalluxio.forks import cached_property
+from pyalluxio.retry import now_s
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 
 if TYPE_CHECKING:
@@ -241,7 +242,9 @@ class Stream:
                 read = await self._start(position)
             if self._horizon > self.requested_to and self._sources.is_distant:
                 await self._request_ahead(read)
+            began_s = now_s()
             result = await receive(read)
+            self.run.note_wait(_position(read) - position, now_s() - began_s)
             self.run.reached = _position(read)
             if read.is_done:
                 self._current = None
