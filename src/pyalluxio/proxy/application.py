@@ -7,6 +7,7 @@ import json
 import logging
 import time
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from functools import lru_cache, partial
 from typing import TypeVar
 
@@ -127,11 +128,23 @@ class Application:
             if guard is not None:
                 await _guarded(exchange, guard.admit(operations.name_of(operation), account))
             only_reads.set(operation in operations.ONLY_READING)
-            with credentials.WhileValid(partial(self._end_in_outage, exchange), CHECK_AFTER_S):
+            with credentials.WhileValid(partial(self._watch, exchange, address), CHECK_AFTER_S):
                 async with users.client(account) as fs:
                     await operation(
                         Request(exchange, address, account.user, fs, users, self._settings, chain, not account.token)
                     )
+
+    async def _watch(self, exchange: Exchange, address: Address) -> None:
+        """End a slow request if the cluster is away, and keep its client from giving up if it waits for a bucket."""
+        await self._end_in_outage(exchange)
+        if exchange.has_answered or (exchange.takes_interim_response and await self._is_in_bucket(address)):
+            exchange.show_progress()
+
+    async def _is_in_bucket(self, address: Address) -> bool:
+        with suppress(AlluxioError, Refusal):
+            async with self._users.client() as fs:
+                return await fs.context.master.is_in_bucket(address.path or address.bucket_path)
+        return False
 
     async def _end_in_outage(self, exchange: Exchange) -> None:
         """Answer 503 and raise if the cluster is away. The answer cannot wait for the cleanup, which needs a master."""

@@ -20,6 +20,14 @@ Pieces = AsyncGenerator[bytes | memoryview, None]
 S3_OF_2_9 = "/api/v1/s3"
 # A client that neither sends nor takes a byte for this long loses its connection; `slow_readers` watches the latter.
 SILENT_S = 60.0
+# So many bytes of a body that may pause are kept back, to be sent one by one; see `show_progress`.
+RESERVE_BYTES = 4096
+_CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
+# HTTP/1.1 allows any number of interim responses, but some clients and reverse proxies take one for the final response.
+_SKIPS_INTERIM_RESPONSES = re.compile(r"botocore|aws-cli", re.IGNORECASE)
+# s3fs waits 15 s for a byte, and boto3 60 s. Python accepts only 100 interim responses, so the later ones are rare.
+INTERIM_PAUSE_S, FREQUENT_INTERIMS, LATE_INTERIM_PAUSE_S = 8.0, 60, 45.0
+_OF_REVERSE_PROXIES = frozenset({"via", "forwarded", "x-forwarded-for", "x-forwarded-proto", "x-real-ip"})
 _NO_HEADERS: Mapping[str, str] = {}
 _HEADER_LINE = re.compile(r"[\w!#$%&'*+.^`|~-]+: [\t -~\x80-\xff]*\r\n", re.ASCII)
 # What a piece of a body takes in memory besides its bytes.
@@ -67,9 +75,10 @@ class Exchange:
         self.has_answered = False  # the response has begun
         self.is_complete = False  # all of it has been written
         self._line = line
+        self._interim_count, self._interim_due_s = 0, 0.0
         self._unread: list[bytes] = []
         self._has_asked_for_body = False
-        self._head = b""  # it leaves with the first part of the body
+        self._head = b""  # it leaves with the next part of the body: the head of the response, later the reserve
         self._unsent_bytes: int | None = None  # of the body; None if that is sent in chunks
 
     @property
@@ -96,7 +105,7 @@ class Exchange:
         line = self._line
         is_kept_back = self.headers.get("expect", "").lower() == "100-continue" and not self._has_asked_for_body
         if is_kept_back and not self.has_answered and not line.transport.is_closing():
-            line.transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+            line.transport.write(_CONTINUE)
         self._has_asked_for_body = True
         while not line.transport.is_closing():
             if self._unread:
@@ -121,6 +130,28 @@ class Exchange:
                     await self._line.next_event()
         except TimeoutError:
             raise ClientGone(f"No byte of the body came for {SILENT_S:g} s.") from None
+
+    @property
+    def takes_interim_response(self) -> bool:
+        """Whether a `100 Continue` is due: the client waits for the response, and is known to skip those before it."""
+        if time.monotonic() < self._interim_due_s:
+            return False
+        is_direct = self.keeps_alive and _OF_REVERSE_PROXIES.isdisjoint(self.headers)  # HTTP/1.0 is never kept alive
+        is_waiting = not self.has_answered and (self.has_arrived or self._has_asked_for_body or self.unread_bytes > 0)
+        return is_direct and is_waiting and bool(_SKIPS_INTERIM_RESPONSES.search(self.headers.get("user-agent", "")))
+
+    def show_progress(self) -> None:
+        """Send something that restarts the client's read timeout: an interim response, or one byte of the reserve."""
+        if self._line.transport.is_closing():
+            return
+        if self.takes_interim_response:
+            self._line.transport.write(_CONTINUE)
+            self._interim_count += 1
+            pause_s = INTERIM_PAUSE_S if self._interim_count < FREQUENT_INTERIMS else LATE_INTERIM_PAUSE_S
+            self._interim_due_s = time.monotonic() + pause_s
+        elif self._head:
+            self._line.transport.write(self._head[:1])
+            self._head = self._head[1:]
 
     async def answer(self, status: int, body: bytes = b"", headers: Mapping[str, str] = _NO_HEADERS) -> None:
         """Send the whole response."""
@@ -165,11 +196,15 @@ class Exchange:
             await line.next_event()
         self.is_complete = is_last
 
-    async def send_all(self, status: int, lines: str, pieces: Pieces, length: int | None = None) -> None:
+    async def send_all(
+        self, status: int, lines: str, pieces: Pieces, length: int | None = None, *, may_pause: bool = False
+    ) -> None:
         """Send a whole response, as for `begin`, and close `pieces`, which may all be views of one buffer.
 
         The first piece is read before the response begins, so most errors can be reported. After a later one the body
         lacks its end, which clients notice.
+
+        may_pause  a piece may take longer than the client waits, so `show_progress` needs a reserve
 
         Raises:  ClientGone.
         """
@@ -177,7 +212,13 @@ class Exchange:
             piece: bytes | memoryview | None = await anext(pieces, b"")
             self.begin(status, lines, length)
             while piece is not None and len(piece) != self._unsent_bytes:
-                await self.send(piece)
+                if may_pause and self._unsent_bytes is not None:
+                    reserve = bytes(piece[-RESERVE_BYTES:])
+                    self._unsent_bytes -= len(reserve)
+                    await self.send(memoryview(piece)[:-RESERVE_BYTES])
+                    self._head = reserve
+                else:
+                    await self.send(piece)
                 await asyncio.sleep(0)  # a fast client must not delay other requests
                 if self._line.transport.is_closing():  # it may still be sending the buffer
                     raise ClientGone("The connection was closed before the end of the response.")

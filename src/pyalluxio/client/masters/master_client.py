@@ -19,9 +19,11 @@ from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreac
 from pyalluxio.client.masters.outage import Outage, Search
 from pyalluxio.client.masters.worker_list import WorkerList
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import AlluxioError, FileDoesNotExist, Status, Unavailable
+from pyalluxio.errors import AlluxioError, DeadlineExceeded, FileDoesNotExist, Status, Unavailable
 from pyalluxio.forks import cached_property
+from pyalluxio.path import has_prefix
 from pyalluxio.retry import JITTER, Retry, RetryPolicy, now_s
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import Method, method
@@ -60,6 +62,9 @@ _READS = CHANGES_NOTHING | {"GetBlockInfo", "GetConfiguration", "GetDeletedFile"
 
 # Official clients set no deadline; a recursive delete may take minutes. Keepalive finds dead masters much earlier.
 CALL_DEADLINE_S = 600.0
+# These take a request for each object of a tree; see `wire/bucket_waits.py`.
+_LONG_IN_BUCKETS = frozenset({"Rename", "Remove"})
+MOUNTS_TIMEOUT_S = 30.0
 
 # A leader that was paused or cut off answers nothing and breaks no connection, so keepalive takes a minute to notice.
 # The other masters know within a second or two: a call without an answer for this long asks them. A leader that answers
@@ -220,8 +225,22 @@ class MasterClient:
 
     async def _unary(self, lease: _Lease, rpc: Method, request: Any, search: Search, authenticated: bool) -> Any:
         """Make the call; give it up when the answer does not come and another master leads by now."""
-        answer = lease.channel.unary(rpc, request, CALL_DEADLINE_S, authenticated=authenticated)
+        if rpc.service == FILES and rpc.name in _LONG_IN_BUCKETS:
+            answer = self._long_call(lease.channel, rpc, request)
+        else:
+            answer = lease.channel.unary(rpc, request, CALL_DEADLINE_S, authenticated=authenticated)
         return await self._watched(answer, search, lease.channel.address, rpc.name)
+
+    async def _long_call(self, channel: Channel, rpc: Method, request: Any) -> Any:
+        """Make a call whose deadline is renewed as long as the leader answers that its path is in a bucket."""
+        call = quiet_task(channel.unary(rpc, request, BUCKET_STEP_MAX_S))
+        try:
+            while not (await asyncio.wait((call,), timeout=CALL_DEADLINE_S))[0]:
+                if not (await self.is_in_bucket(request.path) or call.done()):
+                    raise DeadlineExceeded(f"{channel.address} did not answer {rpc.name} within {CALL_DEADLINE_S:g} s.")
+            return call.result()
+        finally:
+            call.cancel()
 
     async def _pages(self, lease: _Lease, rpc: Method, request: Any, search: Search) -> AsyncIterator[Any]:
         """Yield the messages of a stream, each of them waited for like an answer."""
@@ -576,6 +595,16 @@ class MasterClient:
         """Return the mount points by path; without `check_ufs` types and sizes stay unknown."""
         reply = await self.call(method(FILES, "GetMountTable"), pb.GetMountTablePRequest(checkUfs=check_ufs))
         return {path: info.mount_point(path, found) for path, found in sorted(reply.mountPoints.items())}
+
+    async def is_in_bucket(self, path: str) -> bool:
+        """Return whether the leader answers, and has mounted an object store at or above a path."""
+        try:
+            async with asyncio.timeout(MOUNTS_TIMEOUT_S):
+                mounts = await self.mount_table(check_ufs=False)
+        except (AlluxioError, TimeoutError):
+            return False
+        above = [point for top, point in mounts.items() if has_prefix(path, top)]
+        return bool(above) and is_in_bucket(above[-1].ufs_uri)
 
     async def is_condition_decided(self, directory: str, length_bytes: int | None) -> bool:
         """Return whether the bucket of a directory refuses a late upload of this length; None: one in parts."""

@@ -31,6 +31,7 @@ from pyalluxio.wire.blocks.read_frames import (
     WITH_ATTRIBUTES,
     WITH_STATUS,
 )
+from pyalluxio.wire.bucket_waits import is_in_bucket
 
 ATTEMPTS_MAX = 5
 # With one of these, only the status shows which bytes are needed, and often none are.
@@ -119,7 +120,9 @@ async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | N
         await exchange.send(data or b"", is_last=True)
     else:
         status = version.status if isinstance(version, Hit) else version
-        await exchange.send_all(code, lines, file_content.views(request.fs, status, start, end), end - start)
+        pieces = file_content.views(request.fs, status, start, end)
+        may_pause = is_in_bucket(status.ufs_path) and not all(block.locations for block in status.blocks)
+        await exchange.send_all(code, lines, pieces, end - start, may_pause=may_pause)
 
 
 def _note_etag(request: Request, ufs_fingerprint: str, etag: str) -> None:
