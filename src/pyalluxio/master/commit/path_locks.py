@@ -11,6 +11,8 @@ Rules:
    one path go into one batch afterwards. With exclusive locks they would need one commit each.
 6. The cost of a test, a lock and a release grows with the depth of the paths, not with the number of locks: a sync of
    a large folder holds thousands. A release checks only waiters that it may have unblocked, a slice at a time.
+7. A wait does not time out behind a lock whose holder waits for a bucket, nor behind another such wait. That work ends
+   by itself, but may take minutes on a slow line (`wire/bucket_waits.py`).
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from heapq import merge
 from itertools import count
 from operator import attrgetter
@@ -28,6 +31,7 @@ from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.path import ROOT
 from pyalluxio.shielding import shield
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 
 LOCKS_MAX = 10_000
 # Waiters checked in one step of the loop: including their own work once they are served, it takes about 10 ms.
@@ -39,7 +43,7 @@ _number = attrgetter("number")
 class PathLock:
     """Paths that one operation holds, or waits for."""
 
-    __slots__ = ("asked_s", "granted", "is_looked_at", "is_shared", "number", "paths", "users")
+    __slots__ = ("asked_s", "granted", "is_looked_at", "is_shared", "number", "paths", "users", "waits_for_bucket")
 
     def __init__(
         self, number: int, paths: tuple[str, ...], granted: asyncio.Future[None], *, is_shared: bool = False
@@ -49,6 +53,7 @@ class PathLock:
         self.granted = granted
         self.is_shared = is_shared
         self.is_looked_at = False  # a release may have unblocked it
+        self.waits_for_bucket = False  # see rule 7; its holder sets it
         self.asked_s = granted.get_loop().time()
         self.users: tuple[asyncio.Future[Any], ...] = ()
 
@@ -232,6 +237,13 @@ class PathLocks:
                     return False
         return True
 
+    def _is_behind_bucket(self, lock: PathLock) -> bool:
+        """Return whether rule 7 applies to a waiter. Earlier waiters have been checked before it."""
+        kinds = (False,) if lock.is_shared else (False, True)
+        indexes = [locks[kind] for locks in (self._granted, self._waiting) for kind in kinds]
+        groups = (group for index in indexes for path in lock.paths for group in index.conflicting(path))
+        return any(other.waits_for_bucket and other.number < lock.number for group in groups for other in group)
+
     def _grant(self, lock: PathLock) -> None:
         self._granted[lock.is_shared].add(lock)
         for path in lock.paths:
@@ -271,17 +283,25 @@ class _Holding:
         if not lock.is_granted:
             try:
                 with waiting_for(Wait.LOCK):
-                    async with asyncio.timeout(self._timeout_s):
-                        await shield(lock.granted)
-            except BaseException as error:
+                    await self._until_granted(lock)
+            except BaseException:
                 self._locks._leave(lock)
-                if isinstance(error, TimeoutError):
-                    raise DeadlineExceeded(
-                        f"Path {lock.paths[0]} was locked by another operation for {self._timeout_s:g} s; try again."
-                    ) from None
                 raise
         self._lock = lock
         return lock
+
+    async def _until_granted(self, lock: PathLock) -> None:
+        for rounds in count(1):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._timeout_s):
+                    await shield(lock.granted)
+            if lock.is_granted or self._timeout_s is None:
+                return
+            lock.waits_for_bucket, waited_s = self._locks._is_behind_bucket(lock), rounds * self._timeout_s
+            if not lock.waits_for_bucket or waited_s >= BUCKET_STEP_MAX_S:
+                raise DeadlineExceeded(
+                    f"Path {lock.paths[0]} was locked by another operation for {waited_s:g} s; try again."
+                )
 
     async def __aexit__(self, *failure: object) -> None:
         if self._lock is not None:

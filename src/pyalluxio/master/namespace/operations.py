@@ -69,7 +69,7 @@ from pyalluxio.master.ops.free import FreeResult
 from pyalluxio.master.ops.intents import Intent
 from pyalluxio.master.ops.mount import IN_READ_ONLY, SUPERUSER_REQUIRED, USER_BUCKETS
 from pyalluxio.master.ops.rename import RenameRequest
-from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep
+from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep, is_bucket_step
 from pyalluxio.master.spare_time import SpareTime
 from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import ChooseContainer, IdAllocator
@@ -429,6 +429,7 @@ class FileSystemMaster:
     async def _do(self, steps: Sequence[UfsStep], change: Change) -> UfsResults:
         whole = change.whole
         is_repeated, is_retried = (False, False) if whole is None else (whole.is_resumed, whole.is_retried)
+        change.lock.waits_for_bucket = all(map(is_bucket_step, steps))
         with waiting_for(Wait.STORAGE):
             results = await self.under_storages.carry_out(
                 steps, change.fence, is_repeated=is_repeated, is_retried=is_retried

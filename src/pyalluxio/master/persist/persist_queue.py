@@ -25,7 +25,7 @@ from pyalluxio.master.number_queue import NumberQueue
 from pyalluxio.retry import RetryPolicy
 
 ORDER_TIMEOUT_MS = 60_000
-# Extra time per byte for an assignment: 10 MB/s, slower than any usable storage.
+# Extra time per byte for an assignment: 10 MB/s. A worker whose bucket is slower renews the assignment.
 ORDER_MS_PER_BYTE = 1 / 10_000
 PATIENCE_MAX = 64
 RETRIES = RetryPolicy.endless(1_000, 60_000)
@@ -195,6 +195,12 @@ class PersistQueue:
         task.ordered_from, task.ordered_id, task.ordered_bytes = worker_id, task.file_id, length_bytes
         self._ordered.pop(task.key, None)
         self._ordered[task.key] = task
+
+    def renew(self, file_id: int, worker_id: int, now_ms: int) -> None:
+        """Prolong an assignment on which its worker is still working, or a second one would send the same bytes."""
+        task = self._task(file_id)
+        if task and task.ordered_until_ms > now_ms and (task.ordered_from, task.ordered_id) == (worker_id, file_id):
+            task.ordered_until_ms = max(task.ordered_until_ms, now_ms + ORDER_TIMEOUT_MS)
 
     def _candidates(self, worker_id: int | None) -> Iterator[PersistTask]:
         """Yield the files offered to a worker, then those whose turn it is, each at most once."""

@@ -461,6 +461,7 @@ class Persistence:
         *,
         keeps_encryption: bool = True,
         reads_peers: bool = False,
+        uploading: Iterable[int] = (),
     ) -> list[Order]:
         """Record the files that a worker has written or failed to write; return those to write next."""
         for file_id, why in failed.items():
@@ -475,6 +476,8 @@ class Persistence:
             await self._publish_all(persisted)
         now_ms = self._now_ms()
         self._asked_ms[worker_id] = now_ms
+        for file_id in uploading:
+            self._queue.renew(file_id, worker_id, now_ms)
         (self._dropping_keys.discard if keeps_encryption else self._dropping_keys.add)(worker_id)
         (self._reading_peers.add if reads_peers else self._reading_peers.discard)(worker_id)
         registrations = self._registration_count(worker_id)

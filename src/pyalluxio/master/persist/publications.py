@@ -266,6 +266,7 @@ class Publications:
                 await self._waiting.give_way(entry.file_id, entry.path, self._master.clashes.at_or_above(entry.path))
             locked = tuple(dict.fromkeys((lease.write.path, entry.path)))
             async with self._master.locks.hold(locked, LOCK_TIMEOUT_S) as lease.lock:
+                lease.lock.waits_for_bucket = self._is_bucket(entry)
                 await self._hold(lease, lease.lock, asks_again)
         except FileDoesNotExist:
             if entry.kind == Kind.PERSISTED:

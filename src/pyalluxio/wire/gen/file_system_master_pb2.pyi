@@ -1365,18 +1365,20 @@ class FileSystemHeartbeatPResponse(_message.Message):
     def __init__(self, command: _Optional[_Union[FileSystemCommand, _Mapping]] = ...) -> None: ...
 
 class FileSystemHeartbeatPOptions(_message.Message):
-    __slots__ = ("persistedFileFingerprints", "failedFiles", "failures", "keepsEncryption", "readsPeers")
+    __slots__ = ("persistedFileFingerprints", "failedFiles", "failures", "keepsEncryption", "readsPeers", "uploadingFiles")
     PERSISTEDFILEFINGERPRINTS_FIELD_NUMBER: _ClassVar[int]
     FAILEDFILES_FIELD_NUMBER: _ClassVar[int]
     FAILURES_FIELD_NUMBER: _ClassVar[int]
     KEEPSENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     READSPEERS_FIELD_NUMBER: _ClassVar[int]
+    UPLOADINGFILES_FIELD_NUMBER: _ClassVar[int]
     persistedFileFingerprints: _containers.RepeatedScalarFieldContainer[str]
     failedFiles: _containers.RepeatedScalarFieldContainer[int]
     failures: _containers.RepeatedScalarFieldContainer[str]
     keepsEncryption: bool
     readsPeers: bool
-    def __init__(self, persistedFileFingerprints: _Optional[_Iterable[str]] = ..., failedFiles: _Optional[_Iterable[int]] = ..., failures: _Optional[_Iterable[str]] = ..., keepsEncryption: _Optional[bool] = ..., readsPeers: _Optional[bool] = ...) -> None: ...
+    uploadingFiles: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, persistedFileFingerprints: _Optional[_Iterable[str]] = ..., failedFiles: _Optional[_Iterable[int]] = ..., failures: _Optional[_Iterable[str]] = ..., keepsEncryption: _Optional[bool] = ..., readsPeers: _Optional[bool] = ..., uploadingFiles: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class FileSystemHeartbeatPRequest(_message.Message):
     __slots__ = ("workerId", "persistedFiles", "options")

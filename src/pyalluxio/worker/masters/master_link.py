@@ -316,9 +316,17 @@ class MasterLink(ReportCalls):
             await self.call(method(FILE_CLIENTS, "GetStatus"), files_pb.GetStatusPRequest(path=path, options=options))
 
     async def files_to_persist(
-        self, worker_id: int, persisted: Mapping[int, str], failed: Mapping[int, str], timeout_s: float
+        self,
+        worker_id: int,
+        persisted: Mapping[int, str],
+        failed: Mapping[int, str],
+        timeout_s: float,
+        uploading: Sequence[int] = (),
     ) -> list[PersistOrder]:
-        """Report persisted files (id -> fingerprint) and failures (id -> reason); return those to persist next."""
+        """Report persisted files (id -> fingerprint) and failures (id -> reason); return those to persist next.
+
+        uploading  the files whose assignments are to be renewed
+        """
         request = files_pb.FileSystemHeartbeatPRequest(
             workerId=worker_id,
             persistedFiles=list(persisted),
@@ -328,6 +336,7 @@ class MasterLink(ReportCalls):
                 failures=list(failed.values()),
                 keepsEncryption=True,
                 readsPeers=True,
+                uploadingFiles=uploading,
             ),
         )
         reply = await self.once(method(FILES, "FileSystemHeartbeat"), request, timeout_s)

@@ -40,6 +40,7 @@ from pyalluxio.obs.request_id import count_for
 from pyalluxio.retry import RetryPolicy, is_retryable
 from pyalluxio.ufs import ConditionFailed, CreateOptions, attributes, fingerprint
 from pyalluxio.wire.appends import stored_part_of
+from pyalluxio.wire.bucket_waits import is_in_bucket
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -87,7 +88,7 @@ class Persister:
         self._timeout_s = timeout_s
         self._small: asyncio.Queue[PersistOrder] = asyncio.Queue()
         self._large: asyncio.Queue[PersistOrder] = asyncio.Queue()
-        self._busy: set[int] = set()
+        self._busy: dict[int, PersistOrder] = {}
         self._later: dict[int, PersistOrder] = {}  # orders for busy files, perhaps with a new key
         self._done: dict[int, str] = {}  # file id -> fingerprint, until the master has recorded it
         self._failures: dict[int, int] = {}  # busy file id -> failed attempts
@@ -145,18 +146,25 @@ class Persister:
             return 0
         reported = dict(self._done)
         failed, self._reasons = self._reasons, {}
-        orders = await self._link.files_to_persist(self._worker_id(), reported, failed, self._timeout_s)
+        orders = await self._link.files_to_persist(
+            self._worker_id(), reported, failed, self._timeout_s, self._uploading()
+        )
         for file_id in reported:
             del self._done[file_id]
         for order in orders:
             self._accept(order)
         return len(orders)
 
+    def _uploading(self) -> list[int]:
+        """Return the files that only wait for a bucket, so that no other worker would store them sooner."""
+        orders = (order for order in self._busy.values() if order.file_id not in self._failures)
+        return [order.file_id for order in orders if is_in_bucket(order.temp_ufs_path)]
+
     def _accept(self, order: PersistOrder) -> None:
         if order.file_id in self._busy:
             self._later[order.file_id] = order
         elif order.file_id not in self._done and len(self._busy) < FILES_MAX:
-            self._busy.add(order.file_id)
+            self._busy[order.file_id] = order
             self._queue(order)
 
     def _queue(self, order: PersistOrder) -> None:
@@ -199,7 +207,7 @@ class Persister:
         asyncio.get_running_loop().call_later(pause_s, self._queue, order)
 
     def _leave(self, file_id: int) -> None:
-        self._busy.discard(file_id)
+        self._busy.pop(file_id, None)
         self._later.pop(file_id, None)
         self._failures.pop(file_id, None)
         if not self._busy:

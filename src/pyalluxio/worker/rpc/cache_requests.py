@@ -39,6 +39,7 @@ from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.obs.request_id import count_for, current_user
 from pyalluxio.shielding import shield, wait_for
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
@@ -290,11 +291,12 @@ class CacheRequests:
             return
         running = self._wanted.get((block_id, False))
         if running is not None:
+            wait_s = BUCKET_STEP_MAX_S if is_in_bucket(source.block.ufs_path) else WAIT_FOR_OTHER_S
             try:
-                await wait_for(shield(running), WAIT_FOR_OTHER_S)
+                await wait_for(shield(running), wait_s)
             except TimeoutError:
                 raise Cancelled(
-                    f"Another request has been caching block {block_id} for more than {WAIT_FOR_OTHER_S:g} s."
+                    f"Another request has been caching block {block_id} for more than {wait_s:g} s."
                 ) from None
             return
         if wait_for_room:

@@ -9,8 +9,8 @@ Rule 1: only the worker that this default chooses passes a request on. A client 
 Rule 2: Python clients and workers have chosen deliberately, so their requests are never passed on. They are recognized
         by the checksums that they ask for. It follows that no request is passed on twice.
 Rule 3: the owner is never needed. If it fails or stalls, this worker continues from the storage at the same byte, and
-        for a while takes the next worker in the order for the owner, as Python clients do. Under a mount's limit
-        an owner has only stalled if it answers no probe either: this worker would wait for the same limit.
+        for a while takes the next worker in the order for the owner, as Python clients do. With a bucket, or under
+        a mount's limit, an owner has only stalled if it answers no probe either: this worker would wait just as long.
 
 Any client may also ask for a spare replica that was evicted after it opened the file. That request is passed on to a
 worker that still has the block, without its place in the storage, so that worker neither fetches nor passes it on.
@@ -32,6 +32,7 @@ from pyalluxio.client.read.block_reader import ReadRange, RemoteBlockReader, Ufs
 from pyalluxio.client.read.block_sources import NOTHING
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.obs.request_id import current_user
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.version_pb2 import GetServiceVersionPRequest
 from pyalluxio.wire.methods import method
@@ -48,7 +49,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-# How long the owner may take for one chunk. A slower storage is read by both workers.
+# How long the owner may take for one chunk. A slower folder is read by both workers.
 STALL_S = 5.0
 THROTTLED_S = 150.0  # less than clients wait for a chunk
 AVOIDED_S = 30.0
@@ -192,13 +193,14 @@ class _RelayedRange:
 
     async def _unless_stalled(self, length_max: int) -> memoryview:
         """Return the next chunk. Raises TimeoutError, and the errors of the owner."""
-        is_limited = self._relay.is_limited
-        if not (self._may_fetch and is_limited and await is_limited(self._request.open_ufs_block_options.mountId)):
+        is_limited, options = self._relay.is_limited, self._request.open_ufs_block_options
+        is_bucket = is_in_bucket(options.ufs_path)
+        if not (self._may_fetch and (is_bucket or (is_limited and await is_limited(options.mountId)))):
             async with asyncio.timeout(STALL_S):
                 return await self._next_chunk(length_max, STALL_S)
         channel = self._relay.peers.channel(self._worker.address)
         probe = GetServiceVersionPRequest(serviceType="BLOCK_WORKER_CLIENT_SERVICE")
-        chunk = quiet_task(self._next_chunk(length_max, THROTTLED_S))
+        chunk = quiet_task(self._next_chunk(length_max, BUCKET_STEP_MAX_S if is_bucket else THROTTLED_S))
         try:
             while not (await asyncio.wait((chunk,), timeout=STALL_S))[0]:
                 await channel.unary(method(VERSIONS, "getServiceVersion"), probe, STALL_S, authenticated=False)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -17,10 +18,11 @@ from typing import Any
 
 from msgspec import Struct
 
-from pyalluxio.errors import AlluxioError, AlreadyExists
+from pyalluxio.errors import AlluxioError, AlreadyExists, DeadlineExceeded
 from pyalluxio.retry import now_s
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
 from pyalluxio.worker.ufs.ufs_mounts import Mount
@@ -81,6 +83,7 @@ class Publication:
         self._ufs_path = ufs_path
         self._file_id = file_id
         self._number = random.getrandbits(NUMBER_BITS)
+        self._renewed_s = -math.inf
 
     @asynccontextmanager
     async def agreed(
@@ -103,7 +106,7 @@ class Publication:
         renewing = asyncio.create_task(self._renew(partial(begin, isRenewal=True)), name="renew-publication")
         published = Published()
         try:
-            begun = await begin()
+            begun = await self._until_granted(begin)
             published.condition, published.is_fence = _condition_of(begun)
             granted_s = now_s()
             yield published
@@ -146,6 +149,18 @@ class Publication:
             await asyncio.sleep(RENEW_S)
             with contextlib.suppress(AlluxioError):  # the end of the publication reports the result
                 await begin()
+                self._renewed_s = now_s()
+
+    async def _until_granted(self, begin: Callable[[], Awaitable[Any | None]]) -> Any | None:
+        """Return the reply to BEGIN. In a bucket it may wait long for another upload, while the leader answers."""
+        end_s = now_s() + BUCKET_STEP_MAX_S
+        while True:
+            asked_s = now_s()
+            try:
+                return await begin()
+            except DeadlineExceeded:
+                if not (is_in_bucket(self._ufs_path) and asked_s < self._renewed_s < end_s):
+                    raise
 
     async def _step(self, kind: Any, **more: Any) -> Any | None:
         if (target := self._target) is not None:

@@ -257,3 +257,19 @@ async def test_a_queue_for_one_path_is_not_searched_at_each_turn() -> None:
         await asyncio.gather(*tasks)
     assert len(log) == 301
     assert calls[0] < 300 * 300
+
+
+async def test_waits_behind_a_slow_bucket_do_not_time_out() -> None:
+    """A slow upload would fail the rename of its folder, and all writers that are queued behind that."""
+    locks = PathLocks()
+
+    async def take(path: str, timeout_s: float) -> str:
+        async with locks.hold([path], timeout_s):
+            return path
+
+    async with locks.hold(["/bucket/a"], 1) as upload, locks.hold(["/nas"], 1):
+        upload.waits_for_bucket = True
+        waiters = asyncio.gather(take("/bucket", 0.01), take("/bucket/b", 0.02))
+        with pytest.raises(DeadlineExceeded):
+            await take("/nas/file", 0.1)
+    assert await waiters == ["/bucket", "/bucket/b"]

@@ -164,3 +164,14 @@ def test_a_storage_that_refuses_is_asked_seldom_and_one_that_fails_soon() -> Non
         now_ms += pause_s * 1000
         assert all_of(queue, now_ms - 1) == []
         assert all_of(queue, now_ms) == [1]
+
+
+def test_only_its_own_worker_renews_an_assignment() -> None:
+    """On a slow line a second worker would upload the same file; or the file of a dead worker would wait for ever."""
+    queue = PersistQueue(DAY_MS)
+    queue.add(1, 0)
+    assert queue.take(0, 1, lambda file_id: 0, 7) == [1]
+    queue.renew(1, 7, 1_000)
+    queue.renew(1, 8, 2_000)
+    assert all_of(queue, ORDER_TIMEOUT_MS + 999) == []
+    assert all_of(queue, ORDER_TIMEOUT_MS + 1_000) == [1]

@@ -166,6 +166,7 @@ class FileSystemMasterWorkerService:
             failed,
             keeps_encryption=request.options.keepsEncryption,
             reads_peers=request.options.readsPeers,
+            uploading=request.options.uploadingFiles,
         )
         files = [_persist_file(order) for order in orders]
         return messages.FileSystemHeartbeatPResponse(
