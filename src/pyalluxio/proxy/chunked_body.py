@@ -17,7 +17,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.signatures import Chain
 
 LINE_BYTES_MAX = 1024
-TRAILERS_MAX = 16
+TRAILER_LINES_MAX = 32  # blank ones and repeated names count, too
 _TRAILER_SIGNATURE = "x-amz-trailer-signature"
 _HEAD = re.compile(r"([0-9A-Fa-f]{1,12})(?:;chunk-signature=(\S*))?")
 
@@ -39,6 +39,7 @@ class ChunkedBody:
         self._next = _Next.HEAD
         self._line = b""
         self._left = 0
+        self._trailer_lines = 0
         self._signature = ""
         self._hash = hashlib.sha256()
 
@@ -92,11 +93,13 @@ class ChunkedBody:
             if line:
                 raise _malformed("a chunk is longer than it says")
             self._next = _Next.HEAD
-        elif line:
+        else:
+            self._trailer_lines += 1
             name, colon, value = line.partition(":")
-            if not colon or len(self.trailers) >= TRAILERS_MAX:
-                raise _malformed(f"up to {TRAILERS_MAX} headers may follow the last chunk, and nothing else")
-            self.trailers[name.strip().lower()] = value.strip()
+            if (line and not colon) or self._trailer_lines > TRAILER_LINES_MAX:
+                raise _malformed(f"up to {TRAILER_LINES_MAX} lines of headers may follow the last chunk, and no more")
+            if line:
+                self.trailers[name.strip().lower()] = value.strip()
 
     def _check_chunk(self) -> None:
         if self._chain is not None:

@@ -136,13 +136,13 @@ def tags_of(xattr: Mapping[str, bytes]) -> dict[str, str]:
 def tags_in(document: bytes) -> dict[str, str]:
     """Return the elements <Tag> of a document, as S3 and Azure write them; none if it is invalid."""
     # Imported late: few files have tags, and every client imports this module.
-    from defusedxml.ElementTree import fromstring
+    from pyalluxio.ufs import bounded_xml
 
     try:
-        tags = fromstring(document, forbid_dtd=True).findall(".//{*}Tag")
-    except (SyntaxError, ValueError, LookupError):
+        tags = bounded_xml.parse(document).findall(".//Tag")
+    except ValueError:
         return {}
-    return {key: tag.findtext("{*}Value") or "" for tag in tags if (key := tag.findtext("{*}Key"))}
+    return {key: tag.findtext("Value") or "" for tag in tags if (key := tag.findtext("Key"))}
 
 
 def tagging(tags: Mapping[str, str], root: str = "Tagging") -> bytes:

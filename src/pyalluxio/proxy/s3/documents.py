@@ -7,13 +7,11 @@ import time
 from collections.abc import Iterable
 from functools import lru_cache
 from wsgiref.handlers import format_date_time
-from xml.etree.ElementTree import Element, ParseError
+from xml.etree.ElementTree import Element
 from xml.sax.saxutils import escape
 
-from defusedxml import DefusedXmlException
-from defusedxml.ElementTree import fromstring
-
 from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.ufs import bounded_xml
 
 DECLARATION = b'<?xml version="1.0" encoding="UTF-8"?>\n'
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
@@ -63,13 +61,11 @@ def _text(value: str | int | bool) -> str:
 
 
 def parse(body: bytes, tag: str) -> Element:
-    """Return a document without its namespaces. Raises Refusal: it is not one with this root."""
+    """Return a document without its namespaces. Raises Refusal: it is not one with this root, within the limits."""
     try:
-        found: Element = fromstring(body, forbid_dtd=True)
-    except (ParseError, DefusedXmlException, ValueError, LookupError) as error:
+        found = bounded_xml.parse(body)
+    except ValueError as error:
         raise Refusal("MalformedXML", f"The body is not an XML document <{tag}>: {error}.") from None
-    for element in found.iter():
-        element.tag = element.tag.rpartition("}")[2]
     if found.tag != tag:
         raise Refusal("MalformedXML", f"The body is a document <{found.tag[:40]}>, not <{tag}>.")
     return found
