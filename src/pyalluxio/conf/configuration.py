@@ -65,6 +65,9 @@ _SHORT_CIRCUIT = "alluxio.user.short.circuit.enabled"
 # The source of a value that secure mode sets for official clients and those of older releases.
 _FOR_OTHER_CLIENTS = "SECURE_MODE"
 _REFERENCE = re.compile(r"\$\{([^{}]*)\}")
+# Without limits, 40 properties that each name the next one twice would make a value of a terabyte.
+SUBSTITUTED_CHARACTERS_MAX = 128 << 10
+REFERENCE_DEPTH_MAX = 100
 _T = TypeVar("_T")
 
 
@@ -389,7 +392,7 @@ class Configuration:
         if raw is None or "${" not in raw:
             return raw
         try:
-            return self._substitute(raw, (name,))
+            return self._substitute(raw, (name,), {})
         except _Unset as unset:
             if name not in self._settings:
                 return None
@@ -397,24 +400,42 @@ class Configuration:
                 f"{self._stated(name)} refers to ${{{unset.name}}}, which has no value. Set {unset.name}."
             ) from None
 
-    def _substitute(self, text: str, trail: tuple[str, ...]) -> str:
-        def replace(match: re.Match[str]) -> str:
-            written = match.group(1)
-            system = self._system.get(written)
-            if system is not None:
-                return system()
-            name = _canonical(written)
-            if name in trail:
-                circle = " -> ".join([*trail[trail.index(name) :], name])
-                raise ConfigurationError(
-                    f"{self._place(trail[0])}: properties refer to each other in a circle: {circle}."
-                )
-            raw = self.raw(name)
-            if raw is None:
-                raise _Unset(written)
-            return self._substitute(raw, (*trail, name))
+    def _substitute(self, text: str, trail: tuple[str, ...], resolved: dict[str, str]) -> str:
+        """Return a text with its references replaced.
 
-        return _REFERENCE.sub(replace, text)
+        trail     the properties whose references have led here
+        resolved  the values of the references so far, so that each is followed only once
+        """
+        parts, length = _REFERENCE.split(text), 0
+        for index in range(1, len(parts), 2):
+            if (written := parts[index]) not in resolved:
+                resolved[written] = self._follow(written, trail, resolved)
+            parts[index] = resolved[written]
+            if (length := length + len(parts[index])) > SUBSTITUTED_CHARACTERS_MAX:
+                raise ConfigurationError(
+                    f"{self._stated(trail[0])} gets more than {SUBSTITUTED_CHARACTERS_MAX} characters from its "
+                    f"references, which is the limit. Shorten {trail[-1]}."
+                )
+        return "".join(parts)
+
+    def _follow(self, written: str, trail: tuple[str, ...], resolved: dict[str, str]) -> str:
+        """Return the value of one reference."""
+        system = self._system.get(written)
+        if system is not None:
+            return system()
+        name = _canonical(written)
+        if name in trail:
+            circle = " -> ".join([*trail[trail.index(name) :], name])
+            raise ConfigurationError(f"{self._place(trail[0])}: properties refer to each other in a circle: {circle}.")
+        if len(trail) > REFERENCE_DEPTH_MAX:
+            raise ConfigurationError(
+                f"{self._stated(trail[0])} leads through more than {REFERENCE_DEPTH_MAX} references in a row, which is "
+                "the limit. Write its value directly."
+            )
+        raw = self.raw(name)
+        if raw is None:
+            raise _Unset(written)
+        return self._substitute(raw, (*trail, name), resolved)
 
     def _parse(self, key: str, kind: str, convert: Callable[[str], _T]) -> _T:
         name = _canonical(key)

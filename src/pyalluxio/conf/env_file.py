@@ -160,10 +160,12 @@ def _parse_line(line: str, known: _Variables) -> list[tuple[str, str]]:
         name = match.group(1)
         # `NAME+=value` is useful even if the old value is unknown.
         scope.unknown = known.unknown - {name}
-        value, rest = _parse_word(rest[match.end() :], scope)
-        scope[name] = scope.get(name, "") + value if match.group(2) else value
-        if len(scope[name]) > _VALUE_CHARACTERS_MAX:
-            raise ValueError(f"its value has {len(scope[name])} characters, and the limit is {_VALUE_CHARACTERS_MAX}")
+        parts, rest = _parse_word(rest[match.end() :], scope)
+        if match.group(2):
+            parts.insert(0, scope.get(name, ""))
+        if (length := sum(map(len, parts))) > _VALUE_CHARACTERS_MAX:
+            raise ValueError(f"its value has {length} characters, and the limit is {_VALUE_CHARACTERS_MAX}")
+        scope[name] = "".join(parts)
         found.append((name, scope[name]))
         if rest[:1] == ";":
             rest = rest[1:]
@@ -175,8 +177,8 @@ def _parse_line(line: str, known: _Variables) -> list[tuple[str, str]]:
     return found
 
 
-def _parse_word(text: str, scope: _Variables) -> tuple[str, str]:
-    """Return the value at the start of `text` and what follows it."""
+def _parse_word(text: str, scope: _Variables) -> tuple[list[str], str]:
+    """Return the parts of the value at the start of `text` and what follows it."""
     out: list[str] = []
     at = 0
     if text[:1] == "~" and text[1:2] in ("", "/"):
@@ -201,7 +203,7 @@ def _parse_word(text: str, scope: _Variables) -> tuple[str, str]:
             at += 2
         else:
             at = _parse_plain(text, at, scope, out)
-    return "".join(out), text[at:]
+    return out, text[at:]
 
 
 def _parse_double_quoted(text: str, at: int, scope: _Variables, out: list[str]) -> int:

@@ -95,6 +95,20 @@ def test_references_in_a_circle_are_an_error() -> None:
         conf.text("x.a")
 
 
+def test_references_have_limits() -> None:
+    """Forty lines would take all memory; with an empty value at their end, they would take days."""
+    doubling = {f"x.{number}": f"${{x.{number + 1}}}" * 2 for number in range(40)}
+    assert conf_of(doubling | {"x.40": "a"}).text("x.23") == "a" * 131072
+    with pytest.raises(ConfigurationError, match=r"x\.0 gets more than 131072 characters"):
+        conf_of(doubling | {"x.40": "a"}).text("x.0")
+    settings = {name: Setting(value, Source.RUNTIME, "") for name, value in (doubling | {"x.40": ""}).items()}
+    assert Configuration([settings]).text("x.0") == ""
+    chain = conf_of({f"x.{number}": f"${{x.{number + 1}}}" for number in range(1000)} | {"x.1000": "a"})
+    assert chain.text("x.900") == "a"
+    with pytest.raises(ConfigurationError, match="more than 100 references in a row"):
+        chain.text("x.0")
+
+
 def test_a_default_that_refers_to_something_unset_is_unset() -> None:
     """The job master's host name refers to the master's; clients without either must not fail."""
     assert conf_of().text_or_none("alluxio.job.master.hostname") is None
