@@ -23,6 +23,13 @@ CHECKSUMS_SUFFIX = ".checksums"  # of the file beside such a block
 _NAME = re.compile(r"(\d+)\.alluxio\.0x([0-9A-F]{16})\.tmp(\.alluxio\.0x[0-9A-F]{16}\.tmp)?")
 _MARK = r"\.alluxio\.0x[0-9A-F]{16}\.tmp"
 _RESERVED = re.compile(rf"(^|/)\.alluxio_(ufs_persistence|(ufs_blocks|rename){_MARK})(/|$)|{_MARK}/")
+# Some storages ignore the case of names.
+_BACKUP = re.compile(r"alluxio-backup-\d{4}-\d\d-\d\d-\d+\.gz", re.IGNORECASE)
+
+
+def is_backup(path: str) -> bool:
+    """Return whether a path or a name is that of a backup of a journal, or begins like one. Metadata sync loads it."""
+    return _BACKUP.match(path, path.rfind("/") + 1) is not None
 
 
 def is_reserved(path: str) -> bool:

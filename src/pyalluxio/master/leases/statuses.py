@@ -17,7 +17,7 @@ from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import ALL, EXECUTE, NONE, READ, Acl, permitted
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.passwords import shown_uri
-from pyalluxio.ufs.reserved_paths import is_reserved
+from pyalluxio.ufs.reserved_paths import is_backup, is_reserved
 from pyalluxio.wire.auth.groups import belongs
 from pyalluxio.wire.leases import PATH_BYTES_MAX
 
@@ -44,6 +44,8 @@ def is_leasable(context: ReadContext, path: str, inode: Inode, *, if_uncached: b
             return False
     if context.settings.is_secure and shown_uri(uri := context.mounts.mount_of(path).ufs_uri) != uri:
         return False  # a grant would show the password
+    if context.settings.is_secure and is_backup(path):
+        return False  # its ACLs do not decide who may read it
     return not (paths.is_temporary(path) or is_reserved(path) or len(path.encode(errors="replace")) > PATH_BYTES_MAX)
 
 

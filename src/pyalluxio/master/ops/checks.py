@@ -6,6 +6,10 @@ further down. The folders above a limit only show their status and the way to th
 
 Reserved paths hold the data of all users. They are neither created nor loaded; if a namespace has one from an earlier
 version, only superusers reach it.
+
+A backup has the credentials of all mounts and the names of all files. It may lie in any storage, also in one that is
+mounted or shared years later, and a bucket keeps no mode for it. So secure mode goes by its name, and treats it as
+beyond the limits of every credential but an administrator's. That also keeps others from renaming or forging one.
 """
 
 from __future__ import annotations
@@ -27,7 +31,7 @@ from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.loaded import stable_id
 from pyalluxio.master.state.mount_table import read_only_folders, split_uri
 from pyalluxio.master.state.tx import EDGES, INODES, UFS_MODES
-from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_reserved
+from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_backup, is_reserved
 from pyalluxio.wire.appends import origin_of
 from pyalluxio.wire.auth.groups import belongs
 from pyalluxio.wire.auth.users import NO_TERMS, limited
@@ -56,12 +60,17 @@ def is_administrator(context: ReadContext) -> bool:
     return not context.settings.permission_enabled or (is_superuser(context) and not context.terms.is_limited)
 
 
+def is_closed_backup(context: ReadContext, path: str) -> bool:
+    """Return whether a path or a name is that of a backup, of which the caller may only see the status."""
+    return context.settings.is_secure and is_backup(path) and not is_administrator(context)
+
+
 def credential_permits(context: ReadContext, path: str, bits: int) -> bool:
     """Return whether the limits of the caller's credential leave it `bits` on a path; NONE asks for its status."""
     terms = context.terms
     if bits == NONE:
         return terms.shows(path)
-    return terms.covers(path) and not (terms.is_read_only and bits & WRITE)
+    return terms.covers(path) and not (terms.is_read_only and bits & WRITE) and not is_closed_backup(context, path)
 
 
 def check_credential(context: ReadContext, path: str, bits: int) -> None:
@@ -69,6 +78,8 @@ def check_credential(context: ReadContext, path: str, bits: int) -> None:
     if not credential_permits(context, path, bits):
         terms = context.terms
         why = "read-only" if terms.covers(path) else f"limited to {', '.join(terms.paths)}"
+        if terms.covers(path) and is_closed_backup(context, path):
+            why = "not that of a superuser without limits, which a backup of the journal needs"
         raise AccessDenied(f"user={context.user}, access={format_bits(bits)}, path={path}: the credential is {why}.")
 
 
@@ -328,7 +339,7 @@ def may(context: ReadContext, inode: Inode, bits: int) -> bool:
     """Return whether the caller has `bits` on an inode, ancestors aside."""
     if not context.settings.permission_enabled:
         return True
-    if bits & WRITE and context.terms.is_read_only:
+    if (bits & WRITE and context.terms.is_read_only) or (bits & READ and is_closed_backup(context, inode.name)):
         return False
     is_permitted = permitted(inode.acl, context.user, context.groups) & bits == bits
     return (is_permitted and not is_reserved(inode.name)) or is_superuser(context)
@@ -372,7 +383,7 @@ def check_superuser(context: ReadContext, path: str | None = None) -> None:
 
 
 def _check_chain(context: ReadContext, path: str, inodes: list[Inode], bits: int) -> None:
-    if context.terms is not NO_TERMS:
+    if context.terms is not NO_TERMS or is_closed_backup(context, path):
         check_credential(context, path, bits)
     _check_modes(context, path, inodes, bits)
 

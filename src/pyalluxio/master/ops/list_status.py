@@ -163,7 +163,8 @@ def _start(context: ReadContext, request: ListRequest) -> tuple[Cursor | None, A
     if inode is None:
         raise FileDoesNotExist.at(request.path)
     if not inode.is_directory:
-        checks.check_credential(context, request.path, READ)
+        if not context.terms.covers(request.path):
+            checks.check_credential(context, request.path, READ)
         return None, info_of(context, inode, request.path, exclude_mount_info=request.exclude_mount_info)
     if not checks.may(context, inode, EXECUTE):
         if request.recursive:

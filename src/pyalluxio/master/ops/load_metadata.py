@@ -155,7 +155,7 @@ def will_be_readable(context: ReadContext, path: str, like: FoundStatus, options
     for count, name in enumerate(names, start=1):
         is_directory = count < len(names)
         acl, default_acl = acls_of(context, inode, like, mount, is_directory=is_directory)
-        inode = replace(inode, acl=acl, default_acl=default_acl)
+        inode = replace(inode, name=name, acl=acl, default_acl=default_acl)
         if problem_of(name, like, options) or not may(context, inode, acls.EXECUTE if is_directory else acls.READ):
             return False
     return True

@@ -32,7 +32,7 @@ from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.object_times import known_upto_ms
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import IDLE_WAIT_S, PATH_BYTES_MAX, REPORTED_MAX, STATUS_FORMAT
+from pyalluxio.wire.leases import IDLE_WAIT_S, PATH_BYTES_MAX, REPORTED_MAX, SECURE_STATUS_FORMAT, STATUS_FORMAT
 from pyalluxio.wire.server.handlers import Call
 
 HOLDERS_MAX = 20_000
@@ -81,7 +81,8 @@ class LeaseService:
         access = own.permission_enabled, own.is_secure, own.supergroup, master.access_times.due_ms(0)
         # Each master of a shared cache has an empty root of its own.
         root_uri = "" if conf.text_or_none("alluxio.master.share.folder") else own.root_mount.ufs_uri
-        text = repr((STATUS_FORMAT, supply.is_enabled, root_uri, root, ages, access))
+        status_format = SECURE_STATUS_FORMAT if own.is_secure else STATUS_FORMAT
+        text = repr((status_format, supply.is_enabled, root_uri, root, ages, access))
         self._settings = int.from_bytes(hashlib.blake2b(text.encode(), digest_size=7).digest())
 
     async def renew_lease(self, request: Any, call: Call) -> Any:
