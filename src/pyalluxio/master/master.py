@@ -65,6 +65,7 @@ from pyalluxio.master.rpc.leader_calls import LeaderCalls
 from pyalluxio.master.rpc.security.audit_log import AuditLog
 from pyalluxio.master.sessions.leftovers import Leftovers
 from pyalluxio.master.sessions.sessions import Sessions
+from pyalluxio.master.state import stale_trees
 from pyalluxio.master.state.effects import (
     BlockRecorded,
     DeleteGivenUp,
@@ -430,10 +431,9 @@ class Master:
         Raises:   ConfigurationError, DataLoss, …: the journal is to begin with a backup that cannot be used.
         """
         cluster_id = str(uuid.uuid4())
-        is_restored = False
         while True:
             try:
-                is_restored = await self.restore.run() or is_restored
+                await self.restore.run()
                 self.file_system.reset_ids()
                 await self.pipeline.submit(
                     lambda batch: bootstrap.run(self.file_system.context_of(batch), cluster_id),
@@ -448,9 +448,8 @@ class Master:
                 log.warning("This master leads and cannot serve yet: %s", error)
             await asyncio.sleep(SERVE_RETRY_S)
         self.metadata.reset()
-        if is_restored and self.conf.boolean("alluxio.master.journal.sync.root.after.init.from.backup"):
-            # The under storage has changed since the backup.
-            self.metadata.declare_stale("/")
+        with self._store.read() as tx:
+            self.metadata.stale.take_over(stale_trees.stored_in(tx))
         self.masters.clear(self.clock.now_ms())
         self.block_master.gained_leadership()
         self.reconciler.take_over()
@@ -467,6 +466,7 @@ class Master:
         )
         self._spawn(checks.run(), "periodic-checks", self._leading_tasks)
         self._spawn(restarted(self._drain.run, "worker-drain"), "worker-drain", self._leading_tasks)
+        self._spawn(restarted(self.metadata.stale.run, "stale-marks"), "stale-marks", self._leading_tasks)
         self._spawn(restarted(self.reconciler.run, "reconciler"), "reconciler", self._leading_tasks)
         self._spawn(restarted(self.given_up_files.run, "given-up-files"), "given-up-files", self._leading_tasks)
         self._spawn(restarted(self.sessions.run, "sessions"), "sessions", self._leading_tasks)

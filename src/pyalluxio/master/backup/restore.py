@@ -33,6 +33,7 @@ from pyalluxio.master.commit.pipeline import Pipeline
 from pyalluxio.master.namespace.operations import root_mount
 from pyalluxio.master.ops import bootstrap
 from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state import stale_trees
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.master.state.intents import RESTORING
 from pyalluxio.master.state.mount_table import MountTable, is_local
@@ -48,6 +49,7 @@ from pyalluxio.master.state.tx import (
     ReadTx,
     Store,
 )
+from pyalluxio.path import ROOT
 from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.registry import open as open_ufs
 from pyalluxio.wire.leases import LEASE_S
@@ -156,6 +158,8 @@ class Restore:
             raise DataLoss(f"{source} changed while it was read: {summary.entry_count} entries became {done}.")
         if skipped:
             log.warning("%d entries of the backup are about catalogs of Hive, which are not served.", skipped)
+        if self._conf.boolean("alluxio.master.journal.sync.root.after.init.from.backup"):
+            last.append(stale_trees.entry_of([ROOT]))  # the under storages have changed since the backup
         await asyncio.sleep(leases_end_s - time.monotonic())
         await self._pipeline.submit(lambda open_batch: _end(open_batch, last))
 

@@ -53,6 +53,7 @@ _KINDS: dict[str, type[Any]] = {
     "setAttribute": SetAttributeRequest,
     "setAcl": SetAclRequest,
 }
+_OF_ROOT = (intents.QUOTA_PREFIX, intents.STALE_TREES)
 _OF_FILES = {
     intents.STORED_AT,
     intents.OLDER_VERSION,
@@ -139,7 +140,7 @@ def guarded(tx: ReadTx, entry: Entry) -> Entry:
         return entry
     if isinstance(entry, UpdateInodeEntry) and entry.xattr.keys() & _OF_FILES:
         return entry  # the master's own: `check_names` refuses such a request
-    if isinstance(entry, UpdateInodeEntry) and all(key.startswith(intents.QUOTA_PREFIX) for key in entry.xattr):
+    if isinstance(entry, UpdateInodeEntry) and all(key.startswith(_OF_ROOT) for key in entry.xattr):
         return entry  # likewise
     if isinstance(entry, InodeFileEntry) and intents.EXTENDS in entry.xattr and is_temporary(entry.name):
         return entry  # likewise; no such name is loaded from a storage

@@ -25,6 +25,8 @@ FOLDER = "pyalluxio.folder"
 SUPERUSER_MOUNTS = f"{FOLDER}.superuser-mounts"
 # Set on the root, one for each quota (`quotas.py`); and on pinned inodes, who is charged (`ops/pin_quotas.py`).
 QUOTA_PREFIX, PINNER = f"{FOLDER}.quota.", f"{FOLDER}.pinner"
+# Set on the root: the trees that still have to be compared with their storages (`stale_trees.py`).
+STALE_TREES = f"{FOLDER}.stale-trees"
 # Set on folders with a TTL, and on hidden files (`ops/acting_user.py`).
 ACTING_USER = f"{FOLDER}.acting-user"
 # Set on the next version of a file whose name does not fit into a temporary one: that name (`ops/new_permissions.py`).

@@ -144,6 +144,20 @@ async def test_a_new_master_begins_with_the_backup(backup: Path) -> None:
     assert len(disk.log) < entry_count + 5
 
 
+async def test_a_restored_namespace_is_still_compared_after_a_restart(tmp_path: Path) -> None:
+    """Files that were replaced after the backup would keep their old length for good."""
+    before = Disk()
+    async with before.master() as harness:
+        await before.ufs.put("/data/f", b"1")
+        await harness.status("/f")
+    with before.store.read() as view:
+        disk = disk_for(written(tmp_path / "b.gz", entries_of(view)))
+    async with disk.master():
+        await disk.ufs.put("/data/f", b"22")
+    async with disk.master() as harness:
+        assert (await harness.status("/f")).length == 2
+
+
 async def test_new_files_never_get_the_ids_of_files_made_after_the_backup(backup: Path) -> None:
     """Workers may still hold blocks of those, and would serve them as the new file's content."""
     disk = disk_for(backup)

@@ -122,6 +122,25 @@ async def test_what_the_leader_did_last_still_counts(pair: Pair, change: str, is
     assert (await length(master, "/part=0/a"), len(await master.names("/part=0"))) == (new, 3)
 
 
+@pytest.mark.parametrize("is_compared", [False, True])
+async def test_needs_sync_outlasts_its_leader_where_answers_never_expire(is_compared: bool) -> None:
+    """The comparison is neither lost nor repeated."""
+    bucket, ages = MemoryBucket(LISTED), {MAX_AGE: "immutable"}
+    async with bucket.disk(**ages).master() as old, bucket.disk(**ages).master(leads=False) as standby:
+        pair = Pair(bucket, old, standby)
+        await old.status("/part=0/a", interval_ms=0)
+        pair.report()
+        new = bucket.store("part=0/a").length_bytes
+        await CHANGES["needs sync"](old)
+        if is_compared:
+            pair.replicate()
+            pair.wait(1)
+            await old.status("/part=0/a")
+            pair.report()
+        assert await length(await pair.fail_over(), "/part=0/a") == new
+        assert bool(methods(bucket)) != is_compared
+
+
 async def test_who_has_seen_a_new_file_gets_no_older_listing_from_the_next_leader(pair: Pair) -> None:
     await pair.old.names("/part=0")
     pair.report()

@@ -66,6 +66,7 @@ async def rename(
                 "its under storage does not have it yet. Close it first."
             ) from error
     metadata.moved(request.path, request.new_path, is_known_version=bool(is_known_version))
+    await metadata.stale.follow(request.path, request.new_path)
     with suppress(NotLeader), master.view() as context:
         if is_bucket(context.mounts.mount_of(request.new_path).ufs_uri):
             master.costly_writes.renamed(request.path, request.new_path, master.clock.monotonic_s())

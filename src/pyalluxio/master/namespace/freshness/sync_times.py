@@ -254,11 +254,16 @@ class SyncTimes:
         self._stale.add(path, self.stamp(now_s))
         self.on_invalid(path)
 
+    def require_evidence(self, path: str) -> None:
+        """Record that a path was declared stale before all evidence that this leader has or inherits."""
+        self.version += 1
+        self._stale.add(path, math.nextafter(NEVER_S, 0))
+
     # --- using it --------------------------------------------------------------------------------------------------
 
     def is_declared_stale(self, path: str, descendants: Descendants) -> bool:
-        """Return whether `declare_stale` has ever concerned a path or its `descendants`."""
-        return self._stale.latest_s(path, descendants) != NEVER_S
+        """Return whether `declare_stale` may ever have concerned a path or its `descendants`."""
+        return self._stale.latest_s(path, descendants) != NEVER_S or self._stale.dropped_s != NEVER_S
 
     def since_s(self, path: str, descendants: Descendants, oldest_s: float, *, is_missing: bool = False) -> float:
         """Return the time after which evidence must date: `oldest_s`, or when the evidence was last invalidated.

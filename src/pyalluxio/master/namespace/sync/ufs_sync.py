@@ -25,7 +25,6 @@ from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.loop_budget import LoopBudget
-from pyalluxio.master.namespace.freshness.inheritance import stale_entry
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
@@ -35,15 +34,15 @@ from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader,
 from pyalluxio.master.namespace.storage.storage_health import StorageHealth
 from pyalluxio.master.namespace.sync.key_lookups import KeyLookups
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
+from pyalluxio.master.namespace.sync.stale_marks import StaleMarks
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of
 from pyalluxio.master.namespace.sync.tree_sync import FULL_PAGE, PathResult, TreeSync
 from pyalluxio.master.ops import load_metadata, sync_metadata
-from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.sync_metadata import Change, Decision
 from pyalluxio.master.ops.ufs_steps import StalePlan
-from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.master.state.inode_tree import Lookup, inode_at, lookup
 from pyalluxio.master.state.loaded import has_forgotten
@@ -120,6 +119,7 @@ class Metadata:
         self._trees, self.begin_loading = trees, trees.begin_loading
         self.in_use = trees.in_use
         self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path, self.in_background)
+        self.stale = StaleMarks(master, self.times, self.revalidation)
         self.keys, self.until_returned = KeyLookups(master, trees), until_returned
         master.dropped = self.forget
         master.bring_back = self.bring_back
@@ -235,27 +235,6 @@ class Metadata:
     def forget(self, path: str) -> None:
         """Note that earlier answers of the storage about a path, and about everything below it, no longer count."""
         self.times.forget(path, self._master.clock.monotonic_s())
-
-    def declare_stale(self, path: str) -> None:
-        """Make the next access to a path, or to one above or below it, compare it regardless of its age."""
-        self.times.declare_stale(path, self._master.clock.monotonic_s())
-
-    async def needs_sync(self, path: str) -> None:
-        """Declare a path stale, and return when workers and later leaders know that, too. Raises NotLeader."""
-
-        def emit(context: OpContext) -> None:
-            if features.is_on(context.tx, features.Feature.INHERITED_AGES):
-                context.emit(stale_entry(path))
-
-        self.declare_stale(path)
-        await self._master.recall(path)
-        with suppress(DiskFull):  # it still holds under this leader
-            await self._master.write(None, emit)
-
-    def trust(self, path: str) -> None:
-        """Count a path with everything below it as just compared."""
-        for top in (path, *self._mounts_below(path)):
-            self.times.trust(top, self._master.clock.monotonic_s())
 
     def _mounts_below(self, path: str) -> list[str]:
         with self._master.view() as context:

@@ -43,7 +43,7 @@ class AttributeCalls:
             return await self._renew(path, options.writtenFileId, call)
         if options.countsAsSynced:
             await self._metadata.bring_back(path, Descendants.ALL)
-            return self._skip_sync(path, call)
+            return await self._skip_sync(path, call)
         wanted = self._set_attribute_request(path, options, call)
         if self._master.is_done(wanted.operation_id):
             return messages.SetAttributePResponse()
@@ -93,11 +93,11 @@ class AttributeCalls:
         await self._master.write(call.user, lambda context: live_writers.renew(context, path, file_id), (path,))
         return messages.SetAttributePResponse()
 
-    def _skip_sync(self, path: str, call: Call) -> Any:
+    async def _skip_sync(self, path: str, call: Call) -> Any:
         self._master.check_serving()
         with self._master.view(call.user) as context:
             checks.existing(context, path, bits=WRITE)
-        self._metadata.trust(path)
+        await self._metadata.stale.trust(path)
         return messages.SetAttributePResponse()
 
     def _set_attribute_request(self, path: str, options: Any, call: Call) -> SetAttributeRequest:

@@ -261,7 +261,7 @@ class ReadCalls:
         if self._master.settings.is_secure:
             with self._master.view(call.user) as context, suppress(FileDoesNotExist):
                 checks.existing(context, path, bits=READ)
-        await self._metadata.needs_sync(path)
+        await self._metadata.stale.declare(path)
         return messages.NeedsSyncResponse()
 
     # --- listings --------------------------------------------------------------------------------------------------
