@@ -60,7 +60,7 @@ def test_one_master(released: Path) -> None:
 
 
 @needs_fuse
-@only("f4286669", "100f9ef8", "6d7f78d7")
+@only("f4286669", "100f9ef8", "6d7f78d7", "612c462d")
 def test_features_from_the_journal_alone(released: Path) -> None:
     """Without its metastore a master replays the old entries; the S3 endpoint and the mount read their own records."""
     cluster = released / "masters1/cluster"
@@ -88,7 +88,7 @@ def test_features_from_the_journal_alone(released: Path) -> None:
 
 
 @needs_fuse
-@only("6d7f78d7")
+@only("6d7f78d7", "612c462d")
 @pytest.mark.parametrize("has_metastore", [True, pytest.param(False, marks=pytest.mark.full)])
 def test_appends_and_sessions_continue(released: Path, has_metastore: bool) -> None:
     """Lines that only a worker has must reach the storage. A lock must neither get two holders nor last for ever."""
@@ -116,7 +116,7 @@ def test_appends_and_sessions_continue(released: Path, has_metastore: bool) -> N
         run("stop", cluster)
 
 
-@only("100f9ef8", "6d7f78d7")
+@only("100f9ef8", "6d7f78d7", "612c462d")
 @pytest.mark.parametrize("has_metastore", [True, pytest.param(False, marks=pytest.mark.full)])
 def test_tokens_keep_their_limits_and_revocations_stay(released: Path, has_metastore: bool) -> None:
     """An upgrade must neither lock a job out, nor let a revoked credential in again."""
@@ -140,7 +140,7 @@ def test_tokens_keep_their_limits_and_revocations_stay(released: Path, has_metas
 
 
 @needs_fuse
-@only("100f9ef8", "6d7f78d7")
+@only("100f9ef8", "6d7f78d7", "612c462d")
 def test_the_folder_of_up_keeps_its_storage_and_its_partial_blocks(released: Path) -> None:
     """After `pip install --upgrade`, a plain `up` continues with a warm cache."""
     stored = released / "home/data/large"
@@ -158,7 +158,7 @@ def test_the_folder_of_up_keeps_its_storage_and_its_partial_blocks(released: Pat
 
 
 @needs_fuse
-@only("6d7f78d7")
+@only("6d7f78d7", "612c462d")
 def test_the_folder_of_up_keeps_its_settings_and_its_mounted_folder(released: Path) -> None:
     """A storage that was read-only must not become writable by an upgrade."""
     with sample.up_cluster(released) as (fs, host):

@@ -27,6 +27,7 @@ from tests.support.certificates import Authority
 from tests.support.e2e import mounted, proxy, secure
 from tests.support.e2e.cluster import alluxio
 from tests.support.e2e.released import XATTR, client_properties, connect, features, found, own_ports, run
+from tests.support.e2e.shared_sample import write_shared
 from tests.support.e2e.up import User
 from tests.support.waiting import wait_until
 
@@ -51,6 +52,7 @@ def write_sample(archive: Path, place: Path) -> None:
     write_cluster(place)
     write_secure(place)
     write_up(place)
+    write_shared(place)
 
     def kept(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
         file = place / entry.name
@@ -60,7 +62,7 @@ def write_sample(archive: Path, place: Path) -> None:
 
     # This format keeps fractions of seconds, by which stored files are compared.
     with tarfile.open(archive, "w:gz", format=tarfile.PAX_FORMAT) as tar:
-        for name in ("masters1", "backup", "secure", "home"):
+        for name in ("masters1", "backup", "secure", "home", "hosts"):
             tar.add(place / name, name, filter=kept)
 
 
