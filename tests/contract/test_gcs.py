@@ -34,8 +34,9 @@ from pyalluxio.errors import StorageMisconfigured, StorageRefused, UfsError, Ufs
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, Ufs
 from pyalluxio.ufs.attributes import Attributes, as_xattr
 from pyalluxio.ufs.gcs.requests import KMS_KEY
+from pyalluxio.ufs.gcs.uploads import LIMITS
 from pyalluxio.ufs.objects import tokens
-from pyalluxio.ufs.objects.obstore_objects import UPLOADED_BYTES
+from pyalluxio.ufs.patience import briefly
 from pyalluxio.wire.blocks.checksums import crc32c
 
 __all__ = ["google"]
@@ -68,7 +69,7 @@ async def test_a_repeated_conditional_write_has_not_lost(s3: S3Server, google: O
 
 async def test_a_damaged_upload_is_noticed(s3: S3Server, google: OddService, tmp_path: Path) -> None:
     """A small object is sent again. One in parts fails, since its bytes are no longer there."""
-    root, large = f"gs://{s3.new_bucket()}", bytes(UPLOADED_BYTES)
+    root, large = f"gs://{s3.new_bucket()}", bytes(LIMITS.whole_bytes_max + 1)
     reported = [crc32c(large), crc32c(b"other")]
 
     def with_crc(request: Request, answer: Answer) -> Answer:
@@ -307,7 +308,7 @@ async def test_tokens_are_renewed_for_both_libraries(
     now_s, login = 3500, Answer(503)
     assert await used() == {"Bearer first"}
     now_s = 3700
-    with pytest.raises(UfsError, match="no token.*503"):
+    with briefly(), pytest.raises(UfsError, match="no token.*503"):
         await used()
     login = token("second")
     assert await used() == {"Bearer second"}

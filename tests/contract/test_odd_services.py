@@ -23,7 +23,6 @@ from pyalluxio import ufs
 from pyalluxio.conf import Configuration
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, Ufs
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.s3 import multipart
 from pyalluxio.ufs.s3.multipart import MIB, Cut, PartLimits
 from pyalluxio.ufs.s3.s3 import S3Objects
 from pyalluxio.ufs.s3.services import Service, service_at
@@ -212,13 +211,10 @@ async def test_a_copy_never_runs_out_of_parts(odd: OddService, s3: S3Server, buc
     assert len(odd.seen(copies_a_part)) == 3
 
 
-async def test_a_copy_outlasts_a_busy_service(
-    odd: OddService, s3: S3Server, bucket: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_copy_outlasts_a_busy_service(odd: OddService, s3: S3Server, bucket: str) -> None:
     """One part of ten thousand that is refused a few times must not cost the others, which took hours."""
-    monkeypatch.setattr(multipart, "PART_RETRIES", multipart.PART_RETRIES._replace(sleep_max_ms=10))
-    odd.answer(copies_a_part, s3_error(503, "SlowDown"), times=3)
-    store = ufs.open(f"s3://{bucket}", options(s3, odd, max_error_retry="0"))
+    odd.answer(lambda one: copies_a_part(one) and one.query["partNumber"] == "2", s3_error(503, "SlowDown"), times=4)
+    store = ufs.open(f"s3://{bucket}", options(s3, odd))
     await put(store, "/large", bytes(LARGE))
     await store.rename_file("/large", "/moved")
     await store.close()

@@ -17,6 +17,7 @@ from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 from pyalluxio import ufs
 from pyalluxio.errors import UfsError
 from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.patience import briefly
 
 PLAIN = random.Random(1).randbytes(1000) * 3
 PACKED = gzip.compress(PLAIN)
@@ -90,5 +91,5 @@ async def test_every_read_returns_the_stored_bytes(store: ObjectUfs, odd: OddSer
 async def test_a_stream_that_ends_early_is_an_error(store: ObjectUfs, odd: OddService) -> None:
     """Without a length, only the stored one shows that the rest is missing."""
     unpack(odd, PACKED[:-1])
-    with pytest.raises(UfsError, match="only a part of packed"):
+    with briefly(), pytest.raises(UfsError, match="only a part of packed"):
         await store.read("/packed", 1, len(PACKED))

@@ -26,6 +26,7 @@ from pyalluxio.errors import (
 from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.objects import key_tree
 from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.ufs.patience import briefly
 from pyalluxio.ufs.s3.s3 import S3Objects
 
 PART = 8 << 20
@@ -148,19 +149,19 @@ async def test_an_interrupted_rename_is_completed(
     for number in range(30):
         s3.put(bucket, f"old/d{number % 3}/f{number}", b"%d" % number)
     await store.make_directory("/old/empty")
-    usual, calls = S3Objects._ask, 0
+    usual, calls = S3Objects._send_once, 0
 
-    async def fails_later(self: S3Objects, operation: str, **arguments: object) -> object:
+    async def fails_later(self: S3Objects, operation: str, arguments: dict[str, object], *more: object) -> object:
         nonlocal calls
         calls += operation == stops_at
         if operation == stops_at and calls == (10 if stops_at == "copy_object" else 1):
             if stops_at == "delete_objects":
                 arguments["Delete"]["Objects"] = arguments["Delete"]["Objects"][:10]  # type: ignore[index]
-                await usual(self, operation, **arguments)
+                await usual(self, operation, arguments, *more)
             raise NotLeader("the leader died")
-        return await usual(self, operation, **arguments)
+        return await usual(self, operation, arguments, *more)
 
-    monkeypatch.setattr(S3Objects, "_ask", fails_later)
+    monkeypatch.setattr(S3Objects, "_send_once", fails_later)
     with pytest.raises(NotLeader):
         await store.rename_directory("/old", "/new")
     monkeypatch.undo()
@@ -251,7 +252,7 @@ async def test_who_leads_no_more_stops(store: Ufs, s3: S3Server, bucket: str) ->
 async def told(uri: str, options: dict[str, str]) -> str:
     store = ufs.open(uri, options)
     try:
-        with pytest.raises(AlluxioError) as raised:
+        with briefly(), pytest.raises(AlluxioError) as raised:  # as `fs mount` and `up` ask
             await store.status(uri)
     finally:
         await store.close()

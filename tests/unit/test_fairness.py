@@ -19,6 +19,8 @@ from pyalluxio.fairness.turns import Turns, current_share
 from pyalluxio.master.namespace.storage.storage_health import StorageHealth
 from pyalluxio.ufs.limits import Allowance, Limiter, storage_timeout, urgently
 from pyalluxio.ufs.objects import hedged_requests
+from pyalluxio.ufs.objects.sender import Sender
+from pyalluxio.ufs.patience import Patience
 from pyalluxio.wire.gen.storage_limit_pb2 import AllowanceResponse
 from pyalluxio.worker.ufs.allowances import LeadersAllowance
 from tests.sim.loop import VirtualLoop
@@ -191,14 +193,14 @@ def test_throttled_requests_are_no_stragglers_and_no_outage() -> None:
     async def main() -> None:
         throttle, sent = Throttle(1), Counter[str]()
         limiter = Limiter([throttle])
-        hedged = hedged_requests.HedgedRequests(limiter.send)
+        sender = Sender("S3", Patience(), lambda: limiter)
 
         async def head(why: str) -> None:
             async def request() -> None:
                 sent[why] += 1
                 await pace(0.02)
 
-            await hedged.send(hedged_requests.HEAD, request)
+            await sender.read(hedged_requests.HEAD, request)
 
         async def status() -> None:
             async with storage_timeout(3):

@@ -29,6 +29,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ufs.objects import error_tables
 from pyalluxio.ufs.objects.object_errors import ErrorReply, NotOffered, Place, translated
+from pyalluxio.ufs.patience import Throttled
 from tests.support.storage.odd_service import Answer, OddService, odd_service, s3_error
 
 KEY_ID, SIGNATURE = "AKIAIOSFODNN7EXAMPLE", "bWq2s1WEIj+Ydj0vQ697zp+IXMU="
@@ -78,7 +79,7 @@ def by_obstore(kind: type[Exception], status: str, code: str = "") -> Exception:
         (GenericError("HTTP error: error sending request\n\nkind: TimedOut"), UfsError, "does not answer in time"),
         (FileNotFoundError("Object at location f not found"), UfsFileDoesNotExist, "data/f does not exist"),
         (by_botocore("PreconditionFailed"), AlreadyExists, "changed meanwhile"),
-        (by_botocore("SlowDown", f"Reduce your rate, {KEY_ID}"), UfsError, "SlowDown (Reduce your rate, …)"),
+        (by_botocore("SlowDown", f"Reduce your rate, {KEY_ID}"), Throttled, "SlowDown (Reduce your rate, …)"),
         (by_obstore(GenericError, "503 Service Unavailable"), UfsError, "failed at data/f: 503"),
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, Exception) else None,
@@ -143,7 +144,7 @@ def failure_of(call: Callable[[], object], service: str = "S3") -> AlluxioError:
         ("S3", s3_error(400, "Novel", "Not so"), StorageRefused, "Novel (Not so)"),
         ("S3", s3_error(404, "NoSuchAccessPoint"), StorageRefused, "NoSuchAccessPoint"),
         ("S3", s3_error(503, "Novel"), UfsError, "Novel"),
-        ("S3", Answer(429), UfsError, "429"),
+        ("S3", Answer(429), Throttled, "429"),
         ("S3", Answer(502, b"<html><body>Bad gateway</body></html>"), UfsError, "502"),
         ("S3", Answer(418), StorageRefused, "418"),
         ("Google Cloud Storage", s3_error(403, "RetentionPolicyNotMet"), UfsAccessDenied, "protected"),
@@ -188,8 +189,8 @@ def test_broken_replies_may_pass(odd: OddService, libraries: list[Callable[[], o
     ("raised", "kind"),
     [
         (EndpointConnectionError(endpoint_url="http://login"), UfsError),
-        (by_botocore("Throttling"), UfsError),
-        (CredentialRetrievalError(provider="container-role", error_msg="429"), UfsError),
+        (by_botocore("Throttling"), Throttled),
+        (CredentialRetrievalError(provider="container-role", error_msg="429"), Throttled),
         (CredentialRetrievalError(provider="custom-process", error_msg="no such profile"), StorageMisconfigured),
         (FileNotFoundError("token"), StorageMisconfigured),
         (UfsError("No token."), UfsError),

@@ -9,7 +9,7 @@ import pytest
 
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.ufs.s3.multipart import MIB, Cut, PartLimits, hash_of_parts, parts_in
-from pyalluxio.ufs.s3.services import service_at
+from pyalluxio.ufs.s3.services import SWIFT, service_at
 
 LIMITS = PartLimits()
 GIB, TIB = 1 << 30, 1 << 40
@@ -88,3 +88,24 @@ def test_hashes_of_parts() -> None:
     assert hash_of_parts(tags) == f"{hashlib.md5(digests, usedforsecurity=False).hexdigest()}-2"
     assert hash_of_parts(["CJqO=="]) is None
     assert (parts_in(hash_of_parts(tags)), parts_in("0" * 32), parts_in(None)) == (2, 0, 0)
+
+
+@pytest.mark.parametrize("limits", [service_at("https://s3.fr-par.scw.cloud").limits, SWIFT.limits])
+def test_a_service_with_a_thousand_parts(limits: PartLimits) -> None:
+    """Files ended at 8.4 GB there."""
+    assert limits.of_upload(500 * GIB).count(500 * GIB) == 1_000
+    streamed = limits.of_upload(None)
+    assert streamed.count(266 * 10**9) <= 1_000
+    assert (streamed.part_bytes(0), streamed.part_bytes(9_999)) == (8 * MIB, 512 * MIB)
+
+
+def test_a_swift_with_more_parts_still_takes_the_largest_files() -> None:
+    assert SWIFT.limits.of_upload(5 * 10**12) == Cut(512 * MIB)
+
+
+@pytest.mark.parametrize(("chosen", "used"), [(0, 8 * MIB), (1, 5 * MIB), (64 * MIB, 64 * MIB), (5 * GIB, 512 * MIB)])
+def test_any_size_of_parts_works(chosen: int, used: int) -> None:
+    """Releases up to 0.5 ignore the property, so its value must not break a mount or shorten its files."""
+    limits = LIMITS.with_parts(part_bytes=chosen)
+    assert limits.of_upload(GIB) == Cut(used)
+    assert limits.of_upload(None).count(1_700_000_000_000) <= 10_000

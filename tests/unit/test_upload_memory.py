@@ -94,8 +94,8 @@ def memory(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> UploadMemory:
     limited = UploadMemory()
     limited.configure(LIMIT_BYTES, [str(tmp_path)])
     monkeypatch.setattr(upload_buffer, "OF_THIS_PROCESS", limited)
-    monkeypatch.setattr(gcs_uploads, "GROWING", Cut(PART_BYTES))
-    monkeypatch.setattr(gcs_uploads, "UPLOADED_BYTES", 2 * PART_BYTES + 1)
+    limits = PartLimits(part_bytes=PART_BYTES, streamed=Cut(PART_BYTES), whole_bytes_max=2 * PART_BYTES)
+    monkeypatch.setattr(gcs_uploads, "LIMITS", limits)
     return limited
 
 

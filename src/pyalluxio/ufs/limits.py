@@ -32,7 +32,7 @@ _LIMIT_MAX = 1 << 53
 # Of all mounts in this process, by the name of the metric.
 WAITED: Final = "alluxio_ufs_limit_wait_seconds_total"
 TOTALS = {WAITED: 0.0}
-# Requests of this process to buckets, by kind. Retries within a library are not seen.
+# Requests of this process to buckets, by kind.
 REQUESTS = dict.fromkeys(REQUEST_KINDS, 0)
 
 
@@ -110,7 +110,7 @@ async def storage_timeout(timeout_s: float) -> AsyncIterator[None]:
 
 @contextmanager
 def confirming(confirm: Callable[[], Awaitable[None]]) -> Iterator[None]:
-    """Have requests call `confirm` after their wait for a limit, which may take minutes; its error stops them."""
+    """Have requests call `confirm` after a wait for a limit or a retry, which may take minutes. It may raise."""
     confirms = [confirm]
     token = _confirms.set(confirms)
     try:
@@ -118,6 +118,12 @@ def confirming(confirm: Callable[[], Awaitable[None]]) -> Iterator[None]:
     finally:
         confirms.clear()
         _confirms.reset(token)
+
+
+async def confirm_again() -> None:
+    """Call the function that `confirming` has named for this block, if any."""
+    for confirm in _confirms.get():
+        await confirm()
 
 
 async def urgently(request: Callable[[], Awaitable[T]]) -> T:
@@ -166,8 +172,7 @@ class Limiter:
         try:
             for allowance in allowances:
                 await allowance.take(current_user(), amount)
-            for confirm in _confirms.get():
-                await confirm()
+            await confirm_again()
         finally:
             TOTALS[WAITED] += loop.time() - began_s
             if deadline is not None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 from collections.abc import Iterator
 from dataclasses import replace
 from urllib.parse import quote, unquote, urlsplit
@@ -11,7 +13,7 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 
 NO_GENERATION = "x-goog-if-generation-match"
@@ -21,6 +23,9 @@ NO_GENERATION = "x-goog-if-generation-match"
 def google(s3: S3Server) -> Iterator[OddService]:
     def translated(request: Request) -> Answer:
         assert request.headers["authorization"].startswith("Bearer ")
+        md5 = base64.b64encode(hashlib.md5(request.body).digest()).decode()
+        if request.headers.get("content-md5", md5) != md5:
+            return s3_error(400, "BadDigest")
         headers = {name.replace("x-goog-", "x-amz-"): text for name, text in request.headers.items()}
         if request.headers.get(NO_GENERATION) == "0":
             headers["if-none-match"] = "*"

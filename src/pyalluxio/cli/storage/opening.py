@@ -34,11 +34,13 @@ option_option = click.option(
 async def opened(invocation: Invocation, uri: str, properties: Mapping[str, str]) -> AsyncIterator[Ufs]:
     """Open a storage as a master of this installation would."""
     from pyalluxio.ufs import registry
+    from pyalluxio.ufs.patience import briefly
 
     conf = invocation.configuration("master")
     store = registry.open(uri, options_for(conf, uri, properties), conf)
     try:
-        yield store
+        with briefly():
+            yield store
     finally:
         await store.close()
 

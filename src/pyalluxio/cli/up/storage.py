@@ -34,6 +34,7 @@ from pyalluxio.passwords import without_passwords
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import registry
 from pyalluxio.ufs.interface import UnsortedListing
+from pyalluxio.ufs.patience import briefly
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -154,7 +155,8 @@ def prepared(storage: Storage, conf: Configuration, own_port: int, address: Mapp
 
 def checked(storage: Storage, conf: Configuration) -> Storage:
     """Return a storage with an example, after listing it and reading a byte. Raises like `prepared`."""
-    return _run(storage, _checked(storage, conf))
+    with briefly():
+        return _run(storage, _checked(storage, conf))
 
 
 def _run(storage: Storage, work: Coroutine[Any, Any, T]) -> T:

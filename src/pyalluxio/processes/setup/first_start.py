@@ -26,6 +26,7 @@ from pyalluxio.passwords import without_passwords
 from pyalluxio.processes.setup.format import master_content
 from pyalluxio.processes.setup.master_addresses import rpc_addresses
 from pyalluxio.raft.messages import NO_INDEX, Peer
+from pyalluxio.ufs.patience import briefly
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.gen import journal_master_pb2 as pb
@@ -76,7 +77,8 @@ class FoundingRecord:
                 # A missing folder may be a missing mount: it proves nothing, and must not be created.
                 if not storage.is_object_store and await storage.status(root) is None:
                     raise ConfigurationError("it does not exist; mount or create it.")
-                yield storage
+                with briefly():
+                    yield storage
         except TimeoutError:
             raise ConfigurationError(
                 f"The root under storage {root} did not answer within {timeout_s:g} s; check its address."

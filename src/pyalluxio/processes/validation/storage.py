@@ -11,6 +11,7 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.master.namespace.operations import root_mount
 from pyalluxio.master.state.mount_table import is_local, join_uri
 from pyalluxio.processes.validation.separate_process import SeparateProcess
+from pyalluxio.ufs.patience import briefly
 from pyalluxio.ufs.registry import open as open_ufs
 
 if TYPE_CHECKING:
@@ -76,7 +77,8 @@ class StorageCheck:
 
 async def _finding(conf: Configuration, root: str, mark: str, is_alone: bool) -> str:
     try:
-        return await _look(conf, root, mark, is_alone)
+        with briefly():
+            return await _look(conf, root, mark, is_alone)
     except (AlluxioError, OSError) as error:
         return f"{root} ({KEY}) cannot be used from here: {masked(str(error))}"
 

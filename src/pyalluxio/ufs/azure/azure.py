@@ -14,7 +14,7 @@ import contextlib
 import logging
 import re
 import time
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from functools import cache, partial
 from typing import Any, BinaryIO
 from urllib.parse import unquote, urlsplit
@@ -36,24 +36,23 @@ from pyalluxio.ufs.azure.keys import IS_FOLDER, AzureKeys
 from pyalluxio.ufs.azure.requests import AzureRequests
 from pyalluxio.ufs.azure.settings import AzureSettings
 from pyalluxio.ufs.azure.uploads import SCOPE, BlobWriter
-from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
+from pyalluxio.ufs.interface import UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.error_tables import Cause
-from pyalluxio.ufs.objects.http_connections import sender
-from pyalluxio.ufs.objects.network import READ_TIMEOUT_S, Network
+from pyalluxio.ufs.objects.http_connections import lazy_requests
+from pyalluxio.ufs.objects.network import ONE_ATTEMPT, READ_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.object_errors import code_of, error_of
 from pyalluxio.ufs.objects.objects import Page, Permissions, Stored
 from pyalluxio.ufs.objects.obstore_objects import (
     ObstoreObjects,
     stored,
-    upload_timeout_s,
 )
+from pyalluxio.ufs.objects.sender import Attempt, rechecking
 from pyalluxio.ufs.objects.unusual_keys import is_path
 
 log = logging.getLogger(__name__)
 
 COPY_SILENCE_S = 900.0  # without progress
-UNSENT_BYTES_MAX = 6 << 20  # that the kernel may have accepted, and not sent yet
 _MD5 = re.compile(r"[A-Za-z0-9+/]{22}==")
 PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 5.0  # between two checks of a copy
 
@@ -73,25 +72,23 @@ class AzureObjects(ObstoreObjects):
         self, settings: AzureSettings, copy_silence_s: float = COPY_SILENCE_S, read_timeout_s: float = READ_TIMEOUT_S
     ) -> None:
         permissions = Permissions("", "", 0o700)
-        super().__init__(settings.type_name, settings.place, self._open, permissions, open_unrepeated=self._open_once)
+        place = replace(settings.place, proxy=Network.shown_proxy(settings.config["endpoint"]))
+        super().__init__(settings.type_name, place, self._open, permissions, settings.patience)
         self._settings = settings
         self._copy_silence_s = copy_silence_s
         self._read_timeout_s = read_timeout_s
         self._has_real_directories: bool | None = None  # not known yet
         self._network = cache(partial(Network.of_environment, settings.config["endpoint"]))
-        send = sender(self._network)
+        send = lazy_requests(self._network, read_timeout_s)
         self._credentials = credentials_of(settings.config, settings.place, send)
         self._tokens = self._credentials.tokens
-        self._requests = AzureRequests(settings, self._credentials, send)
-        self._unusual_keys = self._keys = AzureKeys(self._ask, self._list, partial(self._copy_path, overwrite=True))
+        self._requests = AzureRequests(settings, self._credentials, send, self.sender)
+        self._unusual_keys = self._keys = AzureKeys(self._ask, self._list, self._copy)
 
     async def decides_conditions(self, key: str, length_bytes: int | None) -> bool:
         return True
 
-    def _open_once(self) -> Any:
-        return self._open({"max_retries": 0})
-
-    def _open(self, retries: Any = None) -> Any:
+    def _open(self) -> Any:
         from obstore.store import AzureStore
 
         provider = self._credentials.provider()
@@ -100,7 +97,7 @@ class AzureObjects(ObstoreObjects):
             self._settings.container,
             config=config | {"skip_signature": provider is None, "use_emulator": False},
             client_options=self._network().client_options(self._read_timeout_s),
-            retry_config=retries,
+            retry_config=ONE_ATTEMPT,
             credential_provider=provider,
         )
 
@@ -108,7 +105,6 @@ class AzureObjects(ObstoreObjects):
         self, method: str, key: str, headers: Mapping[str, str] | None = None, **query: str
     ) -> Mapping[str, str] | None:
         """Return the headers of the reply; None if there is no such blob."""
-        await self.limiter.send(method)
         try:
             return await self._call(self._requests.ask(method, key, headers, **query), key)
         except UfsFileDoesNotExist:
@@ -186,10 +182,6 @@ class AzureObjects(ObstoreObjects):
             if found is not None and (key.endswith("/") or _is_marked(found)):
                 yield key
 
-    async def _delete(self, key: str) -> None:
-        """obstore would send a batch, which is a request to the container: a SAS for one directory cannot do that."""
-        await self._ask("DELETE", key)
-
     async def _delete_marker(self, directory: str) -> None:
         await super()._delete_marker(directory)
         async for key in self._own_markers(directory):
@@ -215,24 +207,10 @@ class AzureObjects(ObstoreObjects):
     async def has_encryption_key(self, key: str) -> bool:
         return SCOPE in (await self._look_at(key) or {})
 
-    async def put(
-        self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
-    ) -> str | None:
-        if not data:
-            return await super().put(key, data, condition=condition, attributes=attributes)
-        writer = await self.create(key, len(data), attributes)
-        try:
-            await writer.write(data)
-            return await writer.close(condition=condition)
-        finally:
-            await writer.abort()
-
     async def _upload(
-        self, key: str, body: BinaryIO, headers: Mapping[str, str], query: Mapping[str, str]
+        self, key: str, body: Callable[[], BinaryIO], headers: Mapping[str, str], query: Mapping[str, str]
     ) -> Mapping[str, str]:
-        wait_s = upload_timeout_s(min(int(headers["Content-Length"]), UNSENT_BYTES_MAX), self._read_timeout_s)
-        await self.limiter.send("PUT", int(headers["Content-Length"]))
-        return await self._call(self._requests.upload(key, body, headers, query, wait_s), key)
+        return await self._call(self._requests.upload(key, body, headers, query), key)
 
     async def checksums(self, key: str) -> UfsChecksums | None:
         found = await self._look_at(key)
@@ -253,7 +231,6 @@ class AzureObjects(ObstoreObjects):
     async def _tags(self, key: str) -> dict[str, str] | None:
         """Return the index tags of a blob; None if the account has none, or the credentials may not read them."""
         try:
-            await self.limiter.send("GET")
             return tags_in(await self._call(self._requests.tags(key), key))
         except (UfsFileDoesNotExist, *REFUSALS) as error:
             log.debug("The tags of %s are unknown: %s", key, error)
@@ -261,17 +238,16 @@ class AzureObjects(ObstoreObjects):
 
     async def set_tags(self, key: str, tags: Mapping[str, str]) -> None:
         document = f'<?xml version="1.0" encoding="utf-8"?><Tags>{tag_set(tags)}</Tags>'.encode()
-        await self.limiter.send("PUT")
         await self._call(self._requests.tags(key, document), key)
 
     # --- copies ----------------------------------------------------------------------------------------------------
 
-    async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
-        if not await self._begin_copy(source.key, target, overwrite):
+    async def _copy(self, source: Stored, target: str, overwrite: bool, recheck: Attempt[None] | None) -> None:
+        if not await self._begin_copy(source.key, target, overwrite, recheck):
             # An interrupted master has begun a copy, perhaps of another version. This one follows in any case.
             with contextlib.suppress(UfsError):
                 await self._end_copy(source, target)
-            if not await self._begin_copy(source.key, target, overwrite):
+            if not await self._begin_copy(source.key, target, overwrite, recheck):
                 raise UfsError(f"{self._place.bucket}/{target} is the target of another copy: try again later.")
         await self._end_copy(source, target)
         if tags := await self._tags(source.key):  # a copy has the metadata of its source, but not its tags
@@ -283,7 +259,7 @@ class AzureObjects(ObstoreObjects):
         copied_from = unquote(urlsplit(found.get("x-ms-copy-source", "")).path)
         return copied_from.endswith(f"/{self._place.bucket}/{source.key}") or await super().is_copy(source, target)
 
-    async def _begin_copy(self, source: str, target: str, overwrite: bool) -> bool:
+    async def _begin_copy(self, source: str, target: str, overwrite: bool, recheck: Attempt[None] | None) -> bool:
         """Return False if the target still waits for another copy."""
         about = await self._look_at(source)
         if about is None:
@@ -294,12 +270,13 @@ class AzureObjects(ObstoreObjects):
             raise error_of(Cause.ARCHIVED, self._place, f"{self._place.bucket}/{source}")
         if tier and about.get("x-ms-access-tier-inferred") != "true":
             headers["x-ms-access-tier"] = tier
-        await self.limiter.send("PUT")
         try:
-            if self._requests.encryption:  # such blobs need another kind of copy
-                await obstore.copy_async(await self._store(), source, target, overwrite=overwrite)
-            else:
-                await self._requests.ask("PUT", target, headers)
+            with rechecking(recheck):
+                if self._requests.encryption:  # such blobs need another kind of copy
+                    store = await self._store()
+                    await self.sender.copy(lambda: obstore.copy_async(store, source, target, overwrite=overwrite))
+                else:
+                    await self._requests.ask("PUT", target, headers)
         except Exception as error:
             if code_of(error) == "PendingCopyOperation":
                 return False

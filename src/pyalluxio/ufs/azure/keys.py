@@ -9,6 +9,7 @@ from urllib.parse import unquote
 from xml.etree import ElementTree as ET
 
 from pyalluxio.ufs.objects.objects import Page, Stored
+from pyalluxio.ufs.objects.sender import Attempt
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys
 
 IS_FOLDER = "hdi_isfolder"  # metadata that Hadoop's driver sets, and the service for real directories
@@ -26,7 +27,7 @@ class AzureKeys(UnusualKeys):
         self,
         ask: Callable[..., Awaitable[Mapping[str, str] | None]],
         list_blobs: Callable[..., Awaitable[ET.Element]],
-        copy: Callable[[Stored, str], Awaitable[None]],
+        copy: Callable[[Stored, str, bool, Attempt[None] | None], Awaitable[None]],
     ) -> None:
         self._ask = ask
         self._list = list_blobs
@@ -53,8 +54,8 @@ class AzureKeys(UnusualKeys):
     async def put_empty(self, key: str) -> None:
         await self._ask("PUT", key, {"x-ms-blob-type": "BlockBlob"})
 
-    async def copy(self, source: Stored, target: str) -> None:
-        await self._copy(source, target)
+    async def copy(self, source: Stored, target: str, *, overwrite: bool, recheck: Attempt[None] | None) -> None:
+        await self._copy(source, target, overwrite, recheck)
 
     async def delete(self, key: str) -> None:
         await self._ask("DELETE", key)

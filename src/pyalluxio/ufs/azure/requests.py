@@ -6,7 +6,7 @@ import base64
 import hashlib
 import hmac
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from email.utils import formatdate
 from functools import partial
@@ -17,10 +17,11 @@ from xml.etree import ElementTree as ET
 
 from pyalluxio.ufs.azure.credentials import Credentials
 from pyalluxio.ufs.azure.settings import AzureSettings
+from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.http_connections import CONNECTIONS_MAX, document_in
-from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import ErrorReply
 from pyalluxio.ufs.objects.request_threads import in_thread
+from pyalluxio.ufs.objects.sender import Sender
 from pyalluxio.ufs.objects.tokens import Send
 from pyalluxio.ufs.objects.unusual_keys import quoted
 
@@ -34,7 +35,8 @@ _SIGNED += ["Date", "If-Modified-Since", "If-Match", "If-None-Match", "If-Unmodi
 class AzureRequests:
     """Requests to one container. They raise ErrorReply, urllib3's errors, and those of `Tokens`."""
 
-    def __init__(self, settings: AzureSettings, credentials: Credentials, send: Send) -> None:
+    def __init__(self, settings: AzureSettings, credentials: Credentials, send: Send, sender: Sender) -> None:
+        self._sender = sender
         self._account = settings.config["account_name"]
         self._address = f"{settings.config['endpoint']}/{settings.container}"
         self._credentials = credentials
@@ -59,7 +61,9 @@ class AzureRequests:
 
     async def list(self, query: Mapping[str, str]) -> ET.Element:
         """Return the document of a listing. Raises ParseError, too."""
-        return document_in(await self._in_thread("GET", "", {}, query), "EnumerationResults")
+        attempt = partial(in_thread, self._threads, partial(self._ask, "GET", "", {}, query))
+        reply = await self._sender.read(hedged_requests.listing(int(query["maxresults"])), attempt)
+        return document_in(reply, "EnumerationResults")
 
     async def tags(self, key: str, document: bytes = b"") -> bytes:
         """Return the document with a blob's tags, or replace them by `document`."""
@@ -69,25 +73,20 @@ class AzureRequests:
         return bytes(reply.data)
 
     async def upload(
-        self, key: str, body: BinaryIO, headers: Mapping[str, str], query: Mapping[str, str], wait_s: float
+        self, key: str, body: Callable[[], BinaryIO], headers: Mapping[str, str], query: Mapping[str, str]
     ) -> Mapping[str, str]:
-        """Send one PUT, without repeating it, and return the headers of the reply.
-
-        wait_s  for the reply, after the last byte was handed to the kernel
-        """
-        import urllib3
-
-        limits, headers = urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=wait_s), {**headers, **self.encryption}
-        send = partial(self._ask, "PUT", key, headers, query, body, retries=False, timeout=limits)
-        found: Mapping[str, str] = (await in_thread(self._uploading, send)).headers
+        """Send a PUT, and return the headers of the reply; `body` returns the content for each attempt."""
+        own = {**headers, **self.encryption}
+        attempt = partial(in_thread, self._uploading, lambda: self._ask("PUT", key, own, query, body()))
+        found: Mapping[str, str] = (await self._sender.send("PUT", attempt, int(own["Content-Length"]))).headers
         return found
 
     def close(self) -> None:
         for threads in (self._threads, self._uploading):
             threads.shutdown(wait=False, cancel_futures=True)
 
-    async def _in_thread(self, *arguments: Any) -> Any:
-        return await in_thread(self._threads, lambda: self._ask(*arguments))
+    async def _in_thread(self, method: str, *arguments: Any) -> Any:
+        return await self._sender.send(method, partial(in_thread, self._threads, lambda: self._ask(method, *arguments)))
 
     def _ask(
         self,
@@ -96,7 +95,6 @@ class AzureRequests:
         headers: Mapping[str, str],
         query: Mapping[str, str],
         body: bytes | BinaryIO | None = None,
-        **options: Any,
     ) -> Any:
         url, credentials = self.url(key, **query), self._credentials
         own = {"x-ms-date": formatdate(usegmt=True), "x-ms-version": VERSION, **headers}
@@ -105,7 +103,7 @@ class AzureRequests:
         elif credentials.tokens is not None:
             own["Authorization"] = f"Bearer {credentials.tokens.current()}"
         encoded = {name: text.encode().decode("latin-1") for name, text in own.items()}  # UTF-8, as they are signed
-        reply = self._send(method, url, headers=encoded, body=body, **options)
+        reply = self._send(method, url, headers=encoded, body=body)
         if reply.status >= HTTPStatus.MULTIPLE_CHOICES:
             raise ErrorReply(reply)
         return reply

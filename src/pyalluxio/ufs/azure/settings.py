@@ -14,6 +14,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.conf.masked import without_user
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.ufs.objects.object_errors import Place
+from pyalluxio.ufs.patience import Patience
 from pyalluxio.ufs.s3.settings import ANONYMOUS
 
 PUBLIC = "core.windows.net"
@@ -31,6 +32,7 @@ class AzureSettings:
     type_name: str
     container: str
     place: Place
+    patience: Patience
     config: Mapping[str, str] = field(repr=False)
 
 
@@ -61,6 +63,7 @@ def of_azure(uri: str, conf: Configuration) -> AzureSettings:
         "abfs" if scheme.startswith("abfs") else "wasb",
         container,
         Place("Azure", container, host, keys, "the address"),
+        Patience.of(conf),
         config,
     )
 

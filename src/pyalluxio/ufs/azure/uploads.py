@@ -17,11 +17,10 @@ from io import BytesIO
 from typing import BinaryIO
 from urllib.parse import quote, urlencode
 
-from pyalluxio.errors import AlreadyExists, UfsError, UfsFileDoesNotExist
-from pyalluxio.retry import Retry
+from pyalluxio.errors import AlreadyExists, UfsFileDoesNotExist
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.interface import ABSENT, Condition
-from pyalluxio.ufs.objects.obstore_objects import CONDITIONAL_RETRIES
+from pyalluxio.ufs.objects.object_errors import follows_lost_reply
 from pyalluxio.ufs.objects.parted_writer import PART_BYTES, WHOLE_BYTES_MAX, Cut, PartedWriter
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
@@ -30,8 +29,8 @@ BLOCKS_GROW_AFTER = 2_000  # so they end at 200 MB, and a file at 5.4 TB
 SCOPE = "x-ms-encryption-scope"
 
 Headers = Mapping[str, str]
-# Sends one PUT with a body, headers and a query, and returns the headers of the reply.
-Put = Callable[[BinaryIO, Headers, Mapping[str, str]], Awaitable[Headers]]
+# Sends a PUT with a body, headers and a query, and returns the headers of the reply.
+Put = Callable[[Callable[[], BinaryIO], Headers, Mapping[str, str]], Awaitable[Headers]]
 
 
 class BlobWriter(PartedWriter):
@@ -65,7 +64,7 @@ class BlobWriter(PartedWriter):
             await part.add_to(self._md5.update)
         # All ids of a blob must have one length, also those that obstore has left there.
         block_id = base64.b64encode(secrets.token_hex(16).encode()).decode()
-        await self._put_patiently(
+        await self._request(
             part.rewound, _of_body(part.length, await part.md5()), {"comp": "block", "blockid": block_id}
         )
         return block_id
@@ -77,38 +76,32 @@ class BlobWriter(PartedWriter):
             body = f'<?xml version="1.0" encoding="utf-8"?><BlockList>{listed}</BlockList>'.encode()
             headers |= _of_body(len(body), hashlib.md5(body, usedforsecurity=False).hexdigest())
             headers["x-ms-blob-content-md5"] = _in_base64(self._md5.hexdigest())
-            reply = await self._put_patiently(lambda: BytesIO(body), headers, {"comp": "blocklist"}, condition)
+            reply = await self._request(lambda: BytesIO(body), headers, {"comp": "blocklist"}, condition)
         else:
             headers |= {"x-ms-blob-type": "BlockBlob", **_of_body(self._buffer.length, await self._buffer.md5())}
-            reply = await self._put_patiently(self._buffer.rewound, headers, {}, condition)
+            reply = await self._request(self._buffer.rewound, headers, {}, condition)
             self._buffer.discard()
         return reply.get("ETag", "").strip('"') or None
 
-    async def _put_patiently(
+    async def _request(
         self,
         body: Callable[[], BinaryIO],
         headers: Headers,
         query: Mapping[str, str],
         condition: Condition | None = None,
     ) -> Headers:
-        """Repeat a request while the service fails, or finds its body damaged. Raises ConditionFailed."""
-        retry = Retry(CONDITIONAL_RETRIES)
-        while True:
-            try:
-                return await self._put(body(), {**headers, **self._encryption}, query)
-            except (AlreadyExists, UfsFileDoesNotExist):
-                if condition is None:
-                    raise
-                # Only after a repetition can an equal blob be its own.
-                there = await self._look() if retry.attempts else None
-                own_md5 = headers.get("x-ms-blob-content-md5", headers["Content-MD5"])
-                if there is not None and there.get("Content-MD5") == own_md5:
-                    return there
-                raise condition.failure(self._name) from None
-            except UfsError:
-                if (pause_s := retry.delay_s()) is None:
-                    raise
-            await asyncio.sleep(pause_s)
+        """Send a PUT, and return the headers of its reply. Raises ConditionFailed."""
+        try:
+            return await self._put(body, {**headers, **self._encryption}, query)
+        except (AlreadyExists, UfsFileDoesNotExist) as refusal:
+            if condition is None:
+                raise
+            # Only after a lost reply can an equal blob be its own.
+            there = await self._look() if follows_lost_reply(refusal) else None
+            own_md5 = headers.get("x-ms-blob-content-md5", headers["Content-MD5"])
+            if there is not None and there.get("Content-MD5") == own_md5:
+                return there
+            raise condition.failure(self._name) from None
 
 
 def _of_body(length_bytes: int, md5: str) -> dict[str, str]:

@@ -1,40 +1,44 @@
-"""Requests to Google Cloud Storage that obstore does not offer: all keys, checksums, and copies with their class."""
+"""Requests to Google Cloud Storage that obstore does not offer: all keys, checksums, uploads, and copies."""
 
 from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from email.utils import parsedate_to_datetime
+from functools import partial
 from http import HTTPStatus
 from typing import Any, TypeVar
 from urllib.parse import quote, unquote_plus, urlencode
 from xml.etree.ElementTree import Element
 
 from pyalluxio.errors import UfsFileDoesNotExist
-from pyalluxio.ufs.interface import UfsChecksums
+from pyalluxio.ufs.interface import ABSENT, UfsChecksums
+from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.http_connections import CONNECTIONS_MAX, document_in
-from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
+from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, COPY_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import ErrorReply, Place, translated
 from pyalluxio.ufs.objects.objects import Page, Stored
 from pyalluxio.ufs.objects.packed_objects import ACCEPT_GZIP
 from pyalluxio.ufs.objects.parted_writer import PART_THREADS
 from pyalluxio.ufs.objects.request_threads import in_thread
+from pyalluxio.ufs.objects.sender import Attempt, Sender, rechecking
 from pyalluxio.ufs.objects.tokens import Send, Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, quoted
+from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 _T = TypeVar("_T")
 
 KMS_KEY = "x-goog-encryption-kms-key-name"
-COPY_TIMEOUT_S = 900.0  # the reply follows the last byte, if the service has to write the object again
 
 
 class GcsRequests(UnusualKeys):
     """Requests to one bucket; anonymous ones without `tokens`."""
 
-    def __init__(self, endpoint: str, place: Place, tokens: Tokens | None, send: Send) -> None:
+    def __init__(self, endpoint: str, place: Place, tokens: Tokens | None, send: Send, sender: Sender) -> None:
+        self._sender = sender
         self._endpoint = endpoint
         self._place = place
         self._tokens = tokens
@@ -49,7 +53,8 @@ class GcsRequests(UnusualKeys):
         query = {"list-type": "2", "encoding-type": "url", "prefix": prefix, "max-keys": str(page_max)}
         query |= {"delimiter": "/"} if delimited else {}
         query |= {"continuation-token": after} if after else {"start-after": start_after} if start_after else {}
-        return await self._in_thread(lambda: _listed(self._request("GET", "", query)), prefix)
+        attempt = partial(in_thread, self._threads, lambda: _listed(self._request("GET", "", query)))
+        return await self._call(self._sender.read(hedged_requests.listing(page_max), attempt), prefix)
 
     async def head(self, key: str) -> Stored | None:
         answer = await self._ask("HEAD", key)
@@ -71,10 +76,10 @@ class GcsRequests(UnusualKeys):
     async def put_empty(self, key: str) -> None:
         await self.send("PUT", key)
 
-    async def copy(self, source: Stored, target: str, *, overwrite: bool = True) -> None:
+    async def copy(self, source: Stored, target: str, *, overwrite: bool, recheck: Attempt[None] | None) -> None:
         """Look up the source's storage class and KMS key first: the copy would get the defaults of the bucket."""
-        import urllib3
-
+        if not overwrite and await self.head(target):  # other servers with this interface ignore the condition
+            raise ABSENT.failure(target)
         about = (await self.send("HEAD", source.key)).headers
         headers = {"x-goog-copy-source": f"{self._place.bucket}/{quote(source.key, safe='')}"}
         for name in ("x-goog-storage-class", KMS_KEY):
@@ -82,20 +87,41 @@ class GcsRequests(UnusualKeys):
                 headers[name] = about[name].partition("/cryptoKeyVersions/")[0]
         if not overwrite:
             headers["x-goog-if-generation-match"] = "0"
-        limits = urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=COPY_TIMEOUT_S)
-        await self.send("PUT", target, headers=headers, timeout=limits)
+        with rechecking(recheck):
+            await self._copying(lambda: self._request("PUT", target, {}, headers=headers, timeout=_of_copy()), target)
 
     async def delete(self, key: str) -> None:
         await self._ask("DELETE", key)
 
     async def send(self, method: str, key: str, query: Mapping[str, str] | None = None, **options: Any) -> Any:
         """Send a request with urllib3's options, and return its reply. Raises UfsFileDoesNotExist."""
-        threads = self._upload_threads if "body" in options else None
-        return await self._in_thread(lambda: self._request(method, key, query or {}, **options), key, threads)
+        attempt = partial(in_thread, self._threads, lambda: self._request(method, key, query or {}, **options))
+        return await self._call(self._sender.send(method, attempt), key)
 
-    async def post(self, key: str, query: Mapping[str, str], result: str, **options: Any) -> Element:
-        """Send a POST, and return its reply, which must be the document `result`."""
-        return await self._in_thread(lambda: document_in(self._request("POST", key, query, **options), result), key)
+    async def put(self, key: str, body: UploadBuffer, headers: Mapping[str, str], query: Mapping[str, str]) -> str:
+        """Send an object or a part with its MD5, which the service verifies; return its ETag."""
+        md5 = base64.b64encode(bytes.fromhex(await body.md5())).decode()
+        own = {**headers, "Content-MD5": md5, "Content-Length": str(body.length)}
+
+        def attempt() -> Awaitable[Any]:
+            request = partial(self._request, "PUT", key, query, headers=own, body=body.rewound())
+            return in_thread(self._upload_threads, request)
+
+        return str((await self._call(self._sender.send("PUT", attempt, body.length), key)).headers.get("ETag", ""))
+
+    async def begin_upload(self, key: str, headers: Mapping[str, str]) -> str:
+        """Return the id of a new upload in parts; "" if the reply has none."""
+
+        def post() -> Element:
+            reply = self._request("POST", key, {"uploads": ""}, headers=headers)
+            return document_in(reply, "InitiateMultipartUploadResult")
+
+        begun = await self._call(self._sender.send("POST", partial(in_thread, self._threads, post)), key)
+        return begun.findtext("UploadId") or ""
+
+    async def complete_upload(self, key: str, upload: Mapping[str, str], parts: bytes) -> None:
+        post = partial(self._request, "POST", key, upload, body=parts, timeout=_of_copy())
+        await self._copying(lambda: document_in(post(), "CompleteMultipartUploadResult"), key)
 
     def close(self) -> None:
         for threads in (self._threads, self._upload_threads):
@@ -108,9 +134,12 @@ class GcsRequests(UnusualKeys):
         except UfsFileDoesNotExist:
             return None
 
-    async def _in_thread(self, call: Callable[[], _T], key: str, threads: ThreadPoolExecutor | None = None) -> _T:
+    async def _copying(self, request: Callable[[], object], key: str) -> None:
+        await self._call(self._sender.copy(partial(in_thread, self._threads, request)), key)
+
+    async def _call(self, request: Awaitable[_T], key: str) -> _T:
         try:
-            return await in_thread(threads or self._threads, call)
+            return await request
         except Exception as error:
             raise translated(error, self._place, f"{self._place.bucket}/{key}") from None
 
@@ -123,6 +152,13 @@ class GcsRequests(UnusualKeys):
         if reply.status >= HTTPStatus.MULTIPLE_CHOICES:
             raise ErrorReply(reply)
         return reply
+
+
+def _of_copy() -> Any:
+    """Return the timeouts of a request whose reply follows the last byte that the service has to write."""
+    import urllib3
+
+    return urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=COPY_TIMEOUT_S)
 
 
 def kms_key_in(headers: Mapping[str, str]) -> str:

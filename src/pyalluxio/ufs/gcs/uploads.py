@@ -1,60 +1,67 @@
-"""Uploads to Google Cloud Storage. Each part carries its MD5, which the service verifies.
+"""Uploads to Google Cloud Storage. Each request carries its MD5, which the service verifies.
 
 Source:   https://cloud.google.com/storage/docs/multipart-uploads
+          https://cloud.google.com/storage/docs/xml-api/put-object-upload
 """
 
 from __future__ import annotations
 
-import base64
-from typing import Any, Protocol
+import sys
+from functools import partial
+from typing import Protocol
 from xml.sax.saxutils import escape
 
 from pyalluxio.crc import joined
-from pyalluxio.errors import UfsError
-from pyalluxio.retry import Retry
+from pyalluxio.errors import AlreadyExists, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs.attributes import Attributes
-from pyalluxio.ufs.gcs.requests import GcsRequests
-from pyalluxio.ufs.interface import Condition
-from pyalluxio.ufs.limits import Limiter
+from pyalluxio.ufs.gcs.requests import KMS_KEY, GcsRequests
+from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed
 from pyalluxio.ufs.objects import metadata_names
-from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
-from pyalluxio.ufs.objects.obstore_objects import CONDITIONAL_RETRIES, UPLOADED_BYTES, upload_timeout_s
-from pyalluxio.ufs.objects.parted_writer import GROWING, PartedWriter
+from pyalluxio.ufs.objects.object_errors import follows_lost_reply
+from pyalluxio.ufs.objects.parted_writer import PartedWriter
+from pyalluxio.ufs.objects.sender import rechecking
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
+from pyalluxio.ufs.s3.multipart import PartLimits
 
-PARTS_MAX = 10_000
+# The service decides no condition for parts, so one request takes a larger file than elsewhere.
+LIMITS = PartLimits(whole_bytes_max=(32 << 20) - 1)
 
 
 class Bucket(Protocol):
     """What an upload needs of `GcsObjects`."""
 
-    limiter: Limiter
-
-    async def put(
-        self, key: str, data: bytes, *, condition: Condition | None, attributes: Attributes
-    ) -> str | None: ...
     async def abort_upload(self, key: str, upload_id: str) -> None: ...
     async def compare_instead(self, key: str, condition: Condition) -> None: ...
     async def hash_of_upload(self, key: str, length_bytes: int, crc32c: int) -> str | None: ...
 
 
 class GcsWriter(PartedWriter):
-    """Uploads a file. The service decides no condition for parts, so one request takes a larger file than elsewhere."""
+    """Uploads a file.
 
-    def __init__(self, bucket: Bucket, requests: GcsRequests, key: str, attributes: Attributes) -> None:
-        super().__init__(key, GROWING, PARTS_MAX, UPLOADED_BYTES - 1)
+    kms_key  of its own. Such a file is collected, on disk if it is large, and sent with one request
+    """
+
+    def __init__(
+        self,
+        bucket: Bucket,
+        requests: GcsRequests,
+        key: str,
+        length_bytes: int | None,
+        attributes: Attributes,
+        kms_key: str = "",
+    ) -> None:
+        whole_bytes_max = sys.maxsize if kms_key else LIMITS.whole_bytes_max
+        super().__init__(key, LIMITS.of_upload(length_bytes), LIMITS.parts_max, whole_bytes_max)
         self._bucket = bucket
         self._requests = requests
         self._key = key
-        self._attributes = attributes
+        self._headers = _headers_of(attributes) | ({KMS_KEY: kms_key} if kms_key else {})
         self._upload: dict[str, str] = {}  # the query that names it
         self._length_bytes = self._crc32c = 0
 
     async def _begin_upload(self) -> None:
-        await self._bucket.limiter.send("POST")
-        headers = headers_of(self._attributes)
-        begun = await self._requests.post(self._key, {"uploads": ""}, "InitiateMultipartUploadResult", headers=headers)
-        if not (upload_id := begun.findtext("UploadId")):  # requests without it would change the object itself
+        upload_id = await self._requests.begin_upload(self._key, self._headers)
+        if not upload_id:  # requests without it would change the object itself
             raise UfsError(f"The service has begun the upload of {self._key} without an id. Check its address.")
         self._upload = {"uploadId": upload_id}
         self._on_begun(upload_id)
@@ -62,31 +69,54 @@ class GcsWriter(PartedWriter):
     async def _send_part(self, number: int, part: UploadBuffer) -> str:
         self._length_bytes += part.length
         self._crc32c = joined(self._crc32c, part.crc32c, part.length)
-        query, retry = {"partNumber": str(number), **self._upload}, Retry(CONDITIONAL_RETRIES)
-        while True:
-            await self._bucket.limiter.send("PUT", part.length)
-            try:
-                return await put_buffer(self._requests, self._key, part, {}, query)
-            except UfsError:
-                if not await retry.wait():
-                    raise
+        return await self._requests.put(self._key, part, {}, {"partNumber": str(number), **self._upload})
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
         if self._is_whole:
-            async with self._buffer.loaded() as data:
-                return await self._bucket.put(self._key, data, condition=condition, attributes=self._attributes)
+            async with self._buffer.being_read():
+                content_hash = await self._put_whole(condition)
+            self._buffer.discard()
+            return content_hash
         parts = "".join(
             f"<Part><PartNumber>{number}</PartNumber><ETag>{escape(tag)}</ETag></Part>"
             for number, tag in enumerate(await self._all_parts(), start=1)
         )
-        if condition is not None:
-            await self._bucket.compare_instead(self._key, condition)
-        await self._bucket.limiter.send("POST")
+        compare = None if condition is None else partial(self._bucket.compare_instead, self._key, condition)
+        if compare is not None:
+            await compare()
         body = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
-        result, limits = "CompleteMultipartUploadResult", _time_limits(UPLOADED_BYTES)
-        await self._requests.post(self._key, self._upload, result, body=body, timeout=limits)
+        try:
+            with rechecking(compare):
+                await self._requests.complete_upload(self._key, self._upload, body)
+        except (ConditionFailed, UfsError) as error:
+            there = await self._requests.checksums(self._key) if follows_lost_reply(error) else None
+            if there is None or (there.length_bytes, there.crc32c) != (self._length_bytes, f"{self._crc32c:08x}"):
+                raise
         self._upload = {}
         return await self._bucket.hash_of_upload(self._key, self._length_bytes, self._crc32c)
+
+    async def _put_whole(self, condition: Condition | None) -> str | None:
+        headers = dict(self._headers)
+        if condition is not None:
+            headers["x-goog-if-generation-match"] = await self._generation(condition)
+        try:
+            return (await self._requests.put(self._key, self._buffer, headers, {})).strip('"') or None
+        except (AlreadyExists, UfsFileDoesNotExist) as refusal:
+            if condition is None:
+                raise
+            # Only after a lost reply can an equal object be its own.
+            there = await self._requests.checksums(self._key) if follows_lost_reply(refusal) else None
+            if there is not None and await self._buffer.md5() in (there.md5, there.content_hash):
+                return there.content_hash
+            raise condition.failure(self._key) from None
+
+    async def _generation(self, condition: Condition) -> str:
+        """Return the service's form of a condition. It compares generations, which have to be looked up."""
+        if condition == ABSENT:
+            return "0"
+        found = await self._requests.headers(self._key)
+        condition.check(self._key, found.get("ETag", "").strip('"') if found else None)
+        return found["x-goog-generation"]
 
     async def abort(self) -> None:
         await super().abort()
@@ -95,24 +125,9 @@ class GcsWriter(PartedWriter):
             await self._bucket.abort_upload(self._key, upload["uploadId"])
 
 
-def headers_of(attributes: Attributes) -> dict[str, str]:
+def _headers_of(attributes: Attributes) -> dict[str, str]:
     """Return the headers that give a new object its attributes."""
     kept = metadata_names.as_stored(attributes, "gcs")
-    return {**kept.headers, **{f"x-goog-meta-{name}": text for name, text in kept.metadata.items()}}
-
-
-async def put_buffer(
-    requests: GcsRequests, key: str, body: UploadBuffer, headers: dict[str, str], query: dict[str, str]
-) -> str:
-    """Send an object or a part once, with its MD5; return its ETag."""
-    md5 = base64.b64encode(bytes.fromhex(await body.md5())).decode()
-    headers = headers | {"Content-MD5": md5, "Content-Length": str(body.length)}
-    limits = _time_limits(body.length)
-    reply = await requests.send("PUT", key, query, headers=headers, body=body.rewound(), retries=False, timeout=limits)
-    return str(reply.headers.get("ETag", ""))
-
-
-def _time_limits(length_bytes: int) -> Any:
-    import urllib3
-
-    return urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=upload_timeout_s(min(length_bytes, UPLOADED_BYTES)))
+    headers = {"content-type": "application/octet-stream", **kept.headers}
+    headers |= {f"x-goog-meta-{name}": text for name, text in kept.metadata.items()}
+    return {name: text.encode().decode("latin-1") for name, text in headers.items()}  # so urllib3 sends UTF-8

@@ -1,26 +1,65 @@
-"""Keeps requests from waiting on connections that have died without a word.
+"""Tells a connection that has died without a word from one that is only slow.
 
 A NAT or a firewall forgets an idle connection and drops its packets, and a change of network does that to all of them.
-New connections work, but a request on an old one waits for its read timeout, which is 15 minutes for a copy. Its retry
-then takes the next dead connection from the pool. Two rules prevent that, for all libraries:
+New connections work, but a request on an old one would wait for its timeout, which is 15 minutes for a copy. On a slow
+line, however, a socket can be blocked for minutes while the kernel sends what it has accepted. So no call on a socket
+has a time limit. Instead, these rules hold for all connections:
 
 Rule 1: a connection that has been idle for `IDLE_S` is not used again.
-Rule 2: the kernel ends a connection whose peer has acknowledged nothing for `SILENT_S`. A service that is only slow
-        still acknowledges. obstore has no option for this, but its HTTP library does the same after 30 s.
+Rule 2: a connection is dead if its peer has acknowledged nothing for `SILENT_S`. A service that is only slow still
+        acknowledges. obstore has no option for this, but its HTTP library does the same after 30 s.
+Rule 3: a request has stalled if no byte has moved in either direction for its timeout.
 
-So a request loses one such wait at most: by then, the other dead connections have expired.
+So a request loses one such wait at most: by then, the other dead connections have expired. TCP_USER_TIMEOUT cannot
+enforce rule 2, since it also ends connections whose peer reads slowly.
 """
 
 from __future__ import annotations
 
 import contextlib
 import socket
+import struct
 import time
 from typing import Any
+
+from pyalluxio.portable import IS_LINUX
 
 IDLE_S = 15.0  # Amazon closes an idle connection after about 20 s
 SILENT_S = IDLE_S
 PROBE_EVERY_S = 3
+LOOK_EVERY_S = 1.0
+# A proxy or a tunnel acknowledges bytes before it has passed them on. So the timeout of a request grows with its body:
+# by itself for each 2 MB, up to what such buffers hold.
+_BUFFERED_BYTES, _BUFFERED_BYTES_MAX = 2 << 20, 6 << 20
+# Of Linux's tcp_info: unacked, last_ack_recv, bytes_acked, bytes_received.
+_TCP_INFO = struct.Struct("=24xI28xI60xQQ")
+
+
+class Progress:
+    """Applies rules 2 and 3 to one wait on a socket; its owner calls `has_stalled` about every `LOOK_EVERY_S`."""
+
+    def __init__(self, connection: Any, timeout_s: float, sent_bytes: int) -> None:
+        self._connection = connection
+        self._timeout_s = timeout_s * (1 + min(sent_bytes, _BUFFERED_BYTES_MAX) / _BUFFERED_BYTES)
+        self._began_s = self._moved_at_s = time.monotonic()
+        self._moved_bytes: int | None = None
+
+    def has_stalled(self) -> bool:
+        """Without the kernel's counters, this is a plain timeout."""
+        now_s, (unacked, last_ack_ms, acked_bytes, received_bytes) = time.monotonic(), self._counters()
+        if self._moved_bytes not in (None, acked_bytes + received_bytes):
+            self._moved_at_s = now_s
+        self._moved_bytes = acked_bytes + received_bytes
+        is_dead = unacked > 0 and min(last_ack_ms / 1000, now_s - self._began_s) >= SILENT_S
+        return is_dead or now_s - self._moved_at_s >= self._timeout_s
+
+    def _counters(self) -> tuple[int, ...]:
+        if IS_LINUX:
+            with contextlib.suppress(OSError, AttributeError, struct.error):  # a tunnel has no options
+                return _TCP_INFO.unpack(
+                    self._connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
+                )
+        return 0, 0, 0, 0
 
 
 def idle_max_s(read_timeout_s: float) -> float:
@@ -29,47 +68,14 @@ def idle_max_s(read_timeout_s: float) -> float:
 
 
 def end_when_silent(connection: socket.socket) -> None:
-    """Apply rule 2 to a socket, as far as this system has the options."""
+    """Let the kernel apply rule 2 while a socket has nothing to send, as far as this system has the options."""
     options = {
         "TCP_KEEPIDLE": PROBE_EVERY_S,
         "TCP_KEEPINTVL": PROBE_EVERY_S,
-        "TCP_USER_TIMEOUT": int(SILENT_S * 1000),
+        "TCP_KEEPCNT": int(SILENT_S) // PROBE_EVERY_S - 1,
     }
     with contextlib.suppress(OSError):
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         for name, value in options.items():
             if hasattr(socket, name):
                 connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
-
-
-def guarded_pools(pool_classes: dict[str, Any], read_timeout_s: float) -> dict[str, Any]:
-    """Return subclasses of urllib3's pools, by scheme, that follow both rules. urllib3 never expires a connection."""
-    return {scheme: _guarded(base, idle_max_s(read_timeout_s)) for scheme, base in pool_classes.items()}
-
-
-def _guarded(base: Any, idle_s: float) -> Any:
-    class Connection(base.ConnectionCls):  # type: ignore[misc]
-        expires_at_s = float("inf")
-
-        def _new_conn(self) -> socket.socket:
-            opened: socket.socket = super()._new_conn()
-            end_when_silent(opened)
-            return opened
-
-    class Pool(base):  # type: ignore[misc]
-        ConnectionCls = Connection
-
-        def _get_conn(self, timeout: float | None = None) -> Any:
-            connection = super()._get_conn(timeout)
-            if time.monotonic() < connection.expires_at_s:
-                return connection
-            connection.close()
-            return self._new_conn()
-
-        def _put_conn(self, conn: Connection | None) -> None:
-            if conn is not None:
-                conn.expires_at_s = time.monotonic() + idle_s
-            super()._put_conn(conn)
-
-    Pool.__name__, Connection.__name__ = base.__name__, base.ConnectionCls.__name__  # error messages show them
-    return Pool

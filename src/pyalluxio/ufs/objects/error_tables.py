@@ -14,16 +14,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from enum import Enum, auto
 
-# For libraries that repeat requests by a list of statuses.
-REPEATED_STATUSES = (408, 429, 500, 502, 503, 504)
-
 
 class Cause(Enum):
     """Why a request has failed."""
 
     # Another attempt, perhaps by another host, may succeed.
     PASSING = auto()
+    THROTTLED = auto()
     UNREACHABLE = auto()
+    BROKEN = auto()
     SILENT = auto()
     GARBLED = auto()
     CLOCK = auto()
@@ -45,7 +44,9 @@ class Cause(Enum):
     NO_BUCKET = auto()
     NO_CREDENTIALS = auto()
     NOT_OFFERED = auto()
+    NOT_TLS = auto()
     OTHER_REGION = auto()
+    PROXY_REFUSES = auto()
     TOO_LARGE = auto()
     UNKNOWN = auto()
     UNKNOWN_CREDENTIALS = auto()
@@ -62,10 +63,12 @@ S3 = _by_code(
         # After NoSuchUpload a new upload may succeed, and after InvalidRange a read of the object's new version.
         Cause.PASSING: """
             BadDigest ConditionalRequestConflict IncompleteBody InternalError InvalidRange KMS.KMSInternalException
-            KMS.ThrottlingException NoSuchUpload OperationAborted RequestLimitExceeded RequestThrottled RequestTimeout
-            ServiceUnavailable SlowDown Throttling ThrottlingException IDPCommunicationError
-            XAmzContentChecksumMismatch XAmzContentSHA256Mismatch BandwidthLimitExceeded PriorRequestNotComplete
-            RequestThrottledException RequestTimeoutException ThrottledException TooManyRequestsException""",
+            NoSuchUpload OperationAborted RequestTimeout ServiceUnavailable IDPCommunicationError
+            XAmzContentChecksumMismatch XAmzContentSHA256Mismatch PriorRequestNotComplete RequestTimeoutException""",
+        Cause.THROTTLED: """
+            BandwidthLimitExceeded KMS.ThrottlingException RequestLimitExceeded RequestThrottled
+            RequestThrottledException SlowDown SlowDownRead SlowDownWrite ThrottledException Throttling
+            ThrottlingException TooManyRequests TooManyRequestsException""",
         Cause.CLOCK: "RequestTimeTooSkewed",
         Cause.ABSENT: "NoSuchKey NotFound",
         Cause.CONDITION: "PreconditionFailed",
@@ -110,7 +113,8 @@ AZURE = _by_code(
         # InvalidBlockList: another writer's commit has discarded the blocks of this upload.
         Cause.PASSING: """
             Crc64Mismatch InternalError InvalidBlockList InvalidRange Md5Mismatch OperationTimedOut
-            PendingCopyOperation ServerBusy""",
+            PendingCopyOperation""",
+        Cause.THROTTLED: "ServerBusy",
         Cause.ABSENT: "BlobNotFound PathNotFound",
         Cause.CONDITION: "BlobAlreadyExists ConditionNotMet SourceConditionNotMet TargetConditionNotMet",
         Cause.NOT_EMPTY: "DirectoryIsNotEmpty DirectoryNotEmpty",
@@ -130,7 +134,7 @@ AZURE = _by_code(
 
 _TABLES = {"Google Cloud Storage": GOOGLE, "Azure": AZURE}
 _BY_STATUS = {401: Cause.DENIED, 403: Cause.DENIED, 405: Cause.NOT_OFFERED, 408: Cause.PASSING, 413: Cause.TOO_LARGE}
-_BY_STATUS |= {429: Cause.PASSING, 501: Cause.NOT_OFFERED, 507: Cause.FULL}
+_BY_STATUS |= {407: Cause.PROXY_REFUSES, 429: Cause.THROTTLED, 501: Cause.NOT_OFFERED, 507: Cause.FULL}
 # The reply to a HEAD has no body, and so no code. With an unknown code these prove nothing about the object.
 _WITHOUT_CODE = {301: Cause.OTHER_REGION, 307: Cause.OTHER_REGION, 404: Cause.ABSENT, 409: Cause.PASSING}
 _WITHOUT_CODE |= {412: Cause.CONDITION, 416: Cause.PASSING}

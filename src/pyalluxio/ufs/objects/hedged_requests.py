@@ -4,7 +4,8 @@ Object stores answer a few requests many times more slowly than the rest, and a 
 Only requests that change nothing are hedged. `hedging/policy.py` says when one is late, and has the budget. A request
 on a thread cannot be cancelled: if it loses, it ends by itself, and its answer is dropped.
 
-The limits of a mount apply to both requests. The wait for them does not count as lateness.
+A late body may only mean that the line has become slow, and then a second transfer makes it slower. So one body is
+hedged at a time, and none for a while after such a hedge has lost.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple, TypeVar, cast
 
 from pyalluxio.errors import UfsFileDoesNotExist
-from pyalluxio.hedging.policy import Hedges, size_class
+from pyalluxio.hedging.policy import ANSWERS_PER_HEDGE, Hedges, size_class
 from pyalluxio.hedging.waits import Overtaken, Wait, Watchdog
 from pyalluxio.ufs.limits import UNLIMITED
 from pyalluxio.ufs.objects.object_errors import code_of
@@ -60,7 +61,7 @@ def body(size_bytes: int) -> Kind:
 class HedgedRequests:
     """The requests to one bucket.
 
-    admit  returns when a request with a method, for so many bytes, may be sent
+    admit  returns when a hedge with a method, for so many bytes, may be sent
     """
 
     def __init__(self, admit: Callable[[str, int], Awaitable[None]] = UNLIMITED.send) -> None:
@@ -69,13 +70,13 @@ class HedgedRequests:
         self.hedges = Hedges()
         self.watchdog = Watchdog(self.hedges, TICK_S)
         self.answered_began_s = -math.inf  # when the latest request was sent that has been answered
+        self.hedges_bodies_from_s = -math.inf
 
     async def send(
         self,
         kind: Kind,
         request: Callable[[], Awaitable[T]],
         hedge: Callable[[], Awaitable[T]] | None = None,
-        length_bytes: int = 0,
     ) -> T:
         """Return the result of `request`, or that of `hedge` if it is late; by default that is the same request."""
 
@@ -83,8 +84,6 @@ class HedgedRequests:
             await self._admit(kind.method, 0)  # only one of the two bodies is read
             return await request()
 
-        if kind.is_request:
-            await self._admit(kind.method, length_bytes)
         if not self.is_enabled:
             return await request()
         try:
@@ -124,6 +123,8 @@ class _BucketWait(Wait):
         if self._kind.is_request:
             requests.hedges.earn()
             requests.answered_began_s = max(requests.answered_began_s, self.began_s)
+        elif self._is_hedged:
+            requests.hedges_bodies_from_s = now_s + ANSWERS_PER_HEDGE * (now_s - self.began_s)
 
     def check(self, now_s: float) -> None:
         kind, hedges = self._kind, self._requests.hedges
@@ -131,10 +132,16 @@ class _BucketWait(Wait):
             return
         is_overtaken = self._requests.answered_began_s > self.began_s
         after_s = hedges.bucket_after_s(kind.name, kind.least_s, now_s, is_overtaken=is_overtaken)
-        if after_s is not None and self.waited_s >= after_s and hedges.spend():
+        is_late = after_s is not None and self.waited_s >= after_s
+        if is_late and (kind.is_request or self._may_hedge_body(now_s)) and hedges.spend():
             self._is_hedged = True
             TOTALS[SENT] += 1
             self.race(lambda: _outcome(self._hedge))
+
+    def _may_hedge_body(self, now_s: float) -> bool:
+        waits = cast("dict[_BucketWait, None]", self.watchdog.waits)
+        is_paused = now_s < self._requests.hedges_bodies_from_s
+        return not is_paused and not any(wait._is_hedged and not wait._kind.is_request for wait in waits)
 
     def overtaken(self) -> None:
         super().overtaken()

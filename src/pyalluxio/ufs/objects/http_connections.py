@@ -10,12 +10,10 @@ from urllib.parse import unquote, urlsplit
 from xml.etree import ElementTree as ET
 
 from pyalluxio.trust import accept_private_authorities
-from pyalluxio.ufs.objects.dead_connections import guarded_pools
-from pyalluxio.ufs.objects.error_tables import REPEATED_STATUSES
+from pyalluxio.ufs.objects.guarded_pools import guarded_pools
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, READ_TIMEOUT_S, Network
-from pyalluxio.ufs.objects.request_threads import stop_if_cancelled
 
-RETRIES = 3
+REDIRECTS_MAX = 3
 CONNECTIONS_MAX = 32  # that are kept open
 SENT_BYTES = 256 << 10  # of a body at a time; the default of 16 kB keeps the threads of an upload in each other's way
 
@@ -23,20 +21,20 @@ SENT_BYTES = 256 << 10  # of a body at a time; the default of 16 kB keeps the th
 class Connections:
     """urllib3's connections, with the authorities and proxies of a mount; for any number of threads."""
 
-    def __init__(self, network: Network) -> None:
+    def __init__(self, network: Network, read_timeout_s: float = READ_TIMEOUT_S) -> None:
         self._network = network
-        self._pools = {proxy: _pool(network, proxy) for proxy in {None, *network.proxies.values()}}
+        self._pools = {proxy: _pool(network, proxy, read_timeout_s) for proxy in {None, *network.proxies.values()}}
         for pool in self._pools.values():
-            pool.pool_classes_by_scheme = guarded_pools(pool.pool_classes_by_scheme, READ_TIMEOUT_S)
+            pool.pool_classes_by_scheme = guarded_pools(pool.pool_classes_by_scheme, read_timeout_s)
 
     def request(self, method: str, url: str, **options: Any) -> Any:
         """Send a request to the service or to a host for its tokens, and return urllib3's response; blocks."""
         return self._pools[self._network.proxy_for(url)].request(method, url, **options)
 
 
-def sender(network: Callable[[], Network]) -> Callable[..., Any]:
+def lazy_requests(network: Callable[[], Network], read_timeout_s: float = READ_TIMEOUT_S) -> Callable[..., Any]:
     """Return `Connections.request` for a network that is only read by the first request."""
-    connections = cache(lambda: Connections(network()))
+    connections = cache(lambda: Connections(network(), read_timeout_s))
     return lambda method, url, **options: connections().request(method, url, **options)
 
 
@@ -53,28 +51,16 @@ def document_in(reply: Any, name: str) -> ET.Element:
     return root
 
 
-def _pool(network: Network, proxy: str | None) -> Any:
+def _pool(network: Network, proxy: str | None, read_timeout_s: float) -> Any:
     import urllib3
 
-    class Retry(urllib3.Retry):
-        def sleep(self, response: Any = None) -> None:
-            super().sleep(response)
-            stop_if_cancelled()
-
-    logging.getLogger("urllib3").setLevel(logging.ERROR)  # it logs the URL of each retry, which may have a SAS
+    logging.getLogger("urllib3").setLevel(logging.ERROR)  # it logs the URL of each redirect, which may have a SAS
     context = accept_private_authorities(urllib3.util.ssl_.create_urllib3_context())
     if not network.authorities:  # the service has no TLS, but the host of its tokens may
         context.load_default_certs()
     options: dict[str, Any] = {
-        "timeout": urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=READ_TIMEOUT_S),
-        "retries": Retry(
-            RETRIES,
-            status_forcelist=REPEATED_STATUSES,
-            allowed_methods=None,
-            backoff_factor=0.5,
-            raise_on_status=False,
-            respect_retry_after_header=False,
-        ),
+        "timeout": urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=read_timeout_s),
+        "retries": urllib3.Retry(REDIRECTS_MAX, connect=False, read=False, other=0, respect_retry_after_header=False),
         "maxsize": CONNECTIONS_MAX,
         "ca_certs": network.authorities_file(),
         "ssl_context": context,

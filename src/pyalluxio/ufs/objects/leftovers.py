@@ -14,6 +14,8 @@ from collections.abc import Awaitable, Callable
 
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.retry import Retry, RetryPolicy
+from pyalluxio.ufs.objects.object_errors import code_of
+from pyalluxio.ufs.patience import briefly
 
 log = logging.getLogger(__name__)
 
@@ -63,8 +65,11 @@ class Leftovers:
     async def _attempt(self, what: str, removal: Removal, retry: Retry) -> float:
         """Return the pause before the next request."""
         try:
-            await removal()
+            with briefly():
+                await removal()
         except AlluxioError as error:
+            if code_of(error) == "NoSuchUpload":
+                return 0.0
             may_help = error.status in _OF_OUTAGES and len(self._waiting) < WAITING_MAX
             if may_help and (pause_s := retry.delay_s()) is not None:
                 self._waiting.append((what, removal, retry))

@@ -15,7 +15,7 @@ import re
 import ssl
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -23,12 +23,15 @@ from urllib.parse import urlsplit
 from urllib.request import getproxies
 
 from pyalluxio import system_calls
+from pyalluxio.conf.masked import without_user
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.portable import IS_LINUX
 from pyalluxio.ufs.objects.dead_connections import idle_max_s
 
 CONNECT_TIMEOUT_S = 5.0
 READ_TIMEOUT_S = 50.0
+COPY_TIMEOUT_S = 900.0  # MinIO and others reply after everything is copied: 5 GiB, at 6 MB/s or more
+ONE_ATTEMPT: Any = {"max_retries": 0}  # for obstore; `sender.py` repeats requests
 
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 # A Python that was built on another distribution does not know where this one keeps its authorities.
@@ -61,6 +64,18 @@ class Network:
 
         Raises:   ConfigurationError: a file of authorities is unusable.
         """
+        authorities = _authorities(aws_bundle) if endpoint.startswith("https:") else b""
+        return replace(cls._with_proxies(endpoint, proxy), authorities=authorities)
+
+    @classmethod
+    def shown_proxy(cls, endpoint: str, proxy: str | None = None) -> str:
+        """Return the proxy of a service for messages, without user and password; "" if it has none."""
+        with contextlib.suppress(ValueError):  # the first request reports a malformed address
+            return without_user(cls._with_proxies(endpoint, proxy).proxy_for(endpoint) or "")
+        return ""
+
+    @classmethod
+    def _with_proxies(cls, endpoint: str, proxy: str | None) -> Network:
         given = {"all": proxy} if proxy else getproxies()
         proxies = {}
         for scheme in ("http", "https"):
@@ -68,7 +83,7 @@ class Network:
             if url and not url.startswith("socks"):  # none of the libraries speaks it
                 proxies[scheme] = url if "://" in url else f"http://{url}"
         direct_hosts = (*given.get("no", "").lower().replace(",", " ").split(), *_METADATA_HOSTS)
-        return cls(endpoint, proxies, direct_hosts, _authorities(aws_bundle) if endpoint.startswith("https:") else b"")
+        return cls(endpoint, proxies, direct_hosts)
 
     def proxy_for(self, url: str) -> str | None:
         """Return the proxy for a request; None if it goes straight to its host."""

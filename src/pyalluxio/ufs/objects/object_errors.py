@@ -11,7 +11,8 @@ from __future__ import annotations
 import html
 import re
 from collections.abc import Awaitable
-from typing import Any, TypeVar
+from http import HTTPStatus
+from typing import Any, NamedTuple, TypeVar
 
 from msgspec import Struct
 
@@ -30,6 +31,7 @@ from pyalluxio.errors import (
     UfsRefused,
 )
 from pyalluxio.ufs.objects.error_tables import Cause, cause_of
+from pyalluxio.ufs.patience import Throttled
 
 T = TypeVar("T")
 
@@ -51,7 +53,11 @@ _LIKE_A_SECRET = re.compile(
 # Failures without an error reply. The first match in the library's text counts, else the nearest class.
 _BY_TEXT = {
     re.compile(r"InvalidCertificate\(|CERTIFICATE_VERIFY_FAILED|SSLCertVerificationError"): Cause.UNTRUSTED,
+    re.compile(r"WRONG_VERSION_NUMBER|InvalidMessage\(\s*InvalidContentType"): Cause.NOT_TLS,
+    re.compile(r"Tunnel connection failed: 40[0-7]|ProxyAuthRequired"): Cause.PROXY_REFUSES,
     re.compile(r"HTTP error: .*(TimedOut|kind: Timeout)", re.DOTALL): Cause.SILENT,
+    re.compile(r"Connection aborted\.', TimeoutError"): Cause.SILENT,
+    re.compile(r"HTTP error: .*kind: (Request|Interrupted|Decode|Body),\s+source", re.DOTALL): Cause.BROKEN,
     re.compile(r"HTTP error: |error sending request"): Cause.UNREACHABLE,
     re.compile(r"source: (Header|Metadata|NotPartial|\w*Range\w*|Invalid\w*Response|Missing[A-Z]\w+)\b"): Cause.GARBLED,
 }
@@ -71,18 +77,28 @@ _BY_CLASS = {
     "ConnectTimeoutError": Cause.UNREACHABLE,
     "ReadTimeoutError": Cause.SILENT,
     "TimeoutError": Cause.SILENT,
+    "ConnectionClosedError": Cause.BROKEN,
+    "ConnectionResetError": Cause.BROKEN,
+    "IncompleteReadError": Cause.BROKEN,
+    "ProtocolError": Cause.BROKEN,
+    "ResponseStreamingError": Cause.BROKEN,
     "ConnectionError": Cause.UNREACHABLE,  # also botocore's
     "HTTPClientError": Cause.UNREACHABLE,  # botocore's
     "HTTPError": Cause.UNREACHABLE,  # urllib3's
     "HTTPException": Cause.UNREACHABLE,
     "OSError": Cause.PASSING,  # such as too many open files
-    "IncompleteReadError": Cause.GARBLED,
     "FlexibleChecksumError": Cause.GARBLED,
     "ResponseParserError": Cause.GARBLED,
     "ParseError": Cause.GARBLED,
     "InvalidPathError": Cause.BAD_KEY,
     "ValueError": Cause.BAD_KEY,
 }
+_REPEATED = (Cause.PASSING, Cause.THROTTLED, Cause.UNREACHABLE, Cause.BROKEN, Cause.SILENT)
+# What may succeed after these statuses and codes is another request, such as a new upload.
+_LEFT_TO_CALLER = {404, 409, 416, "ConditionalRequestConflict", "InvalidBlockList", "NoSuchUpload"}
+# These show that a request has done nothing: it was never sent, or it was refused.
+_NOT_SENT = {"ConnectTimeoutError", "EndpointConnectionError", "NewConnectionError", "ConnectionRefusedError"}
+_REFUSING = {400, 403, 429, "SlowDown"}
 _CODE_OF_STATUS = {401: "AccessDenied", 403: "AccessDenied", 404: "NoSuchKey", 412: "PreconditionFailed"}
 _CODE_OF_STATUS |= {301: "PermanentRedirect", 307: "PermanentRedirect", 409: "ConditionalRequestConflict"}
 
@@ -94,6 +110,11 @@ class NotOffered(StorageRefused):
 # A final error keeps its class between processes by the `MARKS` of that class, so its sentence has one of them.
 _SENTENCES: dict[Cause, tuple[type[AlluxioError], str]] = {
     Cause.PASSING: (UfsError, "{at} failed at {what}: {reply}."),
+    Cause.THROTTLED: (
+        Throttled,
+        "{at} failed at {what}: {reply}. It throttles these requests: send fewer, or ask for a higher limit.",
+    ),
+    Cause.BROKEN: (UfsError, "The connection to {at} broke during a request for {what}: check it, and the network."),
     Cause.UNREACHABLE: (
         UfsError,
         "{at} cannot be reached: check that it runs, and {endpoint}, which sets it for {bucket}.",
@@ -136,6 +157,14 @@ _SENTENCES: dict[Cause, tuple[type[AlluxioError], str]] = {
     Cause.NO_BUCKET: (StorageMisconfigured, "There is no bucket {bucket} in {at}: create it, or correct the address."),
     Cause.NO_CREDENTIALS: (StorageMisconfigured, "There are no credentials for {bucket} in {at}: set {keys}."),
     Cause.NOT_OFFERED: (NotOffered, "{at} failed at {what}: {reply}. Check the settings of the bucket and its mount."),
+    Cause.NOT_TLS: (
+        StorageMisconfigured,
+        "{at} answers in plain HTTP, without TLS: write http:// in {endpoint}, or correct its port.",
+    ),
+    Cause.PROXY_REFUSES: (
+        StorageMisconfigured,
+        "A proxy refuses the requests to {at}: correct its user and password, or name the service in NO_PROXY.",
+    ),
     Cause.OTHER_REGION: (
         StorageMisconfigured,
         "The bucket {bucket} is in another region than requested in {at}: set {region}.",
@@ -160,6 +189,7 @@ class Place(Struct, frozen=True):
     address      of the service, such as `http://minio:9000`
     keys         the properties with the credentials
     endpoint_key the property with the address
+    proxy        through which the requests go, without its user and password
     """
 
     service: str
@@ -168,6 +198,22 @@ class Place(Struct, frozen=True):
     keys: str
     endpoint_key: str
     region_key: str = "the region"
+    proxy: str = ""
+
+
+class Verdict(NamedTuple):
+    """What a failed attempt means for the next one.
+
+    may_be_throttled   it has the status of throttling, but no reason, like every reply to a HEAD
+    is_broken          its connection has ended in the middle
+    may_have_happened  the service may have carried it out
+    """
+
+    may_pass: bool
+    is_throttled: bool = False
+    may_be_throttled: bool = False
+    is_broken: bool = False
+    may_have_happened: bool = False
 
 
 class ErrorReply(Exception):
@@ -201,7 +247,39 @@ def translated(error: BaseException, place: Place, what: str, permission: str = 
     for own in (UfsError, StorageMisconfigured):
         if provider and provider[1] == own.__name__:
             return own(provider[2])
-    return _worded(_taken_apart(error), place, what, permission)
+    failure = _taken_apart(error)
+    reason = _worded(failure, place, what, permission)
+    vars(reason).update(service_code=failure.code, follows_lost_reply=follows_lost_reply(error))
+    return reason
+
+
+def judged(error: BaseException, service: str) -> Verdict:
+    """Return the verdict on an error of a library. Our own errors come from before a request, such as for its token."""
+    if isinstance(error, AlluxioError):
+        return Verdict(may_pass=isinstance(error, UfsError), is_throttled=isinstance(error, Throttled))
+    failure = _taken_apart(error)
+    cause, signs = failure.cause or cause_of(service, failure.code, failure.status), {failure.code, failure.status}
+    return Verdict(
+        may_pass=cause in _REPEATED and not signs & _LEFT_TO_CALLER,
+        is_throttled=cause is Cause.THROTTLED,
+        may_be_throttled=failure.status == HTTPStatus.SERVICE_UNAVAILABLE and not failure.code,
+        is_broken=cause is Cause.BROKEN,
+        may_have_happened=not signs & _REFUSING and type(error).__name__ not in _NOT_SENT,
+    )
+
+
+def note_lost_reply(error: BaseException) -> None:
+    vars(error)["follows_lost_reply"] = True
+
+
+def follows_lost_reply(error: BaseException) -> bool:
+    """Return whether an earlier attempt of the failed request may have taken place; also after `translated`."""
+    return bool(getattr(error, "follows_lost_reply", False))
+
+
+def status_of(error: BaseException) -> int:
+    """Return the HTTP status in an error of a library; 0 if there was no reply."""
+    return _taken_apart(error).status
 
 
 def error_of(cause: Cause, place: Place, what: str) -> AlluxioError:
@@ -212,9 +290,10 @@ def error_of(cause: Cause, place: Place, what: str) -> AlluxioError:
 def _worded(failure: _Failure, place: Place, what: str, permission: str = "") -> AlluxioError:
     kind, sentence = _SENTENCES[failure.cause or cause_of(place.service, failure.code, failure.status)]
     name, message = failure.code or failure.status, without_secrets(failure.message)
+    through = f" (through the proxy {place.proxy})" if place.proxy else ""
     return kind(
         sentence.format(
-            at=f"{place.service} at {shown_address(place.address)}",
+            at=f"{place.service} at {shown_address(place.address)}{through}",
             what=what,
             permission=permission or "it",
             bucket=place.bucket,
@@ -244,6 +323,8 @@ def foreign_reply(place: Place, what: str) -> UfsError:
 
 def code_of(error: BaseException) -> str:
     """Return the store's code for a failure, else the usual one for its HTTP status; "" if there was no reply."""
+    if isinstance(error, AlluxioError):
+        return str(getattr(error, "service_code", ""))
     failure = _taken_apart(error)
     return failure.code or _CODE_OF_STATUS.get(failure.status, str(failure.status or ""))
 
@@ -272,6 +353,7 @@ def _taken_apart(error: BaseException) -> _Failure:
         return _of_reply(_first(_CODE, body), int(reply[1] or 0), _message_in(body), _first(_REGION, body))
     if "Received redirect without LOCATION" in summary:
         return _Failure(status=301)
+    text += str(getattr(error, "kwargs", {}).get("error", ""))  # botocore hides the reason there
     causes = [cause for pattern, cause in _BY_TEXT.items() if pattern.search(text)]
     causes += [_BY_CLASS[kind.__name__] for kind in type(error).__mro__ if kind.__name__ in _BY_CLASS]
     return _Failure(message=re.sub(r"Generic \w+ error: ", "", summary), cause=next(iter(causes), Cause.UNKNOWN))
@@ -284,11 +366,11 @@ def _of_reply(code: str, status: int, message: str, region: str = "") -> _Failur
 
 def _of_provider(class_name: str, text: str) -> _Failure:
     """Return why botocore could not renew the credentials that obstore has asked for. That is never an absence."""
-    if "Connect" in class_name or "Timeout" in class_name:
+    if class_name == UfsError.__name__ or "Connect" in class_name or "Timeout" in class_name:
         return _Failure(message=f"its credentials cannot be renewed: {text}", cause=Cause.PASSING)
     reply = _of_reply(_first(_CODE_IN_BOTOCORE_TEXT, text), 0, text)
     cause = _BY_CLASS.get(class_name) or cause_of("S3", reply.code, reply.status)
-    is_about_login = cause in (Cause.PASSING, Cause.EXPIRED, Cause.DENIED, Cause.UNKNOWN_CREDENTIALS)
+    is_about_login = cause in (Cause.PASSING, Cause.THROTTLED, Cause.EXPIRED, Cause.DENIED, Cause.UNKNOWN_CREDENTIALS)
     return _Failure(message=text, cause=cause if is_about_login else Cause.NO_CREDENTIALS)
 
 

@@ -1,4 +1,4 @@
-"""Objects by obstore, which transfers data outside the interpreter's lock: all of GCS and Azure, most of S3.
+"""What S3, Google Cloud and Azure share: reads by obstore, which transfers data outside the interpreter's lock.
 
 Its keys are paths: it cannot name one that ends with a slash, lists `folder/` as `folder`, and fails to list if there
 is a key such as `a//b`. So the marker of a directory is a hidden object in it; `s3.py` writes those of Alluxio 2.9.
@@ -26,51 +26,37 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
     UfsRefused,
 )
-from pyalluxio.retry import Retry, RetryPolicy
+from pyalluxio.retry import now_s
 from pyalluxio.shielding import shield
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, warn_of_gap
 from pyalluxio.ufs.objects import hedged_requests, metadata_names
+from pyalluxio.ufs.objects.error_tables import Cause
+from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.md5_check import Md5Check
-from pyalluxio.ufs.objects.network import READ_TIMEOUT_S
-from pyalluxio.ufs.objects.object_errors import Place, listed, translated
-from pyalluxio.ufs.objects.objects import Fetched, Objects, Page, Permissions, Stored
+from pyalluxio.ufs.objects.object_errors import Place, Verdict, error_of, judged, listed, translated
+from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Objects, Page, Permissions, Stored, is_unchanged
 from pyalluxio.ufs.objects.packed_objects import PackedReply, is_sign_of_unpacking, is_weak, stored_length
+from pyalluxio.ufs.objects.sender import Sender, rechecking
 from pyalluxio.ufs.objects.tokens import Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, is_path
+from pyalluxio.ufs.patience import Patience, briefly, is_brief
 
 log = logging.getLogger(__name__)
 
-LOWEST_BYTES_PER_S = 50_000  # of an upload to Google Cloud or Azure
-
-UPLOADED_BYTES = 32 << 20  # by one request of obstore, at most
-SMALL_BYTES = 1 << 20  # sent in time over any connection
 READ_BYTES = 1 << 20
+RESUMED_BYTES = 64 << 10  # at a time after a failure, since obstore loses the piece that it was collecting
 # Under a limit, a range up to this size waits before its request, so that no connection is open meanwhile.
 PREPAID_BYTES = 4 << 20
 PAGE_KEYS = 1000
-CONDITIONAL_RETRIES = RetryPolicy.counted(6, 100, 5_000)
 MARKER = ".directory.alluxio.0x0000000000000000.tmp"
 _HEADERS_OF_OBSTORE = frozenset({"Storage-Class", *(name.title() for name in metadata_names.HEADERS)})
 
 _T = TypeVar("_T")
 
 
-def upload_timeout_s(length_bytes: int, read_timeout_s: float = READ_TIMEOUT_S) -> float:
-    """Return the read timeout for requests that together send this many bytes.
-
-    A read timeout starts with the request, and the service sends nothing while it receives a file. So the timeout of an
-    upload allows for its size and a slow connection.
-    """
-    return read_timeout_s + length_bytes / LOWEST_BYTES_PER_S
-
-
 class ObstoreObjects(Objects):
-    """One bucket or container.
-
-    open_for_uploads  returns a store with a timeout for uploads of `UPLOADED_BYTES`; None: `open_store` is used
-    open_unrepeated   returns such a store that never repeats a request; None: `open_store` is used
-    """
+    """One bucket or container."""
 
     def __init__(
         self,
@@ -78,50 +64,39 @@ class ObstoreObjects(Objects):
         place: Place,
         open_store: Callable[[], Any],
         permissions: Permissions,
-        open_for_uploads: Callable[[], Any] | None = None,
-        open_unrepeated: Callable[[], Any] | None = None,
+        patience: Patience,
     ) -> None:
         self.type_name = type_name
         self._place = place
         self._open_store = open_store
         self._permissions = permissions
         self._opening: asyncio.Future[Any] | None = None
-        self._open_for_uploads = open_for_uploads
-        self._open_unrepeated = open_unrepeated
-        self._other_stores: dict[Callable[[], Any], asyncio.Future[Any]] = {}
+        self._opened: Any = None
         self._unusual_keys: UnusualKeys | None = None
         self._tokens: Tokens | None = None
         self._md5_check = Md5Check(place.bucket)
-        self.hedged = hedged_requests.HedgedRequests(lambda kind, length_bytes: self.limiter.send(kind, length_bytes))
+        self.sender = Sender(place.service, patience, lambda: self.limiter)
+        self.hedged = self.sender.hedged
 
     async def _store(self) -> Any:
         """Return obstore's store, opened at first use: that reads certificates, and may request credentials."""
+        if self._opened is None or self._tokens is not None:
+            try:
+                self._opened = await self.sender.prepare(self._try_to_open)
+            except Exception as error:
+                raise translated(error, self._place, self._place.bucket) from None
+        return self._opened
+
+    async def _try_to_open(self) -> Any:
         if self._tokens is not None:
             await self._tokens.prepare()
         if self._opening is None:
             self._opening = asyncio.ensure_future(asyncio.to_thread(self._open_store))
         try:
             return await shield(self._opening)
-        except Exception as error:
+        except Exception:
             self._opening = None
-            raise translated(error, self._place, self._place.bucket) from None
-
-    async def _store_for(self, length_bytes: int) -> Any:
-        """Return the store for an upload: a dead connection for a small one ends sooner."""
-        return await self._other_store(None if length_bytes <= SMALL_BYTES else self._open_for_uploads)
-
-    async def _other_store(self, open_store: Callable[[], Any] | None) -> Any:
-        if open_store is None:
-            return await self._store()
-        if self._tokens is not None:
-            await self._tokens.prepare()
-        if open_store not in self._other_stores:
-            self._other_stores[open_store] = asyncio.ensure_future(asyncio.to_thread(open_store))
-        try:
-            return await shield(self._other_stores[open_store])
-        except Exception as error:
-            self._other_stores.pop(open_store, None)
-            raise translated(error, self._place, self._place.bucket) from None
+            raise
 
     def marker(self, directory: str) -> str:
         return f"{directory}/{MARKER}"
@@ -144,13 +119,13 @@ class ObstoreObjects(Objects):
         if offset or end:
             options["range"] = {"offset": offset} if end is None else (offset, end)
 
-        def send(store: Any) -> Awaitable[Any]:
-            request = functools.partial(obstore.get_async, store, key, options=options)
-            kind = hedged_requests.HEAD if method == "HEAD" else hedged_requests.GET
-            return self.hedged.send(kind, request, length_bytes=paid_bytes)
+        def attempt() -> Awaitable[Any]:
+            return self._with_store(lambda store: obstore.get_async(store, key, options=options))
 
+        await self._store()
         try:
-            result = await self._with_store(send)
+            kind = hedged_requests.HEAD if method == "HEAD" else hedged_requests.GET
+            result = await self.sender.read(kind, attempt, paid_bytes)
         except Exception as error:
             if is_sign_of_unpacking(error) and (packed := await self._read_packed(method, key, offset, end)):
                 return packed
@@ -161,7 +136,7 @@ class ObstoreObjects(Objects):
 
     async def _with_store(self, send: Callable[[Any], Awaitable[_T]]) -> _T:
         """Send a request with obstore's store. A service may repeat it with another one."""
-        return await send(await self._store())
+        return await send(self._opened)
 
     async def _read_packed(self, method: str, key: str, offset: int, end: int | None) -> PackedReply | None:
         """Repeat a request whose reply seems to be unpacked; None if that does not get the stored bytes either."""
@@ -180,10 +155,8 @@ class ObstoreObjects(Objects):
     async def _page(self, prefix: str, *, delimited: bool, page_max: int, after: str) -> tuple[Page, str]:
         """Return `UnusualKeys.page`."""
         assert self._unusual_keys is not None
-        request = functools.partial(
-            self._unusual_keys.page, prefix, delimited=delimited, page_max=page_max, after=after
-        )
-        return await listed(self.hedged.send(hedged_requests.listing(page_max), request), self._place)
+        request = self._unusual_keys.page(prefix, delimited=delimited, page_max=page_max, after=after)
+        return await listed(request, self._place)
 
     async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
         """List with the service's own requests: obstore leaves keys out, and takes a web page for no keys."""
@@ -214,8 +187,9 @@ class ObstoreObjects(Objects):
             reader.is_compared = self._md5_check.applies_to(reader.found)
         return reader
 
-    async def _open_reader(self, key: str, offset: int, length: int | None, paid_bytes: int = 1) -> ObjectReader | None:
-        await self._store()
+    async def _open_reader(
+        self, key: str, offset: int, length: int | None, paid_bytes: int = 1, piece_bytes: int = READ_BYTES
+    ) -> ObjectReader | None:
         try:
             result = await self._read(
                 "GET", key, offset, None if length is None else offset + max(length, 1), paid_bytes
@@ -224,7 +198,8 @@ class ObstoreObjects(Objects):
             problem = await self._explained(error, key)
             if isinstance(problem, UfsFileDoesNotExist):
                 return None
-            is_about_range = not isinstance(problem, (ConfigurationError, PermissionDenied, UfsRefused))
+            is_refusal = isinstance(problem, (ConfigurationError, PermissionDenied, UfsRefused))
+            is_about_range = not is_refusal and not judged(error, self._place.service).may_pass
             found = await self.head(key) if is_about_range else None
             if found is not None and offset >= found.length_bytes:  # services reject empty ranges
                 return ObjectReader(self, found, None)
@@ -232,7 +207,7 @@ class ObstoreObjects(Objects):
         attributes = result.attributes
         if self._is_directory(attributes):
             return None
-        reader = ObjectReader(self, stored(result.meta), result.stream(READ_BYTES), offset, length)
+        reader = ObjectReader(self, stored(result.meta), result.stream(piece_bytes), offset, length)
         reader.attributes, reader.paid_until = attributes, offset + paid_bytes
         return reader
 
@@ -263,21 +238,12 @@ class ObstoreObjects(Objects):
                 await self._unusual_keys.put_empty(key)
                 return None
             key = self.marker(key[:-1])
-        if condition is not None:
-            return await self._put_if(key, data, condition, self._options_for(attributes))
-        store = await self._store_for(len(data))
-        await self.limiter.send("PUT", len(data))
-        putting = obstore.put_async(store, key, data, use_multipart=False, **self._options_for(attributes))
-        result = await self._call(putting, key)
-        return _hash(result["e_tag"])
-
-    def _options_for(self, attributes: Attributes) -> dict[str, Any]:
-        """Return obstore's arguments for the attributes of a new object."""
-        if attributes == NO_ATTRIBUTES:
-            return {}
-        kept = metadata_names.as_stored(attributes, self.type_name)
-        named = {name.title(): value for name, value in kept.headers.items()} | dict(kept.metadata)
-        return {"attributes": named, "tags": dict(kept.tags) if kept.tags else None}
+        writer = await self.create(key, len(data), attributes)
+        try:
+            await writer.write(data)
+            return await writer.close(condition=condition)
+        finally:
+            await writer.abort()
 
     async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
         try:
@@ -292,72 +258,64 @@ class ObstoreObjects(Objects):
         metadata = {name: value for name, value in of_reply.items() if name not in _HEADERS_OF_OBSTORE}
         return metadata_names.of_stored(headers, metadata, self.type_name)
 
-    async def _put_if(self, key: str, data: bytes, condition: Condition, options: dict[str, Any]) -> str | None:
-        """Repeat the request here instead of in obstore: only after a repetition can an equal object be its own."""
-        store, retry = await self._other_store(self._open_unrepeated), Retry(CONDITIONAL_RETRIES)
-        while True:
-            try:
-                mode = await self._mode(key, condition)
-                await self.limiter.send("PUT", len(data))
-                async with asyncio.timeout(upload_timeout_s(len(data))):
-                    putting = obstore.put_async(store, key, data, mode=mode, use_multipart=False, **options)
-                    result = await self._call(putting, key)
-                return _hash(result["e_tag"])
-            except (AlreadyExists, UfsFileDoesNotExist):
-                if retry.attempts and (own := await self.hash_if_equal(key, data)):
-                    return own
-                raise condition.failure(f"{self._place.bucket}/{key}") from None
-            except (UfsError, TimeoutError) as error:
-                if (pause_s := retry.delay_s()) is None:
-                    raise translated(error, self._place, f"{self._place.bucket}/{key}") from None
-            await asyncio.sleep(pause_s)
-
-    async def _mode(self, key: str, condition: Condition) -> Any:
-        """Return obstore's form of a condition. Google Cloud compares generations, which have to be looked up."""
-        if condition == ABSENT:
-            return "create"
-        if self.type_name != "gcs":
-            return {"e_tag": f'"{condition.content_hash}"'}
-        found = (await self._head_with_attributes(key)).meta
-        condition.check(key, _hash(found["e_tag"]))
-        return {name: found[name] for name in ("e_tag", "version") if found[name] is not None}
-
     async def compare_instead(self, key: str, condition: Condition) -> None:
         """Check a condition that cannot be sent with a copy or an upload in parts."""
         warn_of_gap(f"For renames and large files, the bucket {self._place.bucket}", condition)
         await self.compare(key, condition)
 
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
-        if condition is not None and (condition != ABSENT or not is_path(source.key)):
-            await self.compare_instead(target, condition)
-        if self._unusual_keys is not None and not is_path(source.key):
-            await self._unusual_keys.copy(source, target)
-            return None
+        assert self._unusual_keys is not None
+        is_decided, compare = condition == ABSENT and is_path(source.key), None
+        if condition is not None and not is_decided:
+            await (compare := functools.partial(self.compare_instead, target, condition))()
         try:
-            await self._copy_path(source, target, overwrite=condition != ABSENT)
+            await self._unusual_keys.copy(source, target, overwrite=not is_decided, recheck=compare)
         except AlreadyExists:
             there = await self.head(target)  # a request whose reply was lost is repeated
             if there is None or not await self.has_same_bytes(source, there):
-                raise ABSENT.failure(f"{self._place.bucket}/{target}") from None
+                raise (condition or ABSENT).failure(f"{self._place.bucket}/{target}") from None
         return None
-
-    async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
-        await self.limiter.send("PUT")
-        await self._call(obstore.copy_async(await self._store(), source.key, target, overwrite=overwrite), source.key)
 
     async def delete(self, keys: Sequence[str]) -> None:
         for key in keys:
             if key.endswith("/") and is_path(key[:-1]):
                 await self._delete_marker(key[:-1])
-            elif self._unusual_keys is not None and not is_path(key):
-                await self._unusual_keys.delete(key)
             else:
                 await self._delete(key)
 
+    async def _delete_same(self, known: Stored) -> Stored | None:
+        return next(iter(await self._delete_compared([known])), None)
+
+    async def _delete_compared(self, objects: Sequence[Stored]) -> list[Stored]:
+        """Delete the objects that a HEAD shows to be these versions; return the current versions of the others."""
+        same, changed = {one.key: one for one in objects}, dict[str, Stored]()
+        comparing = asyncio.Lock()
+
+        async def compare() -> None:
+            async with comparing:
+                known = list(same.values())
+                found = await in_parallel([functools.partial(self.head, one.key) for one in known], DELETES_AT_ONCE)
+                for old, now in zip(known, found, strict=True):
+                    if now is None or not is_unchanged(old, now):
+                        del same[old.key]
+                        changed.update({} if now is None else {old.key: now})
+
+        async def require_same(keys: Sequence[str]) -> None:
+            await compare()
+            if len(same) < len(keys):
+                raise UfsFileChanged(f"{keys[0]} or an object beside it has changed while its deletion waited.")
+
+        await compare()
+        while keys := list(same):  # each round has fewer
+            with contextlib.suppress(UfsFileChanged), rechecking(functools.partial(require_same, keys)):
+                await self.delete(keys)
+                break
+        return list(changed.values())
+
     async def _delete(self, key: str) -> None:
-        await self.limiter.send("DELETE")
-        with contextlib.suppress(UfsFileDoesNotExist):
-            await self._call(obstore.delete_async(await self._store(), key), key)
+        """obstore would send Azure a batch for the whole container, which a SAS for one directory does not allow."""
+        assert self._unusual_keys is not None
+        await self._unusual_keys.delete(key)
 
     async def _delete_marker(self, directory: str) -> None:
         """Delete all markers of an empty directory; services have others besides the hidden object."""
@@ -372,8 +330,6 @@ class ObstoreObjects(Objects):
     async def _call(self, running: Awaitable[_T], key: str) -> _T:
         try:
             return await running
-        except StopAsyncIteration:
-            raise
         except Exception as error:
             raise await self._explained(error, key) from None  # the cause may contain secrets
 
@@ -384,7 +340,8 @@ class ObstoreObjects(Objects):
 class ObjectReader(UfsReader):
     """A stream of pieces, split as requested.
 
-    All of them belong to the same version: they come from one request, or from a hedge that has found that version.
+    All of them belong to the same version: they come from one request, or from a later one for the rest that has found
+    that version. Such a request replaces a stream that stalls or breaks.
     """
 
     def __init__(
@@ -399,7 +356,7 @@ class ObjectReader(UfsReader):
         self.attributes: Mapping[str, str] | None = None  # as obstore returns them
         self.is_compared = False  # with its MD5, at the first read
         self._was_compared = False
-        self.may_end_early = False  # its first stream, unlike obstore's, does not resume after a failure
+        self._is_brief = is_brief.get()
         self.paid_until = offset  # the position up to which the mount's bandwidth is paid
         self._stream = stream
         self._received = offset  # the position of the stream in the object
@@ -431,40 +388,58 @@ class ObjectReader(UfsReader):
             data = await self.read(self.file_bytes)
             self._rest = memoryview(await self._objects._md5_check.intact(self.found, data, self._fetch_again))
         if not self._rest and self._stream is not None:
-            try:
-                self._rest = await self._next_piece()
-            except StopAsyncIteration:
-                self._stream = None
-                if self.may_end_early and self._received < self._end:
-                    self.may_end_early = False
-                    self._stream, self._rest = await self._receive_again()
-                    self._received += len(self._rest)
+            self._rest = await self._next_piece()
         piece, self._rest = self._rest[:length_max], self._rest[length_max:]
         return piece
 
     async def _next_piece(self) -> memoryview:
-        """Return the stream's next piece. If that stalls, another request for the rest may replace the stream."""
-        left = self._end - self._received
+        """Return the next piece, which is empty at the end."""
+        if (left := self._end - self._received) <= 0:
+            stream, self._stream = self._stream, None
+            with contextlib.suppress(UfsError):  # only a reply that was read to its end frees its connection
+                await self._objects._call(anext(stream, None), self.found.key)
+            return memoryview(b"")
         if (unpaid_bytes := self._received + min(left, READ_BYTES) - self.paid_until) > 0:
             await self._objects.limiter.transfer(unpaid_bytes)
             self.paid_until += unpaid_bytes
-        if left > 0 and self.content_hash is not None:
-            kind = hedged_requests.body(min(left, READ_BYTES))
-            self._stream, piece = await self._objects.hedged.send(kind, self._receive, self._receive_again)
+        if self.content_hash is None:  # nothing would show that another request has found the same version
+            _, piece = await self._receive(self._stream)
         else:
-            _, piece = await self._receive()
+            kind, receive = hedged_requests.body(min(left, READ_BYTES)), functools.partial(self._receive, self._stream)
+            try:
+                self._stream, piece = await self._objects.hedged.send(kind, receive, self._hedge)
+            except UfsError as error:
+                with briefly(self._is_brief):
+                    self._stream, piece = await self._resume(error)
         self._received += len(piece)
         return piece
 
-    async def _receive(self) -> tuple[Any, memoryview]:
-        stream = self._stream
-        return stream, memoryview(await self._objects._call(anext(stream), self.found.key))
+    async def _receive(self, stream: Any) -> tuple[Any, memoryview]:
+        objects = self._objects
+        if (piece := await objects._call(anext(stream, None), self.found.key)) is None:
+            raise error_of(Cause.BROKEN, objects._place, f"{objects._place.bucket}/{self.found.key}")
+        return stream, memoryview(piece)
 
-    async def _receive_again(self) -> tuple[Any, memoryview]:
-        again = await self._objects._open_reader(self.found.key, self._received, self._end - self._received)
+    async def _hedge(self) -> tuple[Any, memoryview]:
+        return await self._receive(await self._request_rest(READ_BYTES))
+
+    async def _resume(self, failure: UfsError) -> tuple[Any, memoryview]:
+        """Request the rest until a piece arrives. Each piece renews the patience, so a lossy line gets to the end."""
+        failures = self._objects.sender.failures(now_s())
+        while await failures.wait(Verdict(may_pass=True)):
+            stream = await self._request_rest(RESUMED_BYTES)
+            try:
+                return await self._receive(stream)
+            except UfsError as error:
+                failure = error
+        raise failure
+
+    async def _request_rest(self, piece_bytes: int) -> Any:
+        key, left = self.found.key, self._end - self._received
+        again = await self._objects._open_reader(key, self._received, left, piece_bytes=piece_bytes)
         if again is None or (again.file_bytes, again.content_hash) != (self.file_bytes, self.content_hash):
-            raise UfsFileChanged(f"{self.found.key} was replaced while it was being read. Open it again.")
-        return await again._receive()
+            raise UfsFileChanged(f"{key} was replaced while it was being read. Open it again.")
+        return again.stream
 
     async def _fetch_again(self) -> bytes:
         again = await self._objects._open_reader(self.found.key, 0, None)

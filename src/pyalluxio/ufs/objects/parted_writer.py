@@ -19,6 +19,7 @@ from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 PART_BYTES = 8 << 20
+PART_BYTES_MAX = 512 << 20  # of an upload, whose parts are buffered
 # A file of up to this length takes one request: every service decides its condition, and its ETag is its MD5.
 WHOLE_BYTES_MAX = 16 << 20
 PARTS_AT_ONCE_MAX = 16
@@ -34,7 +35,7 @@ ABORT_WAIT_S = 10.0
 class Cut:
     """The sizes of a file's parts, of which the last may be smaller.
 
-    grows_after  after every this many parts, they grow by `first_bytes`; 0 if all are equal
+    grows_after  after every this many parts, they grow by `first_bytes`, up to `PART_BYTES_MAX`; 0 if all are equal
     """
 
     first_bytes: int
@@ -42,7 +43,9 @@ class Cut:
 
     def part_bytes(self, index: int) -> int:
         """Return the size of a part, the first being 0."""
-        return self.first_bytes * (1 + (index // self.grows_after if self.grows_after else 0))
+        if not self.grows_after:
+            return self.first_bytes
+        return min(self.first_bytes * (1 + index // self.grows_after), PART_BYTES_MAX)
 
     def ranges(self, length_bytes: int) -> Iterator[tuple[int, int]]:
         """Yield (begin, end) of the parts of a file."""

@@ -1,6 +1,6 @@
-"""Runs the requests of botocore and urllib3 in threads, and ends their retries when the caller is cancelled.
+"""Runs the requests of botocore and urllib3 in threads, and stops their sending when the caller is cancelled.
 
-A thread cannot be cancelled. It would repeat a write or deletion for minutes, and destroy a version stored since.
+A thread cannot be cancelled. On a slow line it would keep writing for minutes, and destroy a version stored since.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _cancelled: ContextVar[threading.Event | None] = ContextVar("cancelled", default
 
 
 async def in_thread(threads: Executor, request: Callable[[], _T]) -> _T:
-    """Return the result of a blocking request. After a cancellation, only the attempt that is under way continues."""
+    """Return the result of a blocking request. After a cancellation, it sends no further bytes."""
     cancelled, context = threading.Event(), Context()
     context.run(_cancelled.set, cancelled)
     try:
@@ -27,7 +27,7 @@ async def in_thread(threads: Executor, request: Callable[[], _T]) -> _T:
         cancelled.set()
 
 
-def stop_if_cancelled(**_: object) -> None:
-    """Call this before each attempt. Its exception is none that a library would handle."""
+def stop_if_cancelled() -> None:
+    """Call this before sending. Its exception is none that a library would handle."""
     if (cancelled := _cancelled.get()) is not None and cancelled.is_set():
         raise asyncio.CancelledError

@@ -12,13 +12,13 @@ from http import HTTPStatus
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, StorageMisconfigured, UfsError, reworded
-from pyalluxio.ufs.objects.error_tables import REPEATED_STATUSES
+from pyalluxio.ufs.objects.error_tables import Cause, cause_of
 from pyalluxio.ufs.objects.object_errors import Place, without_secrets
 
 log = logging.getLogger(__name__)
 
 RENEWED_BEFORE_S = 300.0
-RETRY_S = 1.0  # after a failure; requests meanwhile share it
+RETRY_S = 0.5  # after a failure; requests meanwhile share it
 LOGIN_TIMEOUT_S = 10.0
 STATIC_S = 3600.0  # the lifetime assumed for a token that comes without one
 
@@ -29,8 +29,8 @@ Send = Callable[..., Any]  # like urllib3's `request`
 class Tokens:
     """Renews a token before it expires, and keeps using the old one while that fails. Thread-safe.
 
-    An instance is also a credential provider for obstore. It is a blocking one, since obstore uploads parts in tasks
-    that have no event loop; `prepare` keeps obstore's few threads from waiting in it.
+    An instance is also a credential provider for obstore. It is a blocking one; `prepare` keeps obstore's few threads
+    from waiting in it.
     """
 
     refresh_threshold = timedelta(0)  # read by obstore
@@ -104,7 +104,7 @@ def login_reply(send: Send, method: str, url: str, **options: Any) -> Any:
         if "CERTIFICATE_VERIFY_FAILED" in str(error):
             raise AlluxioError(f"{host} has no certificate that this machine trusts") from None
         raise UfsError(f"{host} cannot be reached") from None
-    if reply.status in REPEATED_STATUSES:
+    if cause_of("", "", reply.status) in (Cause.PASSING, Cause.THROTTLED):
         raise UfsError(f"{host} answers {reply.status}")
     return reply
 

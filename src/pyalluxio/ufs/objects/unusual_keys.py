@@ -10,6 +10,7 @@ from abc import ABC, abstractmethod
 from urllib.parse import quote
 
 from pyalluxio.ufs.objects.objects import Page, Stored
+from pyalluxio.ufs.objects.sender import Attempt
 
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
 
@@ -30,8 +31,11 @@ class UnusualKeys(ABC):
         """Store an object without content."""
 
     @abstractmethod
-    async def copy(self, source: Stored, target: str) -> None:
-        """Copy an object; return when the copy is complete."""
+    async def copy(self, source: Stored, target: str, *, overwrite: bool, recheck: Attempt[None] | None) -> None:
+        """Copy an object with any key; return when the copy is complete. Raises AlreadyExists.
+
+        recheck  for `rechecking` the request that replaces the target
+        """
 
     @abstractmethod
     async def delete(self, key: str) -> None:

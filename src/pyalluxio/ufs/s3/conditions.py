@@ -7,7 +7,7 @@ the request may be repeated, but an upload in parts has to start again.
 Other services decide some of these, refuse them, ignore the header and replace the object, or fail a condition that
 holds: Ceph 16 does so for every ETag in quotes. So each process tries a kind of condition once, with a hidden object,
 both where it holds and where it does not. Unless the service has passed both tests, the object is compared right before
-the request. Many services only check PutObject. So a copy to a free key, the usual rename, is tried separately, and
+each attempt. Many services only check PutObject. So a copy to a free key, the usual rename, is tried separately, and
 other copies and completions are always compared there.
 
 Ceph 16 decides no condition in a bucket with versions, and these can be turned on at any time. So the tests are
@@ -28,11 +28,11 @@ from typing import Any, NamedTuple
 from pyalluxio.errors import AlluxioError, AlreadyExists, UfsAccessDenied, UfsError, UfsFileDoesNotExist
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.shielding import shield
-from pyalluxio.ufs.interface import ABSENT, Condition, warn_of_gap
-from pyalluxio.ufs.objects.object_errors import NotOffered, code_of
+from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, warn_of_gap
+from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, follows_lost_reply
 from pyalluxio.ufs.objects.objects import Objects
 from pyalluxio.ufs.objects.parted_writer import WHOLE_BYTES_MAX
-from pyalluxio.ufs.s3.handlers import HARMLESS_ATTEMPTS
+from pyalluxio.ufs.objects.sender import rechecking
 from pyalluxio.ufs.s3.multipart import UploadConflict
 
 CONFLICT_RETRIES = RetryPolicy.counted(6, 50, 1_000)
@@ -98,38 +98,43 @@ class ConditionalWrites:
 
         Raises:   ConditionFailed, and the errors of `reason`.
         """
-        headers = {} if condition is None else (await self._header_variants(operation, key, condition))[0]
+        variants, compare = ([{}], None) if condition is None else await self._prepared(operation, key, condition)
+        headers = variants[0]
         failed: list[dict[str, str]] = []
+        not_offered: dict[str, str] = {}
         retry, was_repeated = Retry(CONFLICT_RETRIES), False
         while True:
             try:
-                reply = await self._send(operation, Key=key, **arguments, **headers)
+                with rechecking(compare):
+                    reply = await self._send(operation, Key=key, **arguments, **headers)
             except Exception as error:
                 code, reason = code_of(error), self._reason(error, key)
-                was_repeated = was_repeated or _was_repeated(error)
+                was_repeated = was_repeated or follows_lost_reply(error)
             else:
+                if condition is not None and not_offered:  # only now is it certain that the header was the reason
+                    self._refused.update((operation, header) for header in not_offered)
+                    warn_of_gap(f"The bucket {self._bucket}", condition)
                 self._note_reply(operation, reply)
                 return await self.confirmed_hash(key, reply, find_own)
             is_refusal = isinstance(reason, (AlreadyExists, UfsFileDoesNotExist))
             if operation == "complete_multipart_upload" and code in _CONFLICTS:
                 return await self._after_conflict(key, find_own if was_repeated else None)
-            # botocore repeats a request whose reply was lost. The repetition then finds its own object, or no upload.
+            # A request whose reply was lost is repeated. The repetition then finds its own object, or no upload.
             # Without a repetition, an equal object is another writer's: think of empty lock files.
-            if (code == "NoSuchUpload" or (headers and is_refusal and was_repeated)) and (own := await find_own()):
+            may_be_own = code == "NoSuchUpload" or (condition is not None and is_refusal and was_repeated)
+            if may_be_own and (own := await find_own()):
                 return own
-            if condition is None or not headers:
+            if condition is None or not headers or isinstance(reason, ConditionFailed):
                 raise reason
             if isinstance(reason, NotOffered):
-                await self._objects.compare(key, condition)
-                etag = await self.write(operation, key, None, find_own, **arguments)
-                self._refused.update((operation, header) for header in headers)
-                warn_of_gap(f"The bucket {self._bucket}", condition)
-                return etag
+                await (compare := functools.partial(self._objects.compare, key, condition))()
+                not_offered, headers = headers, {}
+                continue
             if is_refusal and "IfMatch" in headers and not self.is_trusted:
                 await self._objects.compare(key, condition)
                 failed.append(headers)
                 self._support.clear()  # it holds, so the probe's result may be outdated
-                variants = await self._header_variants(operation, key, condition)
+                variants, compare = await self._prepared(operation, key, condition)
                 if untried := [each for each in variants if each not in failed]:
                     headers = untried[0]
                     continue
@@ -166,8 +171,10 @@ class ConditionalWrites:
             "again, and check the proxies in front of the service."
         )
 
-    async def _header_variants(self, operation: str, key: str, condition: Condition) -> list[dict[str, str]]:
-        """Return one or more ways to send a condition, after a comparison if the service may not decide it."""
+    async def _prepared(
+        self, operation: str, key: str, condition: Condition
+    ) -> tuple[list[dict[str, str]], Callable[[], Awaitable[None]] | None]:
+        """Return the ways to send a condition. If the service may not decide it, compare, and return that call, too."""
         header = "IfNoneMatch" if condition == ABSENT else "IfMatch"
         if (operation, header) in self._refused:
             support = _Support(())
@@ -183,9 +190,10 @@ class ConditionalWrites:
                 support = await self._probed(operation, header, key)
             elif operation != "put_object":
                 support = _Support(support.formats)
-        if not support.is_decided:
-            await self._objects.compare(key, condition)
-        return [{header: each.format(condition.content_hash)} for each in support.formats] or [{}]
+        compare = None if support.is_decided else functools.partial(self._objects.compare, key, condition)
+        if compare is not None:
+            await compare()
+        return [{header: each.format(condition.content_hash)} for each in support.formats] or [{}], compare
 
     # --- probing ---------------------------------------------------------------------------------------------------
 
@@ -250,7 +258,7 @@ class ConditionalWrites:
                     stored.add(key)
                 if not value or not isinstance(reason, (AlreadyExists, UfsFileDoesNotExist)):
                     raise reason from None
-                if _was_repeated(error):
+                if follows_lost_reply(error):
                     was_repeated = True
                     stored.add(key)
                 return None
@@ -296,10 +304,3 @@ async def _probe_if_match(put: Callable[[str], Awaitable[str | None]]) -> _Suppo
 
 def _etag(reply: Any) -> str:
     return str(reply.get("CopyObjectResult", reply).get("ETag") or "").strip('"')
-
-
-def _was_repeated(error: Exception) -> bool:
-    """Return whether botocore has made an earlier attempt that may have taken place."""
-    response = getattr(error, "response", None)
-    about = response.get("ResponseMetadata", {}) if isinstance(response, dict) else {}
-    return bool(about.get("RetryAttempts", 0) > about.get(HARMLESS_ATTEMPTS, 0))

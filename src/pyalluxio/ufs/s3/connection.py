@@ -26,8 +26,8 @@ import msgspec
 
 from pyalluxio.conf.masked import shown_address
 from pyalluxio.errors import StorageMisconfigured
-from pyalluxio.ufs.objects.dead_connections import guarded_pools
-from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
+from pyalluxio.ufs.objects.guarded_pools import guarded_pools
+from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, ONE_ATTEMPT, Network
 from pyalluxio.ufs.objects.parted_writer import PART_THREADS
 from pyalluxio.ufs.s3 import handlers
 from pyalluxio.ufs.s3.addresses import is_amazon_s3, is_path_style, region_in
@@ -78,7 +78,7 @@ def located(settings: S3Settings) -> S3Settings:
         address = _client(replace(settings, is_anonymous=True), guess, Network("")).meta.endpoint_url
     style = is_path_style(address) if settings.is_path_style is None else settings.is_path_style
     region = settings.region if region_in(address) in (None, guess) else region_in(address)
-    place = msgspec.structs.replace(settings.place, address=address)
+    place = msgspec.structs.replace(settings.place, address=address, proxy=Network.shown_proxy(address, settings.proxy))
     return replace(settings, region=region, is_path_style=style, place=place)
 
 
@@ -112,7 +112,7 @@ def address_and_region(settings: S3Settings) -> tuple[str, str]:
 
     configured = _configured_region(settings)
     try:
-        region = _ask_region(replace(settings, retries=0, read_timeout_s=2 * CONNECT_TIMEOUT_S))
+        region = _ask_region(replace(settings, read_timeout_s=2 * CONNECT_TIMEOUT_S))
     except ClientError:  # the first request for the mount's own folder reports it
         region = None
     if not region or (configured and not is_amazon_s3(settings.place.address)):
@@ -216,7 +216,7 @@ def _client(settings: S3Settings, region: str, network: Network, read_timeout_s:
         connect_timeout=CONNECT_TIMEOUT_S,
         read_timeout=read_timeout_s or settings.read_timeout_s,
         max_pool_connections=settings.threads + PART_THREADS,
-        retries={"total_max_attempts": settings.retries + 1, "mode": "standard"},
+        retries={"total_max_attempts": 1, "mode": "standard"},
         s3=s3,
         proxies=dict(network.proxies),
         # Compatible services may only support the checksums that they require.
@@ -372,10 +372,6 @@ def _obstore(settings: S3Settings, region: str, address: tuple[str, bool], crede
         settings.bucket,
         config=options,
         client_options=network.client_options(settings.read_timeout_s),
-        retry_config={
-            "max_retries": settings.retries,
-            "retry_timeout": timedelta(seconds=settings.request_timeout_s),
-            "backoff": {"max_backoff": timedelta(seconds=5)},
-        },
+        retry_config=ONE_ATTEMPT,
         credential_provider=current,
     )

@@ -1,21 +1,20 @@
 """The first attempt of a small PutObject as a direct request: botocore would take as long as the rest of the write.
 
 It has the arguments, reply and errors of botocore's call, so that `conditions.py` need not know who has sent it.
-botocore makes all further attempts. A failed one may have stored the object, so it counts among theirs.
+botocore makes all further attempts.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any
 from xml.etree import ElementTree as ET
 
 from pyalluxio.ufs.attributes import USER_PREFIX
-from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES
+from pyalluxio.ufs.objects.sender import SMALL_BYTES
 from pyalluxio.ufs.objects.unusual_keys import is_path
-from pyalluxio.ufs.s3.direct_requests import DirectFailed, DirectRequests, NotSent
-from pyalluxio.ufs.s3.handlers import is_harmless_reply
+from pyalluxio.ufs.s3.direct_requests import DirectFailed, DirectRequests
 
 # A request with any other argument is left to botocore.
 _HEADERS = {
@@ -32,35 +31,30 @@ _HEADERS = {
     "Tagging": "x-amz-tagging",
 }
 _KNOWN = {*_HEADERS, "Body", "Key", "Metadata"}
-# The answers to a condition, which botocore would not repeat either.
-_DECISIONS = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED)
 
 
-async def send(direct: DirectRequests, arguments: Mapping[str, Any], by_botocore: Callable[[], Awaitable[Any]]) -> Any:
-    """Return the reply to a PutObject. Raises the errors of botocore."""
+async def send(direct: DirectRequests, arguments: Mapping[str, Any]) -> Any | None:
+    """Return the reply to a PutObject; None if it has done nothing, and botocore has to send it.
+
+    Raises:   botocore's ClientError.  ConnectionResetError: the reply was lost.
+    """
     from botocore.exceptions import ClientError
 
-    may_have_stored = False
-    if not direct.is_paused and (headers := _headers_of(arguments)) is not None:
-        try:
-            status, replied, body = await direct.put(arguments["Key"], headers, arguments["Body"])
-        except DirectFailed as failure:
-            may_have_stored = not isinstance(failure, NotSent)
-        else:
-            about = {"HTTPStatusCode": status, "HTTPHeaders": replied, "RequestId": replied.get("x-amz-request-id", "")}
-            if status == HTTPStatus.OK and not body:
-                version = replied.get("x-amz-version-id", "null")
-                return {"ETag": replied.get("etag"), "VersionId": version, "ResponseMetadata": about}
-            error = _error_in(body, status)
-            if status in _DECISIONS:
-                raise ClientError({"Error": error, "ResponseMetadata": about}, "PutObject")
-            may_have_stored = not is_harmless_reply(status, error["Code"])
+    if direct.is_paused or (headers := _headers_of(arguments)) is None:
+        return None
     try:
-        return await by_botocore()
-    except ClientError as refusal:
-        counts = refusal.response.setdefault("ResponseMetadata", {})
-        counts["RetryAttempts"] = counts.get("RetryAttempts", 0) + may_have_stored
-        raise
+        status, replied, body = await direct.put(arguments["Key"], headers, arguments["Body"])
+    except DirectFailed:
+        return None
+    about = {"HTTPStatusCode": status, "HTTPHeaders": replied, "RequestId": replied.get("x-amz-request-id", "")}
+    if status == HTTPStatus.OK and not body:
+        version = replied.get("x-amz-version-id", "null")
+        return {"ETag": replied.get("etag"), "VersionId": version, "ResponseMetadata": about}
+    if status < HTTPStatus.MULTIPLE_CHOICES:
+        raise ConnectionResetError(f"The reply with the status {status} is not that to a PUT.")
+    if status < HTTPStatus.NOT_FOUND:  # the service may only refuse the form of this request
+        return None
+    raise ClientError({"Error": _error_in(body, status), "ResponseMetadata": about}, "PutObject")
 
 
 def _headers_of(arguments: Mapping[str, Any]) -> dict[str, str] | None:

@@ -1,7 +1,7 @@
 """The two requests that every small file needs: the GET or HEAD that brings it into the cache, and its PUT.
 
 obstore hides `Expires` and whether an object has tags, and botocore takes eight times its processor time. So these
-requests are made here, and httptools parses the reply. Each is one attempt: retries, redirects and proxies
+requests are made here, and httptools parses the reply. Each is a first attempt: later ones, redirects and proxies
 are left to those libraries, which get every request that neither succeeds nor is refused for good.
 """
 
@@ -19,11 +19,13 @@ from types import SimpleNamespace
 from typing import Any
 from urllib.parse import quote, urlsplit
 
+from pyalluxio.fairness.threads import FairThreads
 from pyalluxio.shielding import shield
 from pyalluxio.trust import verifying_context
 from pyalluxio.ufs.attributes import USER_PREFIX, Attributes
 from pyalluxio.ufs.objects import metadata_names
-from pyalluxio.ufs.objects.dead_connections import end_when_silent, idle_max_s
+from pyalluxio.ufs.objects.dead_connections import LOOK_EVERY_S, SILENT_S, Progress, idle_max_s
+from pyalluxio.ufs.objects.dialing import dial
 from pyalluxio.ufs.objects.error_tables import Cause, cause_of
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.object_errors import ErrorReply
@@ -37,6 +39,7 @@ from pyalluxio.ufs.s3.signing import signed
 log = logging.getLogger(__name__)
 
 IDLE_MAX = 128
+DIALING_MAX = 64
 HEAD_BYTES_MAX = 64 << 10
 # Each failure costs a second request, so after this many in a row there is a pause.
 FAILURES_MAX, PAUSE_S = 3, 30.0
@@ -46,10 +49,6 @@ _FINAL = (Cause.ARCHIVED, Cause.DENIED, Cause.DISABLED, Cause.ENCRYPTION_KEY, Ca
 
 class DirectFailed(Exception):
     """A request has not simply succeeded, so a library has to repeat it."""
-
-
-class NotSent(DirectFailed):
-    """It has failed before any of it was sent."""
 
 
 class DirectRequests:
@@ -63,6 +62,7 @@ class DirectRequests:
         self._network = network
         self._tls: asyncio.Future[ssl.SSLContext] | None = None
         self._idle: dict[_Link, asyncio.TimerHandle] = {}
+        self._dialing = FairThreads(DIALING_MAX, thread_name_prefix="ufs-s3-dial")
         self._failure_count = 0
         self._failed_at_s = 0.0
 
@@ -93,26 +93,27 @@ class DirectRequests:
         return reply if is_found else None
 
     async def put(self, key: str, headers: dict[str, str], data: bytes) -> tuple[int, dict[str, str], bytes]:
-        """PUT an object; return the status, headers and body of the reply. Raises DirectFailed."""
+        """PUT an object; return the status, headers and body of the reply.
+
+        Raises:   DirectFailed: nothing was sent.  ConnectionResetError: there was no reply.
+        """
         try:
             request = await self._head("PUT", key, headers, data, {"content-length": str(len(data))})
             link = await self._link()
         except Exception as error:
             log.debug("%s cannot be sent directly: %r", key, error)
             self._note_failure()
-            raise NotSent from None
+            raise DirectFailed from None
         exchange = link.send(request + data, has_body=True)
-        silence = asyncio.get_running_loop().call_later(self._settings.read_timeout_s, exchange.end)
         try:
-            while exchange.link is not None and exchange.waiting_bytes < HEAD_BYTES_MAX:
-                exchange.has_news.clear()
-                await exchange.has_news.wait()
+            await exchange.until(
+                lambda: exchange.waiting_bytes >= HEAD_BYTES_MAX, self._settings.read_timeout_s, len(data)
+            )
         finally:
-            silence.cancel()
             exchange.end()
         if exchange.status < HTTPStatus.OK:
             self._note_failure()
-            raise DirectFailed
+            raise ConnectionResetError("The connection has ended without a reply.")
         if exchange.status == HTTPStatus.OK:
             self._failure_count = 0
         else:
@@ -124,6 +125,7 @@ class DirectRequests:
         self._failed_at_s = time.monotonic()
 
     def close(self) -> None:
+        self._dialing.shutdown(wait=False, cancel_futures=True)
         for link in list(self._idle):
             self._close_idle(link)
 
@@ -155,8 +157,12 @@ class DirectRequests:
             self._tls = asyncio.ensure_future(loading)
         tls = None if self._tls is None else await shield(self._tls)
         host, port = self._url.hostname or "", self._url.port or (443 if tls else 80)
-        async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            _, link = await asyncio.get_running_loop().create_connection(lambda: _Link(self._keep), host, port, ssl=tls)
+        loop = asyncio.get_running_loop()
+        connection = await loop.run_in_executor(self._dialing, dial, host, port, CONNECT_TIMEOUT_S)
+        async with asyncio.timeout(SILENT_S):
+            _, link = await loop.create_connection(
+                lambda: _Link(self._keep), sock=connection, ssl=tls, server_hostname=host if tls else None
+            )
         return link
 
     def _keep(self, link: _Link) -> None:
@@ -183,7 +189,7 @@ class Reply:
     async def receive_head(self, key: str, span: range | None) -> bool | None:
         """Return whether the object exists; None if it ends before the range. Raises for any other reply."""
         exchange, headers = self._exchange, self._exchange.headers
-        await self._until(lambda: exchange.status > 0)
+        await exchange.until(lambda: exchange.status > 0, self._timeout_s)
         if exchange.status == HTTPStatus.NOT_FOUND and b"<Code>NoSuchKey</Code>" in await self._piece():
             return False
         if exchange.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
@@ -229,18 +235,8 @@ class Reply:
         raise StopAsyncIteration
 
     async def _piece(self) -> bytes:
-        await self._until(lambda: self._exchange.waiting_bytes >= READ_BYTES)
+        await self._exchange.until(lambda: self._exchange.waiting_bytes >= READ_BYTES, self._timeout_s)
         return self._exchange.take_body()
-
-    async def _until(self, condition: Callable[[], bool]) -> None:
-        exchange = self._exchange
-        while not condition() and exchange.link is not None:
-            exchange.has_news.clear()
-            silence = asyncio.get_running_loop().call_later(self._timeout_s, exchange.end)
-            try:
-                await exchange.has_news.wait()
-            finally:
-                silence.cancel()
 
 
 class _Exchange:
@@ -258,6 +254,21 @@ class _Exchange:
         self._is_complete = self._is_reusable = False
         self._parser: Any = httptools.HttpResponseParser(self)
         self._parser_errors = (httptools.HttpParserError, httptools.HttpParserUpgrade)
+
+    async def until(self, condition: Callable[[], bool], timeout_s: float, sent_bytes: int = 0) -> None:
+        """Wait for a condition, or for the end of the exchange. It is ended if its connection stalls."""
+        while not condition() and self.link is not None:
+            self.has_news.clear()
+            self._watch(Progress(self.link.socket, timeout_s, sent_bytes))
+            try:
+                await self.has_news.wait()
+            finally:
+                self._timer.cancel()
+
+    def _watch(self, progress: Progress) -> None:
+        self._timer = asyncio.get_running_loop().call_later(
+            LOOK_EVERY_S, lambda: self.end() if progress.has_stalled() else self._watch(progress)
+        )
 
     def receive(self, data: bytes) -> None:
         try:
@@ -333,7 +344,7 @@ class _Link(asyncio.Protocol):
 
     def connection_made(self, transport: Any) -> None:
         self.transport = transport
-        end_when_silent(transport.get_extra_info("socket"))
+        self.socket = transport.get_extra_info("socket")
 
     def data_received(self, data: bytes) -> None:
         if self._exchange is None:

@@ -8,9 +8,9 @@ Source:   https://docs.aws.amazon.com/AmazonS3/latest/userguide/qfacts.html for 
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import contextlib
+import dataclasses
 import functools
 import hashlib
 import logging
@@ -23,14 +23,21 @@ from msgspec.structs import replace
 
 from pyalluxio.crc import joined
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
-from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, ConditionFailed
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import Stored
-from pyalluxio.ufs.objects.parted_writer import GROWING, PART_BYTES, WHOLE_BYTES_MAX, Cut, PartedWriter
+from pyalluxio.ufs.objects.parted_writer import (
+    GROWING,
+    PART_BYTES,
+    PART_BYTES_MAX,
+    PARTS_AT_ONCE_MAX,
+    WHOLE_BYTES_MAX,
+    Cut,
+    PartedWriter,
+)
 from pyalluxio.ufs.objects.upload_buffer import SpareParts, UploadBuffer
 from pyalluxio.ufs.s3.encryption import KeptKeys
 
@@ -48,8 +55,6 @@ UPLOADS_MAX = 3  # of a file whose completion meets a conflict each time
 _OLDER_PARTS = Cut(16 * MIB, grows_after=500)  # of the objects that releases up to 0.4 have stored
 
 COPIED_PARTS_AT_ONCE = 8
-# A copy of thousands of parts may take hours, and must not fail because the service is busy for a while.
-PART_RETRIES = RetryPolicy.counted(4, 2_000, 32_000, growth=4)
 
 
 class UploadConflict(UfsError):
@@ -67,15 +72,24 @@ class PartLimits:
     copied_bytes         for copies that cannot keep their hash, unless the file needs larger ones
     copied_max_bytes     the largest object that one request can copy
     whole_bytes_max      the largest file that is uploaded with one request, unless its parts are larger
+    doubtful_parts       beyond `parts_max`, which some installations accept; a file takes them only if it has to
     """
 
     part_bytes: int = PART_BYTES
     parts_max: int = 10_000
-    buffered_max_bytes: int = 512 * MIB
+    buffered_max_bytes: int = PART_BYTES_MAX
     streamed: Cut = GROWING
     copied_bytes: int = 512 * MIB
     copied_max_bytes: int = 5 << 30
     whole_bytes_max: int = WHOLE_BYTES_MAX
+    doubtful_parts: int = 0
+
+    def with_parts(self, *, part_bytes: int | None = None, parts_max: int | None = None) -> PartLimits:
+        """Return these limits for another size or number of parts. Streamed parts grow as far as memory allows."""
+        size = min(max(part_bytes or self.part_bytes, PART_BYTES_MIN), self.buffered_max_bytes)
+        count = parts_max or self.parts_max
+        grows_after = self.streamed.grows_after and -(-count // (self.buffered_max_bytes // size))
+        return dataclasses.replace(self, part_bytes=size, parts_max=count, streamed=Cut(size, grows_after))
 
     def of_upload(self, length_bytes: int | None) -> Cut:
         """Return the parts of a new file: equal ones if its length is known, as some services require.
@@ -84,13 +98,12 @@ class PartLimits:
         """
         if length_bytes is None:
             return self.streamed
-        size = self._size(length_bytes, self.part_bytes)
-        if size > self.buffered_max_bytes:
+        if length_bytes > (count := self.parts_max + self.doubtful_parts) * self.buffered_max_bytes:
             raise InvalidArgument(
-                f"A file of {length_bytes} bytes is too large for a bucket: {self.parts_max} parts of "
+                f"A file of {length_bytes} bytes is too large for a bucket: {count} parts of "
                 f"{self.buffered_max_bytes} bytes are the limit. Split it."
             )
-        return Cut(size)
+        return Cut(min(self._size(length_bytes, self.part_bytes), self.buffered_max_bytes))
 
     def is_uploaded_here(self, length_bytes: int, content_hash: str | None) -> bool:
         """Return whether an object has the parts that this program would have given it."""
@@ -156,6 +169,8 @@ class S3Requests(Protocol):
 
     kept_keys: KeptKeys
 
+    @property
+    def part_limits(self) -> PartLimits: ...
     def place_of(self, key: str) -> dict[str, str]: ...
     async def ask(self, operation: str, key: str, **arguments: Any) -> Any: ...
     async def head(self, key: str) -> Stored | None: ...
@@ -179,6 +194,7 @@ class S3Requests(Protocol):
         condition: Condition | None = None,
         sums: PartSums | None = None,
         appended: Digest | None = None,
+        numbers: Sequence[int] | None = None,
     ) -> str | None: ...
     async def copy_whole(
         self, source: Stored, target: str, condition: Condition | None, **arguments: Any
@@ -203,9 +219,12 @@ class S3Writer(PartedWriter):
         *,
         can_copy_parts: bool = False,
     ) -> None:
-        super().__init__(key, limits.of_upload(length_bytes), limits.parts_max, limits.whole_bytes_max)
+        parts_max = limits.parts_max + limits.doubtful_parts
+        super().__init__(key, limits.of_upload(length_bytes), parts_max, limits.whole_bytes_max)
+        self._limits = limits
         self._objects = objects
         self._key = key
+        self._expected_bytes = length_bytes
         self._attributes = attributes
         self._can_copy_parts = can_copy_parts
         self._upload_id: str | None = None
@@ -225,7 +244,7 @@ class S3Writer(PartedWriter):
     async def copy_start(self, length_bytes: int, content_hash: str, path: str) -> int:
         """Copy the object at this key. Its parts are equal, as some services require, so a few bytes may be left."""
         objects, count = self._objects, -(-length_bytes // CHOSEN_PART_BYTES_MAX)
-        if not self._can_copy_parts or length_bytes < PART_BYTES_MIN or count > self._parts_max // 2:
+        if not self._can_copy_parts or length_bytes < PART_BYTES_MIN or count > self._limits.parts_max // 2:
             return 0
         source, cut = await objects.head(self._key), Cut(length_bytes // count)
         if source is None or (source.length_bytes, source.content_hash) != (length_bytes, content_hash):
@@ -265,10 +284,13 @@ class S3Writer(PartedWriter):
         if self._upload_id is None:
             self._upload_id, self._sums = await self._objects.begin_upload(self._key, self._attributes), None
         self._on_begun(self._upload_id)
+        if (limits := self._objects.part_limits).parts_max < self._limits.parts_max:
+            # This reply was the first to show the service. The parts that are waiting for it keep their size.
+            cut = limits.with_parts(parts_max=limits.parts_max - PARTS_AT_ONCE_MAX - 1).of_upload(self._expected_bytes)
+            self._cut = cut if cut.first_bytes >= self._cut.first_bytes else self._cut
 
     async def _send_part(self, number: int, part: UploadBuffer) -> str:
         summed = {} if self._sums is None else {"ChecksumCRC32C": self._sums.add(part)}
-        # botocore sends a file in pieces, each with its own timeout, but other data as a whole.
         arguments = {"Key": self._key, "UploadId": self._upload_id, "PartNumber": number, "Body": part.rewound()}
         reply = await self._objects.ask("upload_part", self._key, **arguments, **summed)
         self._spare.keep(number, part)
@@ -411,19 +433,9 @@ async def _copy_parts_once(
     attributes = await objects.attributes_of(source.key, about, with_tags=True)
     upload_id = await objects.begin_upload(target, attributes, source)
 
-    async def copy_part_patiently(number: int, begin: int, end: int) -> str:
-        retry = Retry(PART_RETRIES)
-        while True:
-            try:
-                return await _copy_part(objects, source, target, upload_id, number, begin, end)
-            except UfsError as error:
-                if (pause_s := retry.delay_s()) is None:
-                    raise
-                log.info("Part %d of %s is copied again in %.1f s: %s", number, source.key, pause_s, error)
-            await asyncio.sleep(pause_s)
-
+    copy = functools.partial(_copy_part, objects, source, target, upload_id)
     ranges = enumerate(cut.ranges(source.length_bytes), start=1)
-    parts = [functools.partial(copy_part_patiently, number, *ends) for number, ends in ranges]
+    parts = [functools.partial(copy, number, *ends) for number, ends in ranges]
     try:
         tags = await in_parallel(parts, COPIED_PARTS_AT_ONCE)
         if source.content_hash not in (None, hash_of_parts(tags)):

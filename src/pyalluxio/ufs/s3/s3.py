@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import functools
+import itertools
 import logging
 import os
 import re
@@ -37,8 +38,16 @@ from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.leftovers import Leftovers
-from pyalluxio.ufs.objects.object_errors import ErrorReply, NotOffered, code_of, foreign_reply, listed, translated
-from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Page, Permissions, Stored, is_marker, is_unchanged
+from pyalluxio.ufs.objects.object_errors import (
+    ErrorReply,
+    NotOffered,
+    code_of,
+    foreign_reply,
+    listed,
+    status_of,
+    translated,
+)
+from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Page, Permissions, Stored, is_marker
 from pyalluxio.ufs.objects.obstore_objects import ObjectReader, ObstoreObjects
 from pyalluxio.ufs.objects.packed_objects import stored_length
 from pyalluxio.ufs.objects.parted_writer import PART_THREADS
@@ -51,11 +60,11 @@ from pyalluxio.ufs.s3.connection import CORRECTABLE, Connection, connect, correc
 from pyalluxio.ufs.s3.direct_requests import DirectFailed, DirectRequests, Reply
 from pyalluxio.ufs.s3.encryption import KeptKeys, ListedEtags, LookedUpEtags, has_opaque_etag
 from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
-from pyalluxio.ufs.s3.handlers import AS_STORED
+from pyalluxio.ufs.s3.handlers import AS_STORED, IS_REPEATED
 from pyalluxio.ufs.s3.listing import PARSED
-from pyalluxio.ufs.s3.multipart import PartSums, S3Writer, copy_object, hash_of_parts
+from pyalluxio.ufs.s3.multipart import PartLimits, PartSums, S3Writer, copy_object, hash_of_parts
 from pyalluxio.ufs.s3.policy import permission_for
-from pyalluxio.ufs.s3.services import Service, service_at
+from pyalluxio.ufs.s3.services import HEADER_OF_SWIFT, SWIFT, Service, service_at
 from pyalluxio.ufs.s3.settings import EXPRESS, S3Settings
 
 log = logging.getLogger(__name__)
@@ -80,7 +89,7 @@ class S3Objects(ObstoreObjects):
     """One bucket."""
 
     def __init__(self, settings: S3Settings) -> None:
-        super().__init__(settings.type_name, settings.place, self._connect, settings.permissions)
+        super().__init__(settings.type_name, settings.place, self._connect, settings.permissions, settings.patience)
         self._settings = settings
         self._bucket = settings.bucket
         self.lists_any_prefix = settings.folder_suffix == USUAL and not settings.bucket.endswith(EXPRESS)
@@ -112,6 +121,12 @@ class S3Objects(ObstoreObjects):
         if self.type_name != "s3" or self._settings.requester_pays:
             return ""
         return self._place.address if self._connection is not None else self._settings.endpoint or ""
+
+    @property
+    def part_limits(self) -> PartLimits:
+        """Those of the service, as far as it is known yet, with the size of parts that the user has chosen."""
+        limits, part_bytes = self._service.limits, self._settings.part_bytes
+        return limits if part_bytes is None else limits.with_parts(part_bytes=part_bytes)
 
     def marker(self, directory: str) -> str:
         return f"{directory}/"
@@ -203,22 +218,36 @@ class S3Objects(ObstoreObjects):
         return reply
 
     async def _send(self, operation: str, **arguments: Any) -> Any:
-        return await self._with_connection(functools.partial(self._send_once, operation, arguments))
+        numbers = itertools.count()
 
-    async def _send_once(self, operation: str, arguments: Mapping[str, Any], connection: Connection) -> Any:
-        is_slow = operation in _SLOW
-        client = connection.patient if is_slow else connection.client
-        call = functools.partial(getattr(client, operation), Bucket=self._bucket, **arguments)
-        threads = self._slow_threads if is_slow else self._part_threads if arguments.get("Body") else self._threads
-        request = functools.partial(in_thread, threads, call)
+        def attempt() -> Awaitable[Any]:
+            return self._with_connection(functools.partial(self._send_once, operation, arguments, next(numbers) > 0))
+
+        await self._connected()
         if operation == "head_object":
-            return await self.hedged.send(hedged_requests.HEAD, request)
+            return await self.sender.read(hedged_requests.HEAD, attempt)
         if operation in ("list_objects", "list_objects_v2"):
-            return await self.hedged.send(hedged_requests.listing(arguments.get("MaxKeys", 0)), request)
-        await self.limiter.send(operation.partition("_")[0].upper(), _length_of(arguments.get("Body", b"")))
-        if operation == "put_object" and connection.direct is not None and self._settings.retries:
-            return await direct_put.send(connection.direct, arguments, request)
-        return await request()
+            return await self.sender.read(hedged_requests.listing(arguments.get("MaxKeys", 0)), attempt)
+        if operation in _SLOW:
+            return await self.sender.copy(attempt)
+        method = operation.partition("_")[0].upper()
+        return await self.sender.send(method, attempt, _length_of(arguments.get("Body", b"")))
+
+    async def _send_once(
+        self, operation: str, arguments: Mapping[str, Any], is_repeated: bool, connection: Connection
+    ) -> Any:
+        is_direct = operation == "put_object" and not is_repeated and self._settings.patience.retries != 0
+        if is_direct and connection.direct and (reply := await direct_put.send(connection.direct, arguments)):
+            return reply
+        is_slow, body = operation in _SLOW, arguments.get("Body", b"")
+        if hasattr(body, "seek"):
+            body.seek(0)
+        method = getattr(connection.patient if is_slow else connection.client, operation)
+        call = functools.partial(method, Bucket=self._bucket, **arguments, **{IS_REPEATED: is_repeated})
+        reply = await in_thread(self._slow_threads if is_slow else self._part_threads if body else self._threads, call)
+        if HEADER_OF_SWIFT in _headers_of(reply) and self._service == Service():
+            self._service = SWIFT
+        return reply
 
     async def _explained(self, error: Exception, key: str) -> Exception:
         """Return why a read has failed, which may take a listing.
@@ -330,9 +359,9 @@ class S3Objects(ObstoreObjects):
             return await self._open_beside_head(direct, key, offset, length, paid_bytes)
         try:
             get = functools.partial(direct.send, key, range(offset, offset + length))
-            if reply := await self.hedged.send(hedged_requests.GET, get, length_bytes=paid_bytes):
+            if reply := await self.sender.read(hedged_requests.GET, get, paid_bytes):
                 reader = ObjectReader(self, reply.found, reply, offset, length)
-                reader.may_end_early, reader.paid_until = True, offset + paid_bytes
+                reader.paid_until = offset + paid_bytes
                 return reader, reply.attributes(self.type_name)
             if (found := await self.head(key)) is not None and offset >= found.length_bytes:
                 return ObjectReader(self, found, None), None
@@ -355,7 +384,7 @@ class S3Objects(ObstoreObjects):
 
         async def ask() -> Reply | None:
             with suppress(DirectFailed, AlluxioError):
-                return await self.hedged.send(hedged_requests.HEAD, functools.partial(direct.send, key, None))
+                return await self.sender.read(hedged_requests.HEAD, functools.partial(direct.send, key, None))
             return None
 
         head = asyncio.create_task(ask())
@@ -379,11 +408,11 @@ class S3Objects(ObstoreObjects):
                 found = _headed(key, reply)
                 return found, body.read() if found.length_bytes <= length_max else None, reply
 
-        await self.limiter.send("GET", 1)
+        def attempt() -> Awaitable[tuple[Stored, bytes | None, Any]]:
+            return self._with_connection(lambda connection: in_thread(self._threads, lambda: get(connection)))
+
         try:
-            found, content, reply = await self._with_connection(
-                lambda connection: in_thread(self._threads, functools.partial(get, connection))
-            )
+            found, content, reply = await self.sender.send("GET", attempt, 1)
         except Exception as error:
             raise await self._explained(error, key) from None
         await self.limiter.transfer(len(content or b"") - 1)
@@ -500,10 +529,22 @@ class S3Objects(ObstoreObjects):
         await in_parallel(single, DELETES_AT_ONCE)
 
     async def _delete_in_bulk(self, keys: Sequence[str]) -> None:
-        names = [{"Key": key} for key in keys]
-        answer = await self.ask("delete_objects", keys[0], Delete={"Objects": names, "Quiet": True})
-        for failure in answer.get("Errors", ()):
-            raise self._reason(_Refused(failure), failure.get("Key", ""))
+        """A service that throttles may refuse single keys of the request. The next attempt has only those."""
+
+        async def attempt() -> None:
+            nonlocal keys
+            arguments = {"Delete": {"Objects": [{"Key": key} for key in keys], "Quiet": True}}
+            answer = await self._with_connection(functools.partial(self._send_once, "delete_objects", arguments, False))
+            if failures := answer.get("Errors"):
+                refused = {failure.get("Key") for failure in failures}
+                keys = [key for key in keys if key in refused] if refused <= set(keys) else keys
+                raise _Refused(failures[0])
+
+        await self._connected()
+        try:
+            await self.sender.send("DELETE", attempt)
+        except Exception as error:
+            raise self._reason(error, keys[0]) from None
 
     async def delete_unchanged(self, objects: Sequence[Stored]) -> list[Stored]:
         changed = await self._delete_same_files([found for found in objects if not is_marker(found)])
@@ -520,11 +561,7 @@ class S3Objects(ObstoreObjects):
             return await super().delete_unchanged(await self._delete_versions(objects))
         changed: list[Stored] = []
         for begin in range(0, len(objects), COMPARED_AT_ONCE):
-            known = objects[begin : begin + COMPARED_AT_ONCE]
-            found = await in_parallel([functools.partial(self.head, one.key) for one in known], DELETES_AT_ONCE)
-            pairs = [(old, now) for old, now in zip(known, found, strict=True) if now is not None]
-            changed += [now for old, now in pairs if not is_unchanged(old, now)]
-            await self.delete([old.key for old, now in pairs if is_unchanged(old, now)])
+            changed += await self._delete_compared(objects[begin : begin + COMPARED_AT_ONCE])
         return changed
 
     async def _delete_versions(self, objects: Sequence[Stored]) -> list[Stored]:
@@ -549,7 +586,7 @@ class S3Objects(ObstoreObjects):
                 self._asks_for_owner = False
             except Exception as error:
                 # A refusal is final; a service that does not respond is asked again.
-                self._asks_for_owner = not hasattr(error, "response")
+                self._asks_for_owner = not status_of(error)
                 why = self._reason(error, "")
                 log.warning("Objects of %s have no owner, since its access list cannot be read: %s", self._bucket, why)
         return self._permissions
@@ -656,7 +693,7 @@ class S3Objects(ObstoreObjects):
     ) -> UfsWriter:
         await self._store()  # the parts depend on the service
         service = self._service
-        return S3Writer(self, key, length_bytes, service.limits, attributes, can_copy_parts=service.copies_parts)
+        return S3Writer(self, key, length_bytes, self.part_limits, attributes, can_copy_parts=service.copies_parts)
 
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         await self._store()
@@ -666,7 +703,9 @@ class S3Objects(ObstoreObjects):
 
         def copy_with(arguments: Mapping[str, Any]) -> Awaitable[str | None]:
             service, described = self._service, replace(source, copy_arguments=tuple(arguments.items()))
-            return copy_object(self, service.limits, described, target, condition, can_copy_parts=service.copies_parts)
+            return copy_object(
+                self, self.part_limits, described, target, condition, can_copy_parts=service.copies_parts
+            )
 
         if has_opaque_etag(own):  # its KMS key decides who can read it, so no other may take its place
             return await copy_with(own)
@@ -718,8 +757,7 @@ class S3Objects(ObstoreObjects):
         try:
             begun = await self._ask("create_multipart_upload", Key=key, **arguments, **_WHOLE_CRC32C)
         except Exception as error:
-            status = getattr(error, "response", {}).get("ResponseMetadata", {}).get("HTTPStatusCode")
-            if self._stores_crc32c or status not in (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_IMPLEMENTED):
+            if self._stores_crc32c or status_of(error) not in (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_IMPLEMENTED):
                 raise self._reason(error, key) from None
             return None  # not remembered: the reason may be this object's
         self._stores_crc32c = _WHOLE_CRC32C.items() <= begun.items()
@@ -737,10 +775,12 @@ class S3Objects(ObstoreObjects):
         condition: Condition | None = None,
         sums: PartSums | None = None,
         appended: Digest | None = None,
+        numbers: Sequence[int] | None = None,
     ) -> str | None:
         """Create the object from the parts with these tags; return its content hash.
 
         appended  of an object that extends another: it tells it after a lost reply, if the ETag cannot
+        numbers   of the parts, unless they count from 1
         """
 
         async def find_own() -> str | None:
@@ -755,7 +795,8 @@ class S3Objects(ObstoreObjects):
             digest, content_hash = await digest_from(reader, appended.start)
             return content_hash if digest == str(appended) else None
 
-        parts = [{"ETag": tag, "PartNumber": number} for number, tag in enumerate(tags, start=1)]
+        numbered = zip(numbers or range(1, len(tags) + 1), tags, strict=True)
+        parts = [{"ETag": tag, "PartNumber": number} for number, tag in numbered]
         arguments: dict[str, Any] = {"UploadId": upload_id, "MultipartUpload": {"Parts": parts}}
         if sums is not None:
             for part, crc in zip(parts, sums.of_parts, strict=True):
@@ -800,7 +841,7 @@ class _Refused(Exception):
         self.response = {"Error": failure}
 
 
-class _MaybeUnpacked(UfsError):
+class _MaybeUnpacked(UfsFileChanged):
     """A reply may have other bytes than those that are stored; see `packed_objects.py`."""
 
 
@@ -810,12 +851,8 @@ def _headers_of(reply: Any) -> Mapping[str, str]:
 
 
 def _length_of(body: Any) -> int:
-    """Return the length of bytes, or of a file that is sent from its beginning."""
-    if not hasattr(body, "seek"):
-        return len(body)
-    length_bytes: int = body.seek(0, os.SEEK_END)
-    body.seek(0)
-    return length_bytes
+    """Return the length of bytes or of a file."""
+    return int(body.seek(0, os.SEEK_END)) if hasattr(body, "seek") else len(body)
 
 
 def _listed(item: Any) -> Stored:

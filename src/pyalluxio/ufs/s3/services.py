@@ -31,7 +31,12 @@ class Service:
 
 # https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
 AMAZON = Service(deletes_by_version=True, decides_conditions=True, tags_uploads=True, sorts_keys=True)
+# OpenStack Swift takes 1,000 parts unless its operator has raised that. Its address says nothing, but its replies do.
+SWIFT = Service(PartLimits(doubtful_parts=9_000).with_parts(parts_max=1_000))
+HEADER_OF_SWIFT = "x-openstack-request-id"
 _OTHERS = {
+    # https://www.scaleway.com/en/docs/object-storage/api-cli/multipart-uploads/
+    ".scw.cloud": Service(PartLimits().with_parts(parts_max=1_000)),
     # https://developers.cloudflare.com/r2/objects/multipart-objects/: all parts but the last must have the same size.
     # 64 MiB allow a file of unknown length to have 671 GB.
     ".r2.cloudflarestorage.com": Service(PartLimits(streamed=Cut(64 * MIB), copied_max_bytes=(5 << 30) - 5 * MIB)),

@@ -10,16 +10,17 @@ from pyalluxio.conf import Configuration
 from pyalluxio.conf.masked import without_user
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.ufs import encryption_options
+from pyalluxio.ufs.objects.network import COPY_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import Place
 from pyalluxio.ufs.objects.objects import Permissions
+from pyalluxio.ufs.patience import Patience
 from pyalluxio.ufs.s3.addresses import is_amazon_s3, is_path_style, region_in
 from pyalluxio.ufs.s3.services import Service
 
-COPY_TIMEOUT_S = 900.0  # MinIO and others reply after everything is copied: 5 GiB, at 6 MB/s or more
-RETRIES = 3
 REGION = "us-east-1"
 ANONYMOUS = "alluxio.underfs.object.store.anonymous.enabled"
 PROFILE = "alluxio.underfs.s3.profile"
+PART_SIZE = "alluxio.underfs.s3.streaming.upload.partition.size"
 _KEYS = "s3a.accessKeyId and s3a.secretKey"
 _KEYS_OF_ENVIRONMENT = f"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile in ~/.aws, or {_KEYS}"
 EXPRESS = "--x-s3"  # the suffix of Amazon's directory buckets
@@ -36,6 +37,7 @@ class S3Settings:
     is_path_style  the bucket's name is in the path, not in the host name; None: that depends on the endpoint
     access_key     None: the credentials of the environment, of `~/.aws`, of the container or of the machine
     service        None: the known properties of the one at the endpoint
+    part_bytes     of uploads, if the user has chosen a size
     folder_suffix  ending of the empty objects that keep folders
     are_etags_md5  None: that depends on the encryption, which the service is asked for
     expects_kms    the options say that the objects are encrypted with KMS or a customer's key
@@ -54,9 +56,9 @@ class S3Settings:
     secret_key: str | None = field(repr=False)
     permissions: Permissions
     read_timeout_s: float = 50.0
-    request_timeout_s: float = 60.0
     copy_timeout_s: float = COPY_TIMEOUT_S
-    retries: int = RETRIES
+    patience: Patience = field(default_factory=Patience)
+    part_bytes: int | None = None
     threads: int = 20
     proxy: str | None = field(default=None, repr=False)
     encryption: Mapping[str, str] = field(default_factory=dict)
@@ -87,7 +89,6 @@ def of_s3(bucket: str, conf: Configuration) -> S3Settings:
     about_encryption = encryption_settings(conf)
     encryption = {"ServerSideEncryption": "AES256"} if conf.boolean(key + "server.side.encryption.enabled") else {}
     host, port = conf.text_or_none(key + "proxy.host"), conf.text_or_none(key + "proxy.port")
-    retries = conf.text_or_none(key + "max.error.retry")
     access_key, secret_key = _credentials(conf, "s3a.accessKeyId", "s3a.secretKey")
     # Ordinary users may mount with keys of their own, and must not reach the servers' profiles that way.
     profile = None if access_key else conf.text_or_none(PROFILE) or None
@@ -108,8 +109,8 @@ def of_s3(bucket: str, conf: Configuration) -> S3Settings:
         access_key=access_key,
         secret_key=secret_key,
         read_timeout_s=conf.duration_ms(key + "socket.timeout") / 1000,
-        request_timeout_s=conf.duration_ms(key + "request.timeout") / 1000,
-        retries=RETRIES if retries is None else conf.integer(key + "max.error.retry"),
+        patience=_patience(conf),
+        part_bytes=conf.size_bytes(PART_SIZE) if conf.is_set_by_user(PART_SIZE) else None,
         threads=conf.integer(key + "admin.threads.max"),
         proxy=f"http://{host}:{port or 80}" if host else None,
         encryption=encryption | encryption_options.s3_arguments(bucket, about_encryption),
@@ -141,6 +142,7 @@ def of_gcs(bucket: str, conf: Configuration) -> S3Settings:
         is_path_style=True,
         access_key=access_key,
         secret_key=secret_key,
+        patience=Patience.of(conf),
         deletes_in_bulk=False,
         inherits_acl=False,
         are_etags_md5=conf.boolean(_IS_MD5) if conf.text_or_none(_IS_MD5) else True,
@@ -181,6 +183,14 @@ def user_names(conf: Configuration, key: str) -> dict[str, str]:
     """Return {owner id: user name} from `id1=user1;id2=user2`."""
     pairs = (pair.partition("=") for pair in (conf.text_or_none(key) or "").split(";"))
     return {owner.strip(): name.strip() for owner, _, name in pairs if name.strip()}
+
+
+def _patience(conf: Configuration) -> Patience:
+    count, limit = "alluxio.underfs.s3.max.error.retry", "alluxio.underfs.s3.request.timeout"
+    return Patience.of(conf)._replace(
+        retries=None if conf.text_or_none(count) is None else conf.integer(count),
+        read_max_s=conf.duration_ms(limit) / 1000 if conf.is_set_by_user(limit) else None,
+    )
 
 
 def _credentials(conf: Configuration, id_key: str, secret_name: str) -> tuple[str | None, str | None]:

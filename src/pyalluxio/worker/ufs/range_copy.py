@@ -15,6 +15,7 @@ from pyalluxio.errors import AlluxioError, UfsFileChanged, Unavailable
 from pyalluxio.ufs import Ufs, UfsReader
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Fetched
+from pyalluxio.ufs.patience import briefly
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk.block_io import ReadFile, failed, write_all
 from pyalluxio.worker.disk.page_file import page_bytes
@@ -36,9 +37,10 @@ class StoredRange(NamedTuple):
     describes: bool
 
     async def open(self, ufs: Ufs) -> tuple[UfsReader, Fetched | None]:
-        if self.describes and isinstance(ufs, ObjectUfs):
-            return await ufs.open_described(self.path, self.offset, self.length)
-        return await ufs.open_reader(self.path, self.offset, self.length), None
+        with briefly():  # the client repeats its read, also at other workers
+            if self.describes and isinstance(ufs, ObjectUfs):
+                return await ufs.open_described(self.path, self.offset, self.length)
+            return await ufs.open_reader(self.path, self.offset, self.length), None
 
 
 class RangeCopy:

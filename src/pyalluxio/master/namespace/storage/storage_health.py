@@ -18,12 +18,12 @@ from pyalluxio.errors import AlluxioError, StorageUnavailable, UfsError, UfsFile
 from pyalluxio.retry import RetryPolicy, now_s
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.interface import UnsortedListing
+from pyalluxio.ufs.patience import Throttled
 
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-WAIT_KEY = "alluxio.master.ufs.outage.wait"
 SLOW_S = 1.0  # a request that takes longer raises a suspicion
 PROBE_PAUSE_S = 0.5
 SILENCE_S = 3.0  # a probe without a reply for this long has failed, unless the storage is known to be slow
@@ -50,6 +50,7 @@ class StorageHealth:
     wait_s  how long a call waits for an answer that it needs
     is_throttled  returns whether requests wait for a limit of the mount; their duration then raises no suspicion
                   as long as others are answered
+    busy_wait_s   replaces `wait_s` while the service itself throttles even the probes
     """
 
     def __init__(
@@ -58,7 +59,10 @@ class StorageHealth:
         probe: Callable[[], Awaitable[object]],
         wait_s: float,
         is_throttled: Callable[[], bool] = lambda: False,
+        busy_wait_s: float = 0.0,
     ) -> None:
+        self._busy_wait_s = max(wait_s, busy_wait_s)
+        self._is_busy = False
         self._is_throttled = is_throttled
         self._uri = uri
         self._probe = probe
@@ -150,6 +154,8 @@ class StorageHealth:
         soonest_s = began_s + min(self._wait_s, LATE_WAIT_S)
         if self.is_away and refusal_in(self.reason):
             return soonest_s  # only for the next probe: credentials may just have been renewed
+        if self._is_busy:
+            return began_s + self._busy_wait_s
         since_s = began_s if self.away_since_s is None else min(began_s, self.away_since_s)
         return max(since_s + self._wait_s, soonest_s)
 
@@ -212,7 +218,9 @@ class StorageHealth:
         try:
             await self._probe()
         except Exception as error:
+            self._is_busy = isinstance(error, Throttled)
             return str(error) or type(error).__name__
+        self._is_busy = False
         self._answered()
         # Otherwise the requests to a slow storage would all be cancelled before their replies.
         self._silence_s = max(SILENCE_S, min(3 * (now_s() - began_s), self._wait_s))

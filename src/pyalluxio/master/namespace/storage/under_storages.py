@@ -33,7 +33,7 @@ from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.storage.current_names import CurrentNames
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY, FolderRecord, MountedFolder, NotMounted
 from pyalluxio.master.namespace.storage.published_files import PublishedFiles
-from pyalluxio.master.namespace.storage.storage_health import WAIT_KEY, StorageFailed, StorageHealth
+from pyalluxio.master.namespace.storage.storage_health import StorageFailed, StorageHealth
 from pyalluxio.master.namespace.storage.storage_throttles import StorageThrottles
 from pyalluxio.master.ops import hidden_files, older_version
 from pyalluxio.master.ops import ufs_steps as steps
@@ -51,6 +51,7 @@ from pyalluxio.ufs.limits import Limits, confirming, limits_of, urgently
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.objects.object_store import ObjectUfs, after_copies, key_of
 from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.ufs.patience import Patience, briefly
 from pyalluxio.ufs.registry import open as open_ufs
 from pyalluxio.ufs.registry import require_allowed
 
@@ -123,13 +124,13 @@ class UnderStorages:
         if health is None:
             mount = self._mount_by_id(mount_id)
             uri = "" if mount is None else mount.ufs_uri
-            wait_s = self._conf.duration_ms(WAIT_KEY) / 1000
-            health = StorageHealth(
-                uri,
-                lambda: urgently(lambda: self.of_mount(mount_id).status(uri)),
-                wait_s,
-                self.throttles(mount_id).has_waiters,
-            )
+            patience, has_waiters = Patience.of(self._conf), self.throttles(mount_id).has_waiters
+
+            async def probe() -> None:
+                with briefly():
+                    await urgently(lambda: self.of_mount(mount_id).status(uri))
+
+            health = StorageHealth(uri, probe, patience.outage_s, has_waiters, patience.throttling_s)
             if mount is not None:
                 self._health[mount_id] = health
         return health
@@ -267,7 +268,8 @@ class UnderStorages:
 
     async def _carry_out_one(self, step: UfsStep, fence: Fence, *, is_repeated: bool) -> StepResult:
         if isinstance(step, steps.ProbeMount):
-            return await self._probe(step)
+            with briefly():
+                return await self._probe(step)
         ufs = self.of_mount(step.mount_id)
         match step:
             case steps.MakeDirectory():

@@ -1,0 +1,142 @@
+"""Gives the connections of urllib3, and so of botocore, the rules of `dead_connections.py` and `dialing.py`.
+
+By itself, urllib3 never expires a connection, and sends each piece of a body under the timeout for connecting. Under
+TLS it also misses the reply of a service that refuses a request before it has read the body.
+"""
+
+from __future__ import annotations
+
+import errno
+import io
+import socket
+import ssl
+import time
+from collections.abc import Callable
+from typing import Any
+
+from pyalluxio.ufs.objects.dead_connections import LOOK_EVERY_S, SILENT_S, Progress, idle_max_s
+from pyalluxio.ufs.objects.dialing import dial
+from pyalluxio.ufs.objects.request_threads import stop_if_cancelled
+
+_SENT_BYTES = 1 << 20  # at a time
+_TUNNELED_BYTES = 16 << 10
+
+
+def guarded_pools(pool_classes: dict[str, Any], read_timeout_s: float) -> dict[str, Any]:
+    """Return subclasses of urllib3's pools, by scheme."""
+    return {scheme: _guarded(base, read_timeout_s) for scheme, base in pool_classes.items()}
+
+
+def _guarded(base: Any, read_timeout_s: float) -> Any:
+    from urllib3.exceptions import NewConnectionError
+
+    idle_s = idle_max_s(read_timeout_s)
+
+    class Connection(base.ConnectionCls):  # type: ignore[misc]
+        expires_at_s = float("inf")
+        sock: Any
+
+        def _new_conn(self) -> socket.socket:
+            try:
+                opened = dial(self._dns_host, self.port, self.timeout)
+            except (OSError, UnicodeError) as error:
+                raise NewConnectionError(self, f"Failed to establish a new connection: {error}") from error
+            opened.settimeout(min(SILENT_S, max(self.timeout, read_timeout_s)))  # a handshake takes several round trips
+            return opened
+
+        def connect(self) -> None:
+            super().connect()
+            self.sock = _WatchedSocket(self.sock, read_timeout_s)
+
+    class Pool(base):  # type: ignore[misc]
+        ConnectionCls = Connection
+
+        def _get_conn(self, timeout: float | None = None) -> Any:
+            connection = super()._get_conn(timeout)
+            if time.monotonic() < connection.expires_at_s:
+                return connection
+            connection.close()
+            return self._new_conn()
+
+        def _put_conn(self, conn: Connection | None) -> None:
+            if conn is not None:
+                conn.expires_at_s = time.monotonic() + idle_s
+            super()._put_conn(conn)
+
+    Pool.__name__, Connection.__name__ = base.__name__, base.ConnectionCls.__name__  # error messages show them
+    return Pool
+
+
+class _WatchedSocket:
+    """A socket whose calls time out only when its connection has stalled."""
+
+    def __init__(self, connection: Any, send_timeout_s: float) -> None:
+        self._connection = connection
+        self._timeout_s = self._send_timeout_s = send_timeout_s
+        self._sent_bytes = 0  # since the last reply
+        # urllib3's own TLS inside that of a proxy cannot repeat a call that has timed out. It sends small pieces.
+        self._is_tunneled = not isinstance(connection, socket.socket)
+        connection.settimeout(send_timeout_s if self._is_tunneled else min(LOOK_EVERY_S, send_timeout_s / 2))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._connection, name)
+
+    def settimeout(self, timeout_s: float | None) -> None:
+        """Set the timeout for the reply; urllib3 does that after it has sent the request."""
+        self._timeout_s = timeout_s or self._send_timeout_s
+
+    def sendall(self, data: bytes | memoryview) -> None:
+        self._timeout_s, rest = self._send_timeout_s, memoryview(data)
+        try:
+            while rest:
+                if self._is_tunneled:
+                    count = self._connection.send(rest[:_TUNNELED_BYTES])
+                else:
+                    count = self._patiently(self._send, rest[:_SENT_BYTES])
+                self._sent_bytes += count
+                rest = rest[count:]
+        except (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError, ConnectionResetError) as error:
+            # Only after this error does every version of urllib3 look for a reply.
+            raise BrokenPipeError(errno.EPIPE, "The service has closed the connection") from error
+
+    def _send(self, piece: memoryview) -> int:
+        stop_if_cancelled()
+        return int(self._connection.send(piece))
+
+    def recv_into(self, buffer: Any) -> int:
+        count, self._sent_bytes = self._patiently(self._connection.recv_into, buffer), 0
+        return count
+
+    def makefile(self, mode: str, buffering: int | None = None) -> io.IOBase:
+        reply = _ReplyFile(self, self._connection.makefile(mode, 0))
+        return reply if buffering == 0 else io.BufferedReader(reply)
+
+    def _patiently(self, call: Callable[[Any], int], buffer: Any) -> int:
+        progress = Progress(self._connection, self._timeout_s, self._sent_bytes)
+        while True:
+            try:
+                return call(buffer)
+            except TimeoutError as error:
+                if error.errno == errno.ETIMEDOUT or progress.has_stalled():  # the first is the kernel's verdict
+                    raise
+
+
+class _ReplyFile(io.RawIOBase):
+    """Reads from a watched socket. It holds `plain`, a file of the socket itself, which keeps that open."""
+
+    def __init__(self, connection: _WatchedSocket, plain: Any) -> None:
+        self._connection = connection
+        self._plain = plain
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        return self._connection.recv_into(buffer)
+
+    def fileno(self) -> int:
+        return int(self._plain.fileno())
+
+    def close(self) -> None:
+        super().close()
+        self._plain.close()
