@@ -119,6 +119,12 @@ class SimFolder:
     def __init__(self, disk: SimDisk) -> None:
         self._disk = disk
 
+    def hold_spare(self, size_bytes: int) -> None:
+        """A simulated disk stays full for as long as its fault lasts."""
+
+    def release_spare(self) -> None:
+        """See `hold_spare`."""
+
     def free_bytes(self) -> int:
         return 0 if self._disk.is_full else FREE_BYTES
 

@@ -153,6 +153,7 @@ class Driver:
         self._feature_levels: dict[PeerId, int] = {}
         self._loop_watch = ProgressWatch(TICK_S, options.watchdog_s)
         self._state_failure = self._state_full = ""
+        self._full_since: float | None = None
         self._unfit_since: int | None = None
         self._hand_over: int | None = None
         self._look_again_at = float("-inf")
@@ -327,7 +328,20 @@ class Driver:
 
     def _has_space(self) -> bool:
         """Return whether both the log and the state have space for new entries."""
-        return self._disk.has_space(self._now) and not self._state_full
+        has_space = self._disk.has_space(self._now) and not self._state_full
+        if has_space and self._stalled is None:
+            self._full_since = None
+        elif self._full_since is None:
+            self._full_since = self._now
+        return has_space
+
+    def _no_space(self) -> errors.AlluxioError:
+        """Return the refusal of a full disk. At first it is one that all clients repeat, as during a hand-over."""
+        is_of_state = self._state_full and not self._disk.is_full
+        error = errors.DiskFull(self._state_full) if is_of_state else self._disk.full_error()
+        if self._full_since is None:
+            self._full_since = self._now
+        return errors.NotLeader(str(error)) if self._now - self._full_since < self._options.wait_for_space_s else error
 
     def _may_use_reserve(self, batch: list[Propose]) -> bool:
         return all(item.makes_room for item in batch) and self._disk.reserve_holds(
@@ -340,12 +354,12 @@ class Driver:
         if core.role is not Role.LEADER:
             return errors.NotLeader(self._not_leader_text())
         if self._stalled is not None:
-            return self._disk.full_error()
+            return self._no_space()
         if not (self._has_space() or self._may_use_reserve(batch)):
             is_final = core.is_alone or (self._hand_over is None and self._now < self._look_again_at)
             if not is_final:
                 return errors.NotLeader("The leadership is being handed over.")
-            return self._disk.full_error() if self._disk.is_full else errors.DiskFull(self._state_full)
+            return self._no_space()
         if self._now < self.lease_clock.deadline_s or core.is_alone:
             return None
         heard_tick = core.quorum_heard_tick

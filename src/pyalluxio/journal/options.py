@@ -32,6 +32,7 @@ class JournalOptions(Struct, frozen=True):
     apply_window_bytes       committed entries that were delivered to the state machine and are not applied yet
     retain_bytes             the size of the log that is kept although the state no longer needs it
     free_space_min_bytes     with less free space, no new entries are proposed
+    wait_for_space_s         for this long after that, callers are told to try again: a worker may be making room
     cache_bytes              newest entries kept in memory, so that recent entries are not read from disk; as
                              objects, small ones take three times their size
     fsync                    False trades durability for speed (`…unsafe.flush.enabled`)
@@ -54,6 +55,7 @@ class JournalOptions(Struct, frozen=True):
     apply_window_bytes: int = 32 * MB
     retain_bytes: int = 64 * MB
     free_space_min_bytes: int = 64 * MB
+    wait_for_space_s: float = 0.0
     cache_bytes: int = 2 * MB
     fsync: bool = True
     election_timeout_min_ms: int = 1000

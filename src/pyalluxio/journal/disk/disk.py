@@ -28,6 +28,8 @@ log = logging.getLogger(__name__)
 
 FREE_SPACE_CHECK_INTERVAL_S = 0.1
 LAST_BYTES = 1 << 20  # of the reserve: for votes, and the first entries of new leaders
+# Other programs do not respect the reserve. So this much is allocated, until a deletion or a begun write needs it.
+SPARE_BYTES = 4 << 20
 
 
 class LogFiles(Storage, Protocol):
@@ -59,6 +61,8 @@ class Folder(Protocol):
     @property
     def path(self) -> Path: ...
     def free_bytes(self) -> int: ...
+    def hold_spare(self, size_bytes: int) -> None: ...
+    def release_spare(self) -> None: ...
 
 
 class DiskIsFull(Exception):
@@ -113,6 +117,7 @@ class Disk:
                 raise
             self._checked_at = float("-inf")
             self.failure_count += 1
+            self._folder.release_spare()
             if not self.is_full:
                 log.error("The journal folder %s is full, writes wait for space: %s", self._folder.path, error)
             self.is_full = True
@@ -127,7 +132,10 @@ class Disk:
         """Return whether new entries may be proposed; checks the disk at most every 0.1 s."""
         if now - self._checked_at >= FREE_SPACE_CHECK_INTERVAL_S:
             self._checked_at = now
-            is_full = self._folder.free_bytes() < self._free_space_min_bytes
+            free_bytes = self._folder.free_bytes()
+            if free_bytes >= self._free_space_min_bytes + 2 * SPARE_BYTES:
+                self._folder.hold_spare(SPARE_BYTES)
+            is_full = free_bytes < self._free_space_min_bytes
             if is_full != self.is_full:
                 self.is_full = is_full
                 if is_full:
@@ -137,7 +145,9 @@ class Disk:
         return not self.is_full
 
     def reserve_holds(self, size_bytes: int) -> bool:
-        """Return whether entries fit, although the disk may count as full."""
+        """Return whether entries fit, although the disk may count as full; uses the spare space if needed."""
+        if self._folder.free_bytes() < size_bytes + LAST_BYTES:
+            self._folder.release_spare()
         return self._folder.free_bytes() >= size_bytes + LAST_BYTES
 
     def full_error(self) -> errors.DiskFull:

@@ -13,6 +13,8 @@ import fcntl
 import os
 import socket
 import struct
+import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 from pyalluxio import errors
@@ -35,6 +37,7 @@ class JournalFolder:
         self.path = root / "raft" / GROUP_ID
         self.current = self.path / "current"
         self._lock_fd: int | None = None
+        self._spare_fd: int | None = None
 
     @property
     def is_formatted(self) -> bool:
@@ -45,6 +48,19 @@ class JournalFolder:
         """Return the space that this process may still fill on the disk of the folder."""
         stat = os.statvfs(self.path)
         return stat.f_bavail * stat.f_frsize
+
+    def hold_spare(self, size_bytes: int) -> None:
+        """Allocate space that no other program can take, in a file without a name; if possible, and only once."""
+        if self._spare_fd is None and self._lock_fd is not None:
+            with suppress(OSError), tempfile.TemporaryFile(dir=self.path) as file:
+                self._spare_fd = os.dup(file.fileno())
+                os.posix_fallocate(self._spare_fd, 0, size_bytes)
+
+    def release_spare(self) -> None:
+        """Return that space to the disk."""
+        if self._spare_fd is not None:
+            os.close(self._spare_fd)
+            self._spare_fd = None
 
     def lock(self) -> None:
         """Take the lock. Raises JournalNotFormatted; FailedPrecondition naming the process that holds it."""
@@ -88,6 +104,7 @@ class JournalFolder:
 
     def unlock(self) -> None:
         """Release the lock. Idempotent."""
+        self.release_spare()
         if self._lock_fd is not None:
             os.close(self._lock_fd)
             self._lock_fd = None

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any
 
 from pyalluxio.errors import Cancelled
@@ -16,6 +18,18 @@ from pyalluxio.master.state.apply import apply
 from pyalluxio.master.state.effects import Effect
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, WriteTx
 
+_prepares_room: ContextVar[bool] = ContextVar("prepares_room", default=False)
+
+
+@contextmanager
+def preparing_room() -> Iterator[None]:
+    """Mark the operations that load what is about to be deleted or freed; a full disk takes some of them."""
+    token = _prepares_room.set(True)
+    try:
+        yield
+    finally:
+        _prepares_room.reset(token)
+
 
 class Batch:
     """One open write transaction, which operations share."""
@@ -26,6 +40,7 @@ class Batch:
         "effects",
         "entries",
         "first_sequence",
+        "frees_space",
         "is_detached",
         "last_writer",
         "parts",
@@ -52,11 +67,12 @@ class Batch:
         self.data = b""
         # The leadership was lost while the batch was under way: its transaction is aborted, its callers still wait.
         self.is_detached = False
+        self.frees_space = False  # it has a step of a deletion, or frees blocks
 
     @property
     def makes_room(self) -> bool:
-        """Whether the open transaction has fewer inodes than the committed state."""
-        return (self.tx.get(COUNTERS, INODE_COUNT) or 0) < self._inode_count
+        """Whether it frees space, or the open transaction has fewer inodes than the committed state."""
+        return self.frees_space or (self.tx.get(COUNTERS, INODE_COUNT) or 0) < self._inode_count
 
     def emit(self, entry: Entry) -> None:
         """Apply an entry to the open transaction and add it to the batch."""
@@ -73,7 +89,18 @@ class Batch:
 class Job:
     """One operation in the queue."""
 
-    __slots__ = ("future", "generator", "operation", "own_lock", "paths", "runs_alone", "share", "task", "user")
+    __slots__ = (
+        "future",
+        "generator",
+        "operation",
+        "own_lock",
+        "paths",
+        "prepares_room",
+        "runs_alone",
+        "share",
+        "task",
+        "user",
+    )
 
     def __init__(
         self,
@@ -88,6 +115,7 @@ class Job:
         self.future = future
         self.generator: Generator[None, Batch, Any] | None = None
         self.runs_alone = False  # a batch that it shared was too large for the journal
+        self.prepares_room = _prepares_room.get()
         self.task = asyncio.current_task()
         self.share = current_share.get()
         self.user = "" if self.share is None else self.share.name  # in the queue

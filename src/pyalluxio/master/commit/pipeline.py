@@ -22,8 +22,9 @@ Rules, each asserted or tested:
 9. With fair queueing, the user whose operations have taken the least time is next, after masters and workers. While
    the server is shared, a batch ends at `SHARED_BATCH_TIME_S`, since it also holds up the reads of other users.
 10. No batch is proposed before the `Gate` lets it pass. An operation may wait for it first, outside the queue.
-11. A full disk still takes a batch that leaves fewer inodes. After it has refused one, each operation gets a batch of
-    its own, so that a deletion neither fails with other changes nor carries them along.
+11. A full disk still takes a batch that deletes or frees. After it has refused one, each operation gets a batch of
+    its own, so that a deletion neither fails with other changes nor carries them along. A deletion may have to
+    load its tree first, for which a full disk lends `LENT_BYTES_MAX` in all.
 
 Changes of role need no rebuild: at any time the state holds committed changes only.
 """
@@ -62,6 +63,7 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 BATCH_BYTES_MAX = 1 << 20
+LENT_BYTES_MAX = 1 << 20  # a few thousand inodes, which fit into the reserves of journal and store
 BATCH_TIME_S = 0.005
 SHARED_BATCH_TIME_S = 0.0005
 # How long one step of the loop applies committed entries. A standby that catches up gets 32 MB of them at once.
@@ -162,6 +164,7 @@ class Pipeline:
         self._continues_soon = False
         self._store_failure = ""
         self._is_disk_full = False
+        self._lent_bytes = 0  # since the last commit that has proved that there is space
         self._pump_is_due = False
         self._term = Term(0)
         # How often this member stopped leading or serving: after a store recovers, it serves again in the same term.
@@ -463,6 +466,10 @@ class Pipeline:
             return
         batch.data = b"".join(batch.parts)
         makes_room = batch.makes_room
+        is_preparation = not makes_room and batch.last_writer is not None and batch.last_writer.prepares_room
+        if is_preparation and self._lent_bytes + batch.size_bytes <= LENT_BYTES_MAX:
+            self._lent_bytes += batch.size_bytes
+            makes_room = True
         self._is_disk_full &= makes_room
         try:
             future = self._journal.propose(batch.data, makes_room=makes_room)
@@ -479,9 +486,9 @@ class Pipeline:
             self._schedule()
             return
         self._batch = batch
-        future.add_done_callback(lambda done: self._proposed(batch, done))
+        future.add_done_callback(lambda done: self._proposed(batch, done, needs_space=not makes_room))
 
-    def _proposed(self, batch: Batch, done: asyncio.Future[LogPosition]) -> None:
+    def _proposed(self, batch: Batch, done: asyncio.Future[LogPosition], *, needs_space: bool) -> None:
         """Handle the outcome of a proposal; `on_committed` has already handled a committed one."""
         if done.cancelled():
             self._abort(batch, NotLeader("The journal stopped before the change was safe; ask the leading master."))
@@ -492,6 +499,8 @@ class Pipeline:
             if not self._committed:
                 self._stop(InvariantViolated(f"Proposal at {done.result()} was committed but never delivered."))
             return
+        elif needs_space:
+            self._lent_bytes = 0
         if self._batch is batch:
             self._batch = None
         self._schedule()

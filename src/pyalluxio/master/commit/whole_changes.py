@@ -41,6 +41,7 @@ from pyalluxio.master.commit.confirmation import REFUSALS, Fence
 from pyalluxio.master.commit.path_locks import PathLock, PathLocks
 from pyalluxio.master.commit.pipeline import Batch, Pipeline
 from pyalluxio.master.ops import intents
+from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.intents import Intent
 from pyalluxio.master.ops.ufs_steps import Interrupted, StalePlan
 
@@ -87,6 +88,7 @@ class Whole:
 
     def begin(self, batch: Batch) -> None:
         """Record the intent."""
+        batch.frees_space |= isinstance(self.intent.request, DeleteRequest)
         self.inode_id = intents.begin(batch.tx, batch.emit, self.intent, self.number)
 
     def is_begun(self, batch: Batch) -> bool:
@@ -96,6 +98,7 @@ class Whole:
     def end(self, batch: Batch) -> None:
         """Remove the intent, if there is one."""
         if self.inode_id is not None:
+            batch.frees_space |= isinstance(self.intent.request, DeleteRequest)
             intents.end(batch.tx, batch.emit, self.inode_id, self.number)
 
     def give_up(self, batch: Batch) -> None:

@@ -531,7 +531,14 @@ class FileSystemMaster:
 
     async def free(self, user: str | None, path: str, start: Callable[[OpContext], Chunks[FreeResult]]) -> None:
         """Run an operation that returns blocks to free, and make the workers free them."""
-        result = await self.write_long(user, path, start)
+
+        def context_of(batch: Batch) -> OpContext:
+            batch.frees_space = True
+            return self.context_of(batch, user)
+
+        self.check_serving()
+        async with self.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
+            result: FreeResult = await self.pipeline.submit_long(lambda one: in_batches(one, context_of, start), lock)
         self._locations.drop(result.block_ids)
         if result.block_ids:
             await self.recall(path)

@@ -94,6 +94,8 @@ from pyalluxio.wire.server.server import Server
 
 log = logging.getLogger(__name__)
 
+# A worker on the same disk evicts copies within a second, and the metastore notices that within another.
+WAIT_FOR_SPACE_S = 4.0
 STOP_GRACE_S = 2.0
 # How long a leader that stops waits for another one to take over; in a healthy quorum this takes about 20 ms.
 HAND_OVER_S = 2.0
@@ -170,7 +172,9 @@ class MasterProcess:
                 self_address=own,
                 peers=members,
                 transport=self._transport(),
-                options=replace(JournalOptions.of(conf), feature_level=features.HIGHEST),
+                options=replace(
+                    JournalOptions.of(conf), feature_level=features.HIGHEST, wait_for_space_s=WAIT_FOR_SPACE_S
+                ),
                 may_join=len(members) > 1,
             )
             try:

@@ -16,6 +16,7 @@ from pyalluxio.journal.entries import BlockInfoEntry, JobProgressEntry
 from pyalluxio.journal.node import CommittedEntry, EntryKind, LogPosition, Role
 from pyalluxio.master.commit import batch as batch_module
 from pyalluxio.master.commit.applied import read_applied, read_configuration
+from pyalluxio.master.commit.batch import preparing_room
 from pyalluxio.master.commit.pipeline import BUSY_QUEUE_LENGTH, Batch
 from pyalluxio.raft.messages import Configuration, Peer
 from tests.support.master.pipeline_harness import Cluster, add, look, settle
@@ -445,6 +446,27 @@ async def test_queue_is_bounded() -> None:
     await settle()
     cluster.journal.commit()
     await asyncio.gather(*calls[:2])
+
+
+async def test_a_full_disk_lends_little_to_prepare_deletions(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Loading a huge tree for `rm -R` would use up the reserves, without which a master cannot even serve reads."""
+    cluster, may_use_reserve = Cluster(), []
+    cluster.lead()
+    propose = cluster.journal.propose
+
+    def record(data: bytes, *, makes_room: bool) -> asyncio.Future[LogPosition]:
+        monkeypatch.setattr("pyalluxio.master.commit.pipeline.LENT_BYTES_MAX", len(data) * 5 // 2)
+        may_use_reserve.append(makes_room)
+        return propose(data)
+
+    monkeypatch.setattr(cluster.journal, "propose", record)
+    for block in range(1, 5):
+        with preparing_room():
+            call = asyncio.ensure_future(cluster.pipeline.submit(add(block)))
+        await settle()
+        cluster.journal.commit()
+        await call
+    assert may_use_reserve == [True, True, False, True], "the third commit has shown that there is space"
 
 
 async def test_long_operation_ends_when_a_chunk_of_it_is_lost() -> None:

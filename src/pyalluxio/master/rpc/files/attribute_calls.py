@@ -7,6 +7,7 @@ from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import SetAclAction, TtlAction, XAttrStrategy
+from pyalluxio.master.commit.batch import preparing_room
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -160,7 +161,8 @@ class AttributeCalls:
         path, options = paths.parse(request.path), request.options
         operation_id = call_id(options.commonOptions, call.user, "Free", path)
         wanted = FreeRequest(path, options.recursive, options.forced, operation_id)
-        await self._metadata.bring_back(path)
+        with preparing_room():
+            await self._metadata.bring_back(path)
         await self._master.free(call.user, wanted.path, lambda context: free.run(context, wanted))
         return messages.FreePResponse()
 

@@ -22,6 +22,7 @@ from pyalluxio.errors import (
     InvalidPath,
 )
 from pyalluxio.journal.entries import NOT_PERSISTED
+from pyalluxio.master.commit.batch import preparing_room
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
 from pyalluxio.master.jobs.load.loads import Loads
@@ -428,13 +429,14 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         is_awaited = not wanted.recursive and self._master.reserved.has_any_in(wanted.path)
         if is_awaited and not self._master.is_done(wanted.operation_id):
             raise DirectoryNotEmpty(f'A file is being written in "{wanted.path}": wait for it, or delete recursively.')
-        if wanted.alluxio_only:
-            await self._prepare_drop(call.user, wanted)
-        elif file_id is None:
-            await self._master.published.until_looked_up(wanted.path)
-            await self._sync_deleted(request, wanted)
-            await self._load_unchecked(call.user, wanted)
-            await self._keep_stored_version(call.user, wanted)
+        with preparing_room():
+            if wanted.alluxio_only:
+                await self._prepare_drop(call.user, wanted)
+            elif file_id is None:
+                await self._master.published.until_looked_up(wanted.path)
+                await self._sync_deleted(request, wanted)
+                await self._load_unchecked(call.user, wanted)
+                await self._keep_stored_version(call.user, wanted)
         left = None if file_id is None else self._left_by(file_id, wanted)
         if wanted.is_key:
             with self._master.view(call.user) as context:
