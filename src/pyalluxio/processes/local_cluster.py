@@ -145,6 +145,10 @@ class LocalCluster:
             "alluxio.work.dir": str(home),
             "alluxio.logs.dir": str(home / "logs"),
         }
+        # A worker leaves room on their disk.
+        for master in [member] if member.role == "master" else self.masters[:1]:
+            properties["alluxio.master.journal.folder"] = str(self.folder / master.name / "journal")
+            properties["alluxio.master.metastore.dir"] = str(self.folder / master.name / "metastore")
         if member.role == "master":
             properties |= {
                 "alluxio.master.bind.host": HOST,
@@ -155,8 +159,6 @@ class LocalCluster:
                 "alluxio.master.embedded.journal.addresses": ",".join(
                     master.address("journal") for master in self.masters
                 ),
-                "alluxio.master.journal.folder": str(home / "journal"),
-                "alluxio.master.metastore.dir": str(home / "metastore"),
                 "alluxio.master.mount.table.root.ufs": str(self.ufs),
             }
             if JOB in ports:

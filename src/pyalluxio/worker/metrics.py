@@ -109,7 +109,7 @@ class WorkerMetrics:
 
     def watch(self, store: BlockStore) -> None:
         """Simulate other sizes of a cache from now on, beginning with the blocks that it has."""
-        capacity_bytes = sum(store.capacity_bytes_on_tiers().values())
+        capacity_bytes = sum(store.capacity_bytes_on_tiers().values()) or store.quota_bytes
         store.curve = MissCurve(capacity_bytes, SIZE_FACTORS, SPAN_BYTES, is_lru=store.policy.is_lru)
         for part in store.parts():
             store.curve.note_found(part)

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import ConfigurationError, NotFound, Unavailable
+from pyalluxio.errors import ConfigurationError, NotFound
 from pyalluxio.ids import BlockId, SessionId, block_id, file_id_of_block
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
@@ -77,15 +77,6 @@ async def test_a_disk_that_fails_costs_its_blocks_and_its_room(tmp_path: Path) -
     assert await blocks.open_reader(first) is None
     await check.look()
     assert blocks.lost_storage == {"SSD": [str(broken)]}, "told once"
-    blocks.close()
-
-
-async def test_without_any_disk_the_worker_ends(tmp_path: Path) -> None:
-    """Its supervisor, and the operator, have to notice."""
-    blocks = open_blocks(directories(tmp_path, "a"))
-    shutil.rmtree(tmp_path / "a")
-    with pytest.raises(Unavailable, match="All storage directories of this worker have failed"):
-        await StorageCheck(blocks).look()
     blocks.close()
 
 
@@ -183,6 +174,8 @@ async def test_a_wiped_folder_that_another_worker_took_is_given_up(in_memory: Pa
     await StorageCheck(blocks).look()
     assert blocks.lost_storage == {"SSD": [f"{in_memory}/a/alluxioworker"]}
     other.close()
+    await StorageCheck(blocks).take_back(blocks.store.locations[0])
+    assert blocks.lost_storage, "the other worker may only be restarting"
     blocks.close()
 
 

@@ -17,6 +17,7 @@ import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import uvloop
@@ -64,6 +65,7 @@ from pyalluxio.wire.server.version_service import SERVICE as VERSION_SERVICE
 from pyalluxio.wire.server.version_service import ServiceVersionService
 from pyalluxio.worker.disk import index_file
 from pyalluxio.worker.disk.disk import in_own_thread
+from pyalluxio.worker.disk.headroom import Headroom
 from pyalluxio.worker.disk.identity import Identity, Membership, are_missing
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.scrub import BackgroundScrub
@@ -200,8 +202,7 @@ async def _serve(conf: Configuration) -> None:
         index = index_file.IndexFile(blocks, identity)
         await index.import_history()
         on_exit.push_async_callback(index.close)
-        for alias, paths in (await _abandoned(identity)).items():
-            blocks.lost_storage.setdefault(alias, []).extend(paths)
+        blocks.abandoned = await _abandoned(identity)
         metrics = WorkerMetrics()
         metrics.watch(blocks.store)
         mounts = UfsMounts(link.mount_info, conf, link.take_allowance)
@@ -329,6 +330,8 @@ async def _serve(conf: Configuration) -> None:
         pages.status.processes = pool
         OF_THIS_PROCESS.serving_pids = pool.pids
         storage = StorageCheck(blocks, identity=identity)
+        journal, metastore = conf.text("alluxio.master.journal.folder"), conf.text("alluxio.master.metastore.dir")
+        headroom = Headroom(blocks, Path(journal), Path(metastore))
         scrub = BackgroundScrub(
             blocks,
             metrics,
@@ -351,6 +354,7 @@ async def _serve(conf: Configuration) -> None:
             cache_requests.watch(),
             storage.run(),
             storage.run_lists(),
+            *map(headroom.run, headroom.locations),
             scrub.run(),
             index.run(),
             spares.run(),

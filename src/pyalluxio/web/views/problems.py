@@ -133,8 +133,9 @@ def _of_workers(facts: MasterFacts) -> Iterator[Problem]:
         f"{path} of {_address(worker)}" for worker in live for paths in worker.lost_storage.values() for path in paths
     ]
     if broken:
-        text = f"Workers cannot use these directories: {_named(broken)}."
-        yield Problem("lost-storage", ERROR, text, f"Repair the worker's disk, and {restart}", link="/workers")
+        text = f"Workers cannot cache in these directories, so more reads go to the storage: {_named(broken)}."
+        fix = "Repair or mount the disk; worker.log has the reason. The worker then uses it again by itself."
+        yield Problem("lost-storage", ERROR, text, fix, link="/workers")
 
 
 def _of_space(facts: MasterFacts) -> Iterator[Problem]:
@@ -166,7 +167,8 @@ def _of_space(facts: MasterFacts) -> Iterator[Problem]:
     ]
     if full:
         fix = "Free space on the disk, or lower the directory's quota to what the disk can hold."
-        yield Problem("worker-disk-full", ERROR, f"The disk is full for {_named(full)}.", fix, link="/workers")
+        text = f"The disk is full for {_named(full)}, so more reads go to the storage."
+        yield Problem("worker-disk-full", ERROR, text, fix, link="/workers")
 
 
 def _is_disk_full(directory: DirectorySpace) -> bool:

@@ -81,12 +81,27 @@ _SHORTAGES = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS,
 _NOT_THE_DISK = _SHORTAGES | {errno.ENOSPC, errno.EDQUOT}
 # Errors that prove that a path is not a regular file: it is missing, a symbolic link, or a socket.
 _NOT_A_FILE = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENXIO})
+# Errors of a disk. Others at a start, such as a missing permission, are mistakes in the configuration.
+_OF_DISKS = frozenset(
+    {errno.EROFS, errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.ENODEV, errno.ENXIO, errno.ESTALE, errno.ENOTCONN}
+)
 
 _T = TypeVar("_T")
 
 
 class BlockUnreadable(Unavailable):
     """The disk refuses to open a block's file. The file may be intact, so it stays."""
+
+
+class DiskFailed(ConfigurationError):
+    """A directory cannot be opened because of its disk, which may work again later."""
+
+
+class Fault(NamedTuple):
+    """Why a directory takes no new blocks. is_read_only  the old ones can still be read"""
+
+    why: str
+    is_read_only: bool = False
 
 
 class FoundBlock(NamedTuple):
@@ -197,6 +212,10 @@ class BlockFiles:
         self._subfolders_max = subfolders_max
         self._permissions = private_folder.PRIVATE if is_private else permissions
         self._locks: dict[Location, int] = {}
+        self._devices: dict[Location, int] = {}  # on which the directories were last locked
+        self._taken: set[Location] = set()  # by another worker, whose restart must not pass for a repair
+        self._openers: dict[Location, threading.Thread] = {}
+        self.headroom_bytes = dict.fromkeys(directories, 0)  # of the free space, not for blocks: see `headroom`
         self.types: dict[Location, str] = {}  # of the file systems
         self._in_memory: set[Location] = set()
         self._found_count: dict[Location, int] = {}  # grows while a directory is opened
@@ -221,7 +240,7 @@ class BlockFiles:
             except ConfigurationError as error:
                 outcomes[location] = error
 
-        threads = {
+        threads = self._openers = {
             location: threading.Thread(target=open_one, args=(location,), name=f"open {path}", daemon=True)
             for location, path in self._directories.items()
         }
@@ -234,7 +253,7 @@ class BlockFiles:
                 thread.join(PROGRESS_S)
             if thread.is_alive():
                 path = self._directories[location]
-                outcomes[location] = ConfigurationError(f"{path} has not answered for {PROGRESS_S:g} s.")
+                outcomes[location] = DiskFailed(f"{path} has not answered for {PROGRESS_S:g} s.")
             elif location not in outcomes:
                 raise InvariantViolated(f"Opening {self._directories[location]} failed; its thread printed the error.")
         return dict(outcomes)
@@ -248,8 +267,7 @@ class BlockFiles:
         path = self._directories[location]
 
         def attempt() -> list[FoundBlock]:
-            if location in self._locks:
-                os.close(self._locks.pop(location))
+            self.unlock(location)
             self._make_directory(path)
             self._lock(location, path)
             self._check_room(location, path, capacity_bytes)
@@ -267,16 +285,41 @@ class BlockFiles:
         try:
             return _despite_cleaners(attempt)
         except OSError as error:
-            raise ConfigurationError(
+            raise (DiskFailed if error.errno in _OF_DISKS else ConfigurationError)(
                 f"Cannot use {path} for blocks: {error.strerror or error}. Make it writable for this user or change "
                 f"alluxio.worker.tieredstore.level{location.tier}.dirs.path."
             ) from error
 
+    def reopen(self, location: Location, capacity_bytes: int) -> list[FoundBlock]:
+        """Like `open`, for a directory that has failed. Raises OSError or ConfigurationError unless it is writable.
+
+        A deleted one is created again, but not on another disk because its own is unmounted, and not if the folder
+        above the configured path was deleted, too.
+        """
+        path = self._directories[location]
+        if location in self._taken:
+            raise ConfigurationError(f"Another worker has used {path}. Give each its own, and restart this one.")
+        if location in self._openers and self._openers[location].is_alive():
+            raise DiskFailed(f"{path} still does not answer.")
+        if location in self._devices and not os.path.isdir(path):
+            above = Path(path).parent
+            device = (above if above.is_dir() else above.parent).stat().st_dev
+            if device != self._devices[location] and not above.is_mount():
+                raise DiskFailed(f"{path} is missing, and its disk is not mounted. Mount it, or create the directory.")
+        self._make_directory(path)
+        self._make_folder(f"{path}/{self._temporary_folder}")
+        self._write_probe(f"{path}/{self._temporary_folder}/{_PROBE}-again")
+        return self.open(location, capacity_bytes)
+
     def close(self) -> None:
         """Release the directories for the next worker."""
-        for descriptor in self._locks.values():
+        for location in self._directories:
+            self.unlock(location)
+
+    def unlock(self, location: Location) -> None:
+        """Release one directory, so that its disk can be unmounted."""
+        if (descriptor := self._locks.pop(location, None)) is not None:
             os.close(descriptor)
-        self._locks.clear()
 
     def is_in_memory(self, location: Location) -> bool:
         """Return whether reading and writing here never waits for a disk."""
@@ -426,7 +469,7 @@ class BlockFiles:
         finally:
             os.close(descriptor)
 
-    def problem(self, location: Location) -> str | None:
+    def problem(self, location: Location) -> Fault | None:
         """Return why a directory can no longer be used, None while it works; may wait for its disk.
 
         A full disk counts as working. A folder that was deleted from a memory file system is created again, empty; on a
@@ -435,15 +478,19 @@ class BlockFiles:
         try:
             _despite_cleaners(lambda: self._probe(location))
         except ConfigurationError:
-            return "it was deleted, and another worker has taken its place"
+            return Fault("it was deleted, and another worker has taken its place")
         except OSError as error:
-            return None if error.errno in _NOT_THE_DISK else str(error.strerror or error)
+            if error.errno not in _NOT_THE_DISK:
+                return Fault(str(error.strerror or error), is_read_only=error.errno == errno.EROFS)
         return None
 
     def _probe(self, location: Location) -> None:
         path = f"{self._directories[location]}/{self._temporary_folder}/{_PROBE}"
         if location in self._in_memory or not os.path.isdir(os.path.dirname(path)):
             self._make_again(location)
+        self._write_probe(path)
+
+    def _write_probe(self, path: str) -> None:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, self._permissions)
         try:
             os.pwrite(descriptor, b"x", 0)
@@ -453,14 +500,14 @@ class BlockFiles:
         os.unlink(path)
 
     def room_bytes(self, location: Location, unfinished: Iterable[tuple[SessionId, BlockId]]) -> int | None:
-        """Return the free bytes of a directory's disk, plus those that unfinished blocks have taken; None: unknown."""
+        """Return the bytes that are free for blocks on a disk, plus those of unfinished blocks; None: unknown."""
         try:
             disk = os.statvfs(self._directories[location])
         except OSError:
             return None  # `problem` judges the disk
         if not disk.f_blocks:
             return None  # ramfs has no size
-        room_bytes = disk.f_bavail * disk.f_frsize
+        room_bytes = disk.f_bavail * disk.f_frsize - self.headroom_bytes[location]
         for session_id, block_id in unfinished:
             # A block that is being committed may have its final name already.
             for path in (self.temporary_path(location, session_id, block_id), self.block_path(location, block_id)):
@@ -609,12 +656,13 @@ class BlockFiles:
         except OSError as error:
             os.close(descriptor)
             if error.errno in (errno.EWOULDBLOCK, errno.EACCES):
+                self._taken.add(location)
                 raise ConfigurationError(
                     f"Another worker on this machine keeps its blocks in {path}. Stop it, or give this one its own "
                     f"alluxio.worker.tieredstore.level{location.tier}.dirs.path."
                 ) from error
             raise
-        self._locks[location] = descriptor
+        self._locks[location], self._devices[location] = descriptor, os.fstat(descriptor).st_dev
 
         def progress() -> None:
             self._found_count[location] = self._found_count.get(location, 0) + 1
@@ -640,7 +688,9 @@ class BlockFiles:
     def _make_again(self, location: Location) -> None:
         """Create a missing directory again if it would be on the same file system; lock one that a writer created."""
         path = self._directories[location]
-        ours = os.fstat(self._locks[location])
+        if (locked := self._locks.get(location)) is None:  # it is being reopened
+            return
+        ours = os.fstat(locked)
         if os.path.isdir(path) and os.path.samestat(os.stat(path), ours):
             self._make_folder(f"{path}/{self._temporary_folder}")
             return
@@ -651,9 +701,8 @@ class BlockFiles:
             return
         log.error("Another program deleted %s, with all blocks in it; continuing without them", path)
         self._make_folder(f"{path}/{self._temporary_folder}")
-        deleted = self._locks[location]
         self._lock(location, path)
-        os.close(deleted)
+        os.close(locked)
         self.emptied.add(location)
 
     def _empty_temporary_folder(self, path: str) -> None:

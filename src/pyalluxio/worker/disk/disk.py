@@ -100,6 +100,18 @@ class Disk:
         for call in list(self._waiting):
             call.fail(self._given_up_error())
 
+    async def try_again(self, function: Callable[[], _T]) -> _T:
+        """Run `function` even if the disk is given up, but only after a change that hangs there has ended."""
+        call = _Call(asyncio.get_running_loop(), function, (), _drop)
+        self._waiting.add(call)
+        call.done.add_done_callback(partial(self._end, call))
+        self._changes.put(call)
+        return await call.done
+
+    def resume(self) -> None:
+        """Accept calls again after `give_up`."""
+        self.why_given_up = ""
+
     def close(self) -> None:
         """End the threads; wait for the last change, at most for `CLOSE_TIMEOUT_S`."""
         self._transfers.close()

@@ -20,7 +20,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from pyalluxio.errors import Unavailable
+from pyalluxio.errors import ConfigurationError, Unavailable
 from pyalluxio.wire.server.own_cluster import HEADER, WITH_GROWN_FILES
 from pyalluxio.worker.disk.blocks import FORMAT, IDENTITY_FILE
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -70,6 +70,16 @@ class Identity:
         self._has_grown_files |= cluster_id.endswith(WITH_GROWN_FILES)
         self._earlier |= earlier
 
+    def require_same_cluster(self, path: str) -> None:
+        """Check a directory that comes back, which may be on another disk now. Raises ConfigurationError."""
+        stored = Identity(())
+        with suppress(FileNotFoundError):
+            Path(path, IDENTITY_FILE).read_bytes()  # an unreadable file must not pass for a missing one
+            stored._read(Path(path, IDENTITY_FILE))
+        if stored.cluster_id not in ("", self.cluster_id) and _has_blocks(path):
+            raise ConfigurationError(f"{path} has blocks of another cluster, {stored.cluster_id}. Empty it.")
+        self._has_grown_files |= stored._has_grown_files
+
     def abandoned(self) -> dict[str, list[str]]:
         """Return, by tier alias, the directories that are no longer configured, but still contain blocks."""
         found: dict[str, list[str]] = {}
@@ -104,8 +114,8 @@ class Identity:
         if self.cluster_id and not self._are_older_locked_out:
             self._has_grown_files = True
             with suppress(OSError, UnicodeError, Unavailable):  # `storage_check` reports a failing disk
-                for disk in map(blocks.disk, blocks.store.locations):
-                    if disk.is_usable:
+                for directory in blocks.store.directories:
+                    if (disk := blocks.disk(directory.location)).is_usable and directory.is_writable:
                         await disk.change(_write_durably, disk.path, self._text())
                 self._are_older_locked_out = True
         return self._are_older_locked_out

@@ -75,8 +75,12 @@ class IndexFile:
     @property
     def folder(self) -> SavedFolder | None:
         """Where this worker saves its state; None if all its disks have failed."""
-        usable = self._blocks.store.usable_locations
-        return SavedFolder(self._blocks.files.directory(usable[-1])) if usable else None
+        return None if self._disk is None else SavedFolder(self._disk.path)
+
+    @property
+    def _disk(self) -> Disk | None:
+        writable = [each.location for each in self._blocks.store.directories if each.is_writable]
+        return self._blocks.disk(writable[-1]) if writable else None
 
     @property
     def stop_timeout_s(self) -> float:
@@ -102,10 +106,9 @@ class IndexFile:
 
     async def save(self, *, is_last: bool = False) -> bool:
         """Replace the file, and return whether that has worked."""
-        blocks, store = self._blocks, self._blocks.store
-        if (folder := self.folder) is None:
+        store, disk, folder = self._blocks.store, self._disk, self.folder
+        if disk is None or folder is None:
             return False
-        disk = blocks.disk(store.usable_locations[-1])
         try:
             await disk.after_changes(folder.begin, INDEX)
             # Before the store is read, so that any later change of a directory breaks the seal.
@@ -121,7 +124,9 @@ class IndexFile:
         return True
 
     async def _stamps(self) -> dict[Location, Stamp]:
-        disks = {where: self._blocks.disk(where) for where in self._blocks.store.usable_locations}
+        disks = {
+            one.location: self._blocks.disk(one.location) for one in self._blocks.store.directories if one.is_writable
+        }
         return {where: await disk.after_changes(stamp_of, disk.path) for where, disk in disks.items()}
 
     async def _write(self, disk: Disk, folder: SavedFolder) -> None:

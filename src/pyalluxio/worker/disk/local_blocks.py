@@ -82,10 +82,10 @@ class BlockCounts(Struct):
 class LocalBlocks:
     """The block store and its files."""
 
-    def __init__(self, store: BlockStore, files: BlockFiles, lost_storage: dict[str, list[str]] | None = None) -> None:
+    def __init__(self, store: BlockStore, files: BlockFiles) -> None:
         self.store = store
         self.files = files
-        self.lost_storage = lost_storage or {}  # tier alias -> directories that cannot be used
+        self.abandoned: dict[str, list[str]] = {}  # see `Identity.abandoned`
         # Blocks found at the start that exceed a lowered quota: their files are kept until `lowered_quota` has decided.
         self.beyond_quota: list[tuple[Location, FoundBlock]] = []
         # Blocks whose length only the master knows for certain; `lengths` asks it.
@@ -146,11 +146,11 @@ class LocalBlocks:
     ) -> LocalBlocks:
         """Open every directory and add the blocks found there.
 
-        A directory that cannot be opened becomes lost storage, unless none is left.
+        A directory that cannot be opened becomes lost storage.
 
         boot_s  when this host started, in seconds since 1970; by default, the kernel's boot time
 
-        Raises:   ConfigurationError: no directory can be used.
+        Raises:   ConfigurationError: every directory is misconfigured.
         """
         saved = saved or Saved(BlockStore([directory.spec for directory in directories]))
         store = saved.store
@@ -170,7 +170,6 @@ class LocalBlocks:
         for where, error in outcome.lost.items():
             opened._disks[where].give_up(str(error).rstrip("."))
             store.lose(where)
-            opened.lost_storage.setdefault(where.tier_alias, []).append(paths[where])
             log.error("Lost storage: %s", error)
         on_disks = [blocks for where, blocks in outcome.new.items() if not files.is_in_memory(where)]
         boot_s = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) if boot_s is None else boot_s
@@ -203,6 +202,14 @@ class LocalBlocks:
         """Stop waiting for disks: the worker is about to exit."""
         for disk in self._disks.values():
             disk.give_up(why)
+
+    @property
+    def lost_storage(self) -> dict[str, list[str]]:
+        """The directories that take no blocks, by tier alias."""
+        lost = {alias: list(paths) for alias, paths in self.abandoned.items()}
+        for where in (each.location for each in self.store.directories if not each.is_writable):
+            lost.setdefault(where.tier_alias, []).append(self.files.directory(where))
+        return lost
 
     def given_up(self) -> dict[str, str]:
         """Return the directories that are no longer used, with the reasons."""
@@ -390,6 +397,18 @@ class LocalBlocks:
         finally:
             self._measured_s[location] = time.monotonic()
         self.store.limit_to_disk(location, None if room_bytes is None else committed_bytes + room_bytes)
+
+    async def shrink_to_disk(self, location: Location) -> int:
+        """Evict the copies that the disk of a directory can no longer hold; return their number."""
+        await self.measure(location)
+        count = 0
+        while True:
+            self.count_hits()
+            if not (evicted := self.store.evict_surplus(location, EVICTED_AT_ONCE_MAX)):
+                return count
+            self._delete(evicted)
+            count += len(evicted)
+            await asyncio.sleep(0)
 
     async def clear_disk(self, session_id: SessionId, block_id: BlockId, refused_bytes: int) -> None:
         """Evict blocks because the disk has refused bytes for which a block has a reservation. Raises OutOfSpace."""
@@ -787,7 +806,6 @@ class LocalBlocks:
         path = self.files.directory(location)
         self._disks[location].give_up(why)
         self.store.lose(location)
-        self.lost_storage.setdefault(location.tier_alias, []).append(path)
         count = 0
         for part in self.store.parts(with_partial=True):
             count += self.store.forget_lost(part)

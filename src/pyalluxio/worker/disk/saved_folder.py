@@ -76,11 +76,12 @@ class SavedFolder:
     def chunks(self, name: str, *, once: bool = False) -> Iterator[bytes]:
         """Yield the content of a file. Raises DataLoss after the last chunk if it is damaged.
 
-        once  delete the file first, so that no later process finds it
+        once  delete the file first, so that no later process finds it; on a read-only disk it cannot be used
         """
         with self._file(name, os.O_RDONLY) as descriptor:
             if once:
-                self.delete(name)
+                with self._folder() as folder:
+                    os.unlink(name, dir_fd=folder)
             length, crc = max(0, os.fstat(descriptor).st_size - _CRC_BYTES), 0
             for chunk in _chunks(descriptor, length):
                 crc = extend(crc, chunk)

@@ -22,7 +22,7 @@ from msgspec import Struct
 
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.ids import BlockId, file_id_of_block
-from pyalluxio.worker.disk.blocks import BlockFiles, FoundBlock, Known, Stamp
+from pyalluxio.worker.disk.blocks import BlockFiles, DiskFailed, FoundBlock, Known, Stamp
 from pyalluxio.worker.store import BlockStore, CommittedBlock, Location, PartialBlock
 from pyalluxio.worker.store.file_ids import FileIds
 
@@ -54,7 +54,7 @@ class Opened(Struct):
 
 
 def open_directories(saved: Saved, files: BlockFiles) -> Opened:
-    """Open all directories, and correct the saved store. Raises ConfigurationError if none can be used."""
+    """Open all directories, and correct the saved store. Raises ConfigurationError if all are misconfigured."""
     store, opened = saved.store, Opened()
     may_defer = saved.has_cluster and store.block_count > EXAMINED_AT_ONCE_MAX
     known = {
@@ -64,7 +64,7 @@ def open_directories(saved: Saved, files: BlockFiles) -> Opened:
     outcomes = files.open_all({each.location: each.capacity_bytes for each in store.directories}, known)
     opened.lost = {where: outcome for where, outcome in outcomes.items() if isinstance(outcome, ConfigurationError)}
     found = {where: blocks for where in store.locations if isinstance(blocks := outcomes[where], list)}
-    if not found:
+    if not found and not any(isinstance(error, DiskFailed) for error in opened.lost.values()):
         files.close()
         if len(opened.lost) == 1:
             raise next(iter(opened.lost.values()))

@@ -132,7 +132,11 @@ _templates: dict[bytes, Template] = {}  # a key is a hash of its content, so non
 
 def open_environment(shared: Shared, size_bytes: int = 0) -> Any:
     """Open the table, once in a process; without a size, for reading. Raises OSError and lmdb.Error."""
-    with tempfile.TemporaryDirectory() as folder:  # LMDB opens its files by name
+    try:
+        links = tempfile.TemporaryDirectory()
+    except OSError:  # the disk is full or read-only
+        links = tempfile.TemporaryDirectory(dir="/dev/shm")
+    with links as folder:  # LMDB opens its files by name
         Path(folder, "data.mdb").symlink_to(f"/proc/self/fd/{shared.data}")
         Path(folder, "lock.mdb").symlink_to(f"/proc/self/fd/{shared.lock}")
         return lmdb.open(folder, map_size=size_bytes, readonly=not size_bytes, sync=False, max_readers=512)

@@ -130,6 +130,7 @@ class MasterReporter:
         self._is_numbering = False  # a Python master
         self._is_in_step = False  # an official master, which has answered the latest report
         self._under_way: set[BlockId] = set()  # the changes in the current report
+        self._reported_lost: set[str] = set()  # directories; a master forgets them only at a registration
         self.registration_count = 0
         # Blocks that must be copied before this worker may stop; None while it is in service.
         self.only_here: int | None = None
@@ -237,12 +238,13 @@ class MasterReporter:
         store = self._blocks.store
         # Changes while they are sent are in the change log.
         batches = _batches(store.parts(), min(self._settings.blocks_per_message_max, BLOCKS_PER_MESSAGE_MAX))
-        capacity = store.capacity_bytes_on_tiers()
+        capacity, used = self._space()
+        self._reported_lost.clear()
         first = pb.RegisterWorkerPRequest(
             workerId=self.worker_id,
             storageTiers=list(capacity),
             totalBytesOnTiers=capacity,
-            usedBytesOnTiers=store.used_bytes_on_tiers(),
+            usedBytesOnTiers=used,
             lostStorage=self._lost_storage(),
             options=pb.RegisterWorkerPOptions(
                 configs=self._configuration(),
@@ -276,7 +278,14 @@ class MasterReporter:
             "partialTiers": [block.location.tier_alias if block else "" for block in blocks.values()],
         }
 
+    def _space(self) -> tuple[dict[str, int], dict[str, int]]:
+        """Return the capacity and the used bytes of each tier."""
+        store = self._blocks.store
+        capacity = store.offered_bytes_on_tiers(is_only_worker=self.worker_count == 1)
+        return capacity, {alias: min(used, capacity[alias]) for alias, used in store.used_bytes_on_tiers().items()}
+
     def _lost_storage(self) -> dict[str, Any]:
+        self._reported_lost.update(*self._blocks.lost_storage.values())
         return {alias: pb.StorageList(storage=paths) for alias, paths in self._blocks.lost_storage.items()}
 
     # --- heartbeats -------------------------------------------------------------------------------------------------
@@ -350,7 +359,8 @@ class MasterReporter:
 
     async def _beat(self) -> bool:
         """Register if necessary, report, and execute the command; return whether there is more to report."""
-        if self._changes.has_overflowed or self._partial_changes.has_overflowed or not self.is_registered:
+        repaired = self._reported_lost.difference(*self._blocks.lost_storage.values())
+        if repaired or self._changes.has_overflowed or self._partial_changes.has_overflowed or not self.is_registered:
             await self.register()
         with self._orders.reporting() as free:
             return await self._report_changes(free)
@@ -405,18 +415,19 @@ class MasterReporter:
 
     def _report(self, changed: set[BlockId], partial: set[BlockId], gained: dict[counters.Key, int]) -> Any:
         store = self._blocks.store
+        capacity, used = self._space()
         added, removed = store.split_changes(changed)
         # The master compares the digests with its own, which are only complete if nothing is left to report.
         digests = {} if self._has_more(changed) else store.digests()
         return pb.BlockHeartbeatPRequest(
             workerId=self.worker_id,
-            usedBytesOnTiers=store.used_bytes_on_tiers(),
+            usedBytesOnTiers=used,
             removedBlockIds=removed,
             addedBlocks=[_entry(place, ids) for place, ids in added.items()],
             lostStorage=self._lost_storage(),
             options=pb.BlockHeartbeatPOptions(
                 metrics=[self._metric(key, value) for key, value in gained.items()],
-                capacityBytesOnTiers=store.capacity_bytes_on_tiers(),
+                capacityBytesOnTiers=capacity,
             ),
             reportSession=self._session,
             reportNumber=self._number,
@@ -433,7 +444,7 @@ class MasterReporter:
                     diskFreeBytes=directory.disk_free_bytes,
                 )
                 for directory in store.directories
-                if not directory.is_lost
+                if directory.is_writable
             ],
             **self._partial_fields(partial),
         )

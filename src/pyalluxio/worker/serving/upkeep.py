@@ -94,12 +94,16 @@ class Reporter(logging.Handler):
 
     async def run(self, disks: Mapping[str, Disk]) -> None:
         """Report, and follow the replies. Raises Unavailable when the main process has ended."""
+        given_up: Mapping[str, str] = {}
         while True:
             self.report()
             reply = await self._exchange.receive()
             assert reply is not None, "the exchange only ends with the link"
             self.silence.broken()
+            earlier = given_up
             levels, given_up = unpacked(reply.payload)
+            for directory in (earlier.keys() - given_up.keys()) & disks.keys():
+                disks[directory].resume()
             for name, level in levels.items():
                 if logging.getLogger(name).level != level:
                     logging.getLogger(name).setLevel(level)

@@ -61,7 +61,7 @@ class BlockSpace:
             raise InvariantViolated("A block store needs at least one directory.")
         self._committed = BlockTable()
         self._directories = {each.location: each for each in build_directories(specs, self._committed)}
-        self._usable = list(self._directories.values())  # those that have not failed
+        self._usable = list(self._directories.values())  # those that take new blocks
         self._temporary: dict[BlockId, TemporaryBlock] = {}
         self.partial_count = 0
         self._sessions: dict[SessionId, set[BlockId]] = {}
@@ -137,6 +137,19 @@ class BlockSpace:
     def capacity_bytes_on_tiers(self) -> dict[str, int]:
         return self._sum_by_tier(lambda directory: directory.capacity_bytes)
 
+    def offered_bytes_on_tiers(self, *, is_only_worker: bool) -> dict[str, int]:
+        """Return the capacity to report, by which clients choose workers: that of the writable directories.
+
+        Clients refuse a cluster without capacity. So an only worker without a disk presents itself as a full one.
+        """
+        counts_all = is_only_worker and not self._usable
+        return self._sum_by_tier(lambda each: each.quota_bytes if each.is_writable or counts_all else 0)
+
+    @property
+    def quota_bytes(self) -> int:
+        """The configured size of all directories, whether their disks work or not."""
+        return sum(directory.quota_bytes for directory in self._directories.values())
+
     def used_bytes_on_tiers(self) -> dict[str, int]:
         return self._sum_by_tier(lambda directory: directory.used_bytes)
 
@@ -169,7 +182,7 @@ class BlockSpace:
 
     def set_rules(self, rules: Rules | None) -> None:
         """Divide the space as the master says. After None, `charge` every block to `shares.unowned`."""
-        self.shares.configure(rules, sum(directory.capacity_bytes for directory in self._directories.values()))
+        self.shares.configure(rules, sum(self.capacity_bytes_on_tiers().values()) or self.quota_bytes)
 
     def place(self, file_id: InodeId, folder: str, user: str, *, is_pinned: bool) -> None:
         """Charge the blocks of a file as the master says.
@@ -440,6 +453,8 @@ class BlockSpace:
 
         Return None, and change nothing, if so much cannot become available.
         """
+        if directory.is_read_only:
+            return None if length else []
         missing = length - directory.available_bytes
         if missing <= 0:
             return []
@@ -457,6 +472,26 @@ class BlockSpace:
                 if not block.readers:
                     victims.append(block)
                     missing -= block.length_bytes
+        return self._evict_all(victims)
+
+    def evict_surplus(self, location: Location, count_max: int) -> list[Evicted]:
+        """Evict up to `count_max` blocks that exceed what the disk can hold; [] if none does, or none may be evicted.
+
+        No user needs this space, so each block comes from the account that has most copies in the directory.
+        """
+        directory, evicted = self._directories[location], list[Evicted]()
+        donors = list(self._accounts.values()) if self.knows_pins and directory.is_writable else []
+        while donors and directory.available_bytes < 0 and len(evicted) < count_max:
+            donor = max(donors, key=lambda account: account.orders[location].sum_bytes)
+            entries = self._informed_policy(donor).victims(donor.orders[location], 0)
+            blocks = (self._committed[entry.block_id] for _, entry in entries)
+            if (victim := next((block for block in blocks if not block.readers), None)) is None:
+                donors = [account for account in donors if account is not donor]
+            else:
+                evicted += self._evict_all([victim])
+        return evicted
+
+    def _evict_all(self, victims: list[CommittedBlock]) -> list[Evicted]:
         for block in victims:
             self._unlist(block, is_evicted=True)
             self._delete(block)
@@ -466,6 +501,11 @@ class BlockSpace:
         return directory.evictable_bytes - self._read_bytes(directory)
 
     def _no_room(self, block_id: BlockId, length: int, directories: list[Directory]) -> OutOfSpace:
+        if not any(directory.is_writable for directory in directories):
+            return OutOfSpace(
+                f"Cannot place block {block_id} ({length} bytes): the disk of this worker has failed, or is read-only. "
+                "Repair it, or write with CACHE_THROUGH; `alluxio status` names the directory."
+            )
         if not self.knows_pins:
             return OutOfSpace(
                 f"Cannot place block {block_id} ({length} bytes): this worker is full, and evicts nothing until it "

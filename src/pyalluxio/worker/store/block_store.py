@@ -150,7 +150,7 @@ class BlockStore(BlockSpace):
         Nothing is evicted now. The next reservation evicts as if the quota were that small.
         """
         directory = self._directories[location]
-        directory.withheld_bytes = 0 if room_bytes is None else max(0, directory.capacity_bytes - room_bytes)
+        directory.withheld_bytes = 0 if room_bytes is None else max(0, directory.capacity_bytes - max(0, room_bytes))
 
     # --- writing ------------------------------------------------------------------------------------------------
 
@@ -356,7 +356,7 @@ class BlockStore(BlockSpace):
 
     def resize_partial(self, block: PartialBlock, length_bytes: int) -> list[Evicted]:
         """Change the space of a locked partial block. Raises OutOfSpace.  Unavailable: its disk has failed."""
-        self._require_disk(block.location, block.block_id)
+        self._require_disk(block.location, block.block_id, block)
         directory, more = self._directories[block.location], length_bytes - block.length_bytes
         demand = self._allowed_demand(block.block_id, more)
         evicted = self._require_room(directory, block.block_id, more, block.length_bytes, demand) if more >= 0 else []
@@ -378,7 +378,7 @@ class BlockStore(BlockSpace):
 
         Raises:   Unavailable: its disk failed meanwhile.
         """
-        self._require_disk(block.location, block.block_id)
+        self._require_disk(block.location, block.block_id, block)
         self.unlock(block)
         self._delete(block)
         whole = CommittedBlock(
@@ -522,6 +522,13 @@ class BlockStore(BlockSpace):
         self._usable = [other for other in self._usable if other is not directory]
         directory.capacity_bytes = 0
 
+    def restore(self, location: Location, *, is_read_only: bool = False) -> None:
+        """Use a directory with its whole quota, whatever its state was; if it is read-only, not for new blocks."""
+        directory = self._directories[location]
+        directory.is_lost, directory.is_read_only = False, is_read_only
+        directory.capacity_bytes, directory.withheld_bytes = directory.quota_bytes, 0
+        self._usable = [each for each in self._directories.values() if each.is_writable]
+
     def forget_lost(self, blocks: Iterable[CommittedBlock]) -> int:
         """Forget the blocks whose directory is lost, even if they are being read; return their number."""
         lost = [block for block in blocks if self._directories[block.location].is_lost]
@@ -558,7 +565,7 @@ class BlockStore(BlockSpace):
         Raises:   BlockIsRead: it has other readers than the mover.  Unavailable: one of the two disks failed meanwhile.
                   The reservation stays.
         """
-        self._require_disk(block.location, block.block_id)
+        self._require_disk(block.location, block.block_id, block)
         self._require_disk(target, block.block_id)
         if block.readers > 1:
             raise BlockIsRead(f"Block {block.block_id} is being read and cannot be moved now.")
@@ -687,8 +694,10 @@ class BlockStore(BlockSpace):
 
     # --- parts --------------------------------------------------------------------------------------------------
 
-    def _require_disk(self, location: Location, block_id: BlockId) -> None:
-        if self._directories[location].is_lost:
+    def _require_disk(self, location: Location, block_id: BlockId, locked: CommittedBlock | None = None) -> None:
+        """Raise Unavailable if a directory is lost, or was so since a block in it was locked."""
+        is_forgotten = locked is not None and self._committed.get(block_id) is not locked
+        if is_forgotten or self._directories[location].is_lost:
             raise Unavailable(
                 f"Block {block_id} was being written to or moved from directory {location.directory} of "
                 f"{location.tier_alias} when that disk failed; try again."

@@ -32,12 +32,18 @@ class Directory(Struct):
     location: Location
     capacity_bytes: int
     evictable: UseOrder
+    quota_bytes: int = 0  # as configured; the capacity is 0 while the directory is lost
     evictable_bytes: int = 0  # in all accounts
     committed_bytes: int = 0
     reserved_bytes: int = 0
     withheld_bytes: int = 0  # of the capacity, because other files fill the disk; `available_bytes` may be negative
     is_lost: bool = False  # its disk failed: it gets no new blocks, and its old ones are forgotten
-    disk_free_bytes: int | None = None  # at the last check of its disk
+    is_read_only: bool = False  # it gets no new blocks, but its old ones are served
+    disk_free_bytes: int | None = None  # for blocks, at the last check of its disk
+
+    @property
+    def is_writable(self) -> bool:
+        return not (self.is_lost or self.is_read_only)
 
     @property
     def used_bytes(self) -> int:
@@ -61,5 +67,5 @@ def build_directories(specs: list[DirectorySpec], blocks: BlockTable) -> list[Di
         index = counts.get(spec.tier, 0)
         counts[spec.tier] = index + 1
         location = Location(spec.tier, index, spec.tier_alias, spec.medium)
-        directories.append(Directory(location, spec.capacity_bytes, UseOrder(blocks)))
+        directories.append(Directory(location, spec.capacity_bytes, UseOrder(blocks), spec.capacity_bytes))
     return directories
