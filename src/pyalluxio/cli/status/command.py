@@ -11,7 +11,7 @@ from pyalluxio.cli.forms import form_options, printable, show
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.status import facts, text
-from pyalluxio.cli.up import host_cache
+from pyalluxio.cli.up import host_cache, orphans
 from pyalluxio.client.admin.problems import ERROR
 from pyalluxio.errors import ConfigurationError
 
@@ -31,6 +31,7 @@ def command(invocation: Invocation, folder: Path | None, form: str) -> None:
       alluxio status
       alluxio status --json
     """
+    orphans.require_none(folder.expanduser().resolve() if folder else host_cache.default_folder())
     if folder is None:
         cache = host_cache.used_by(invocation.configuration())
     elif (cache := host_cache.HostCache.at(folder.expanduser().resolve(), click.echo)).cluster is None:

@@ -6,7 +6,7 @@ import contextlib
 import os
 import shlex
 import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -22,7 +22,7 @@ from pyalluxio.cli.fs.support import bytes_of
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.storage.opening import option_option, options_for_other_cluster
-from pyalluxio.cli.up import environment, host_cache, lines, settings, shared_cluster, sharing, sizes
+from pyalluxio.cli.up import environment, host_cache, lines, orphans, settings, shared_cluster, sharing, sizes
 from pyalluxio.cli.up import storage as storages
 from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.cli.up.storage import Storage
@@ -148,6 +148,7 @@ def up(
     environment.prepare_for_servers()
     folder = folder.expanduser().resolve() if folder else host_cache.default_folder()
     before = HostCache.at(folder, report)
+    orphans.require_none(folder)
     if mount_at is not None:
         mount_at = mount_table.canonical(os.path.expanduser(mount_at))  # noqa: PTH111 - a mount there may not answer
         kept = before.settings[mount_at].options if mount_at in before.settings else ""
@@ -445,19 +446,13 @@ def down(folder: Path | None, wait_s: float, force: bool) -> None:
       alluxio down
       alluxio down --force --wait 0
     """
-    from pyalluxio.cli import fuse
-
     folder = folder.expanduser().resolve() if folder else host_cache.default_folder()
     if HostCache.at(folder, report).cluster is None:
-        click.echo(f"Nothing to stop: {folder} has no cache.")
+        _stop_orphans(folder, force=force)
         return
     with HostCache.locked(folder, report) as cache:
         running = {process.role for process in cache.running()}
-        for each in filter(mount_table.at, cache.folders):
-            try:
-                click.get_current_context().invoke(fuse.unmount, folder=each, force=force)
-            except FailedPrecondition as error:
-                raise FailedPrecondition(f"{error} The cache keeps running.") from None
+        _unmount(filter(mount_table.at, cache.folders), force=force)
         doubt = "The cache was not stopped in order, so it may have files that are not stored yet" * cache.is_up
         if cache.share is not None:
             sharing.go_down(cache, wait_s, _command("up", cache), force=force)
@@ -465,15 +460,36 @@ def down(folder: Path | None, wait_s: float, force: bool) -> None:
         if "master" in running:
             doubt = _wait_until_stored(cache, wait_s if "worker" in running else 0.0, force=force)
         cache.refresh_storages()
-        cache.stop()
-        cache.withdraw()
-        cache.is_up = bool(doubt)
-        cache.save()
+        cache.go_down(is_in_doubt=bool(doubt))
     done, again = "Stopped the cache." if running else "The cache does not run.", _command("up", cache)
     if doubt:
         click.echo(f"{done} {doubt}: keep {folder}, and run `{again}` to store them.")
     else:
         click.echo(f"{done} `{again}` starts it with its content.\nTo remove it: rm -r {shlex.quote(str(folder))}")
+
+
+def _unmount(folders: Iterable[str], *, force: bool) -> None:
+    from pyalluxio.cli import fuse
+
+    for each in folders:
+        try:
+            click.get_current_context().invoke(fuse.unmount, folder=each, force=force)
+        except FailedPrecondition as error:
+            raise FailedPrecondition(f"{error} The cache keeps running.") from None
+
+
+def _stop_orphans(folder: Path, *, force: bool) -> None:
+    """Stop what is left of a cache whose folder was deleted."""
+    mounted, processes = orphans.mounted_folders(folder), orphans.processes(folder)
+    _unmount(mounted, force=force)
+    for process in processes:
+        process.stop()
+    HostCache(folder, report).withdraw()
+    if mounted or processes:
+        rest = f"\nTo remove the rest: rm -r {shlex.quote(str(folder))}" if folder.exists() else ""
+        click.echo(f"Stopped the cache. {folder} was deleted, with any files that were not stored yet.{rest}")
+    else:
+        click.echo(f"Nothing to stop: {folder} has no cache.")
 
 
 def _wait_until_stored(cache: HostCache, wait_s: float, *, force: bool) -> str:

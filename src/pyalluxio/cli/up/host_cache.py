@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from pyalluxio import conf
 from pyalluxio import path as paths
 from pyalluxio.cli.fsadmin_path_conf import SERVICE
-from pyalluxio.cli.up import shared_cluster, supervisor
+from pyalluxio.cli.up import orphans, shared_cluster, spare_space, supervisor
 from pyalluxio.cli.up.settings import Plan, mount_options
 from pyalluxio.cli.up.storage import AGES, Storage
 from pyalluxio.conf import up_cluster
@@ -41,6 +41,7 @@ from pyalluxio.errors import (
     FailedPrecondition,
     FileIncomplete,
     NotFound,
+    ResourceExhausted,
     Unknown,
 )
 from pyalluxio.fuse.kernel import mount_table
@@ -93,7 +94,9 @@ def state_folder() -> str:
 def default_folder() -> Path:
     """Return the folder of the cache that was started last and not stopped, else the user's standard one."""
     found = up_cluster.read(up_cluster.file_in(state_folder()))
-    return Path(found.folder) if found and Path(found.folder, UP_FILE).is_file() else standard_folder()
+    if found and (Path(found.folder, UP_FILE).is_file() or orphans.processes(Path(found.folder))):
+        return Path(found.folder)
+    return standard_folder()
 
 
 def standard_folder() -> Path:
@@ -179,6 +182,7 @@ class HostCache:
                 report(f"Waiting for another `up` or `down` of {folder} ...")
                 if not _lock(descriptor, LOCK_TIMEOUT_S):
                     raise DeadlineExceeded(f"That command has not ended in {LOCK_TIMEOUT_S:.0f} s: stop it first.")
+            spare_space.adjust(folder)
             yield cls.at(folder, report)
         finally:
             os.close(descriptor)
@@ -273,6 +277,7 @@ class HostCache:
         except StartFailed:
             self.cluster.write(remembered)  # an unusable property must not break later starts
             raise
+        spare_space.adjust(self.folder)
         self.supervise()
 
     def supervise(self) -> None:
@@ -290,6 +295,16 @@ class HostCache:
         for process in reversed(self.processes()):
             if process.role in roles:
                 process.stop(timeout_s=STOP_TIMEOUT_S)
+
+    def go_down(self, *, is_in_doubt: bool = False) -> None:
+        """Stop all processes, and record that if the disk allows it. is_in_doubt  files may not be stored yet"""
+        self.stop()
+        self.withdraw()
+        self.is_up = is_in_doubt
+        try:
+            self.save()
+        except OSError as error:
+            self.report(f"Warning: {self.folder} cannot be written ({error.strerror}). The next `up` needs that.")
 
     @contextlib.contextmanager
     def undone_on_failure(self) -> Iterator[None]:
@@ -326,7 +341,8 @@ class HostCache:
     def withdraw(self) -> None:
         file = up_cluster.file_in(state_folder())
         if (found := up_cluster.read(file)) is not None and found.folder == str(self.folder):
-            Path(file).unlink(missing_ok=True)
+            with contextlib.suppress(OSError):  # its disk may be read-only
+                Path(file).unlink()
 
     def client_configuration(self) -> conf.Configuration:
         return conf.load("client", environ=self.existing.environment_of())
@@ -453,7 +469,8 @@ class HostCache:
         from pyalluxio.wire.gen.metric_master_pb2 import GetMetricsPOptions
         from pyalluxio.wire.methods import method
 
-        with contextlib.suppress(NotFound, FileIncomplete):  # parts of unfinished uploads would wait for minutes
+        # Parts of unfinished uploads would wait for minutes.
+        with contextlib.suppress(NotFound, FileIncomplete, ResourceExhausted):
             if self.share is None:
                 await fs.persist(f"/{BOOKKEEPING}")
         rpc = method("alluxio.grpc.metric.MetricsMasterClientService", "GetMetrics")
@@ -529,7 +546,7 @@ class HostCache:
 
     def _fuse(self, verb: str, *words: str) -> str | None:
         """Run `alluxio fuse`, and return its error, if any. In another process: mounting forks, which gRPC forbids."""
-        variables = {**self.existing.environment_of(), "ALLUXIO_LOGS_DIR": str(self.folder / "mount")}
+        variables = {**self.existing.environment_of(), orphans.MOUNT_VARIABLE: str(self.folder / orphans.MOUNT_LOGS)}
         try:
             done = subprocess.run(
                 [sys.executable, "-P", "-m", "pyalluxio", "fuse", verb, *words],

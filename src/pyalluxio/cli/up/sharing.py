@@ -247,8 +247,5 @@ def go_down(cache: HostCache, wait_s: float, again: str, *, force: bool) -> None
             if isinstance(error, FailedPrecondition) and not force:
                 raise FailedPrecondition(f"{error} With --force it stops anyway.") from None
             notes.append(f"Keep {cache.folder}: it may have files that are not stored yet.")
-    cache.stop()
-    cache.withdraw()
-    cache.is_up = False
-    cache.save()
+    cache.go_down()
     click.echo(" ".join([f"Stopped this host of the shared cache. `{again}` starts it with its content.", *notes]))

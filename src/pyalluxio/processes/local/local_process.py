@@ -18,7 +18,7 @@ import signal
 import subprocess
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -228,7 +228,8 @@ class LocalProcess:
 
     def _forget(self) -> None:
         for path in (self._pid_file, self.ready_file):
-            path.unlink(missing_ok=True)
+            with suppress(OSError):  # a read-only disk must not keep the next process from being stopped
+                path.unlink()
 
 
 def last_line(path: Path, begin: int = 0) -> str:

@@ -1,0 +1,37 @@
+"""Finds the processes and mounts of a cache whose folder was deleted while it ran. Their environment still names it."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+from pyalluxio.cli.up import supervisor
+from pyalluxio.errors import FailedPrecondition
+from pyalluxio.fuse.kernel import mount_table
+from pyalluxio.processes.local import proc
+from pyalluxio.processes.local.local_process import LocalProcess
+from pyalluxio.processes.local_cluster import CLUSTER_FILE
+
+# In the order of stopping.
+_NAMES = {supervisor.NAME: supervisor.NAME, "proxy": "proxy", "worker": "worker1", "master": "master1"}
+MOUNT_VARIABLE, MOUNT_LOGS = "ALLUXIO_LOGS_DIR", "mount"
+
+
+def processes(folder: Path) -> list[LocalProcess]:
+    """Return the running ones, each before those that it calls."""
+    candidates = (LocalProcess(role, name, folder / "run", logs=folder) for role, name in _NAMES.items())
+    return [process for process in candidates if process.running() is not None]
+
+
+def mounted_folders(folder: Path) -> list[str]:
+    pids = {identity.pid for identity in proc.with_variable(MOUNT_VARIABLE, str(folder / MOUNT_LOGS))}
+    return [mount.folder for mount in mount_table.mounts() if pids and mount_table.state_of(mount)[1] in pids]
+
+
+def require_none(folder: Path) -> None:
+    """Raise FailedPrecondition if a folder without a cache still has processes."""
+    if processes(folder) and not (folder / CLUSTER_FILE).exists():
+        raise FailedPrecondition(
+            f"{folder} was deleted while its cache ran. Stop what is left with "
+            f"`alluxio down --dir {shlex.quote(str(folder))}`, then run `alluxio up` again."
+        )
