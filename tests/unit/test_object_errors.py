@@ -190,7 +190,7 @@ def test_broken_replies_may_pass(odd: OddService, libraries: list[Callable[[], o
     [
         (EndpointConnectionError(endpoint_url="http://login"), UfsError),
         (by_botocore("Throttling"), Throttled),
-        (CredentialRetrievalError(provider="container-role", error_msg="429"), Throttled),
+        (CredentialRetrievalError(provider="container-role", error_msg="429"), UfsError),
         (CredentialRetrievalError(provider="custom-process", error_msg="no such profile"), StorageMisconfigured),
         (FileNotFoundError("token"), StorageMisconfigured),
         (UfsError("No token."), UfsError),
