@@ -179,6 +179,7 @@ class WorkerInfo(NamedTuple):
     caches_pages       it keeps the parts of blocks that are read, and needs no request to cache all of them
     holds_leases       it may answer for paths in place of the leader
     cluster_id         only if it holds leases
+    passes_parts       it can pass the parts of a multipart upload on to a bucket
     """
 
     worker_id: int
@@ -192,6 +193,7 @@ class WorkerInfo(NamedTuple):
     caches_pages: bool = False
     holds_leases: bool = False
     cluster_id: str = ""
+    passes_parts: bool = False
 
 
 class MountPoint(NamedTuple):
@@ -245,6 +247,7 @@ def worker_info(message: Any) -> WorkerInfo:
         capacity_bytes_on_tiers=dict(message.capacityBytesOnTiers),
         used_bytes_on_tiers=dict(message.usedBytesOnTiers),
         stores_attributes=message.storesAttributes,
+        passes_parts=message.passesParts,
         caches_pages=message.cachesPages,
         holds_leases=message.holdsLeases,
         cluster_id=message.clusterId,

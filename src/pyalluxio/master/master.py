@@ -75,6 +75,7 @@ from pyalluxio.master.state.effects import (
     MountRemoved,
     Moved,
     PersistFile,
+    UploadDeleted,
 )
 from pyalluxio.master.state.tx import BLOCKS, CLUSTER_ID, INODES, PATH_PROPERTIES, TEXTS, Store, View
 from pyalluxio.shielding import end_tasks
@@ -565,6 +566,8 @@ class Master:
                     self.file_system.append_turns.ended(effect.inode_id)
                 case DeleteGivenUp() if led:
                     self.given_up_files.add(effect.inode_id)
+                case UploadDeleted() if led:
+                    self.publications.uploads.folder_deleted(effect.inode_id, effect.record)
                 case MountRemoved():
                     self._spawn(
                         self.file_system.under_storages.forget(effect.mount.mount_id),

@@ -103,6 +103,11 @@ class Payload:
         """The MD5 of the content, once it is read."""
         return self._md5.hexdigest()
 
+    @property
+    def sha256(self) -> str:
+        """The SHA-256 of the content, once it is read; "" unless the client has named it."""
+        return self._hashes["sha256"].digest().hex() if "sha256" in self._hashes else ""
+
     async def whole(self, length_max: int) -> bytes:
         """Return all of a small body. Raises Refusal; ClientGone."""
         pieces, length = [], 0

@@ -6,12 +6,15 @@ A CRC alone would not do: all files of one length that end with their own CRC32C
 from __future__ import annotations
 
 import zlib
+from collections.abc import Iterable
 
 import google_crc32c
 
+from pyalluxio.crc import joined
 from pyalluxio.ufs.interface import Condition, Ufs, UfsReader, UfsWriter
 
 READ_BYTES = 1 << 20
+_ADLER_MODULUS = 65521
 
 
 class Digest(UfsWriter):
@@ -24,6 +27,25 @@ class Digest(UfsWriter):
         self._writer = writer
         self.start = self.end = start
         self.crc32c, self._adler = 0, 1
+
+    @classmethod
+    def parse(cls, text: str, length_bytes: int) -> Digest:
+        """Return the digest with this text, of a whole file."""
+        digest = cls()
+        digest.crc32c, digest._adler, digest.end = int(text[:8], 16), int(text[8:], 16), length_bytes
+        return digest
+
+    @classmethod
+    def of_all(cls, parts: Iterable[Digest]) -> Digest:
+        """Return the digest of several whole files, one after the other."""
+        whole, low, high = cls(), 1, 0
+        for part in parts:
+            # The low half of an Adler-32 is one more than the sum of all bytes, and the high half sums its values.
+            high = (high + (part._adler >> 16) + part.end * (low - 1)) % _ADLER_MODULUS
+            low = (low + (part._adler & 0xFFFF) - 1) % _ADLER_MODULUS
+            whole.crc32c, whole.end = joined(whole.crc32c, part.crc32c, part.end), whole.end + part.end
+        whole._adler = high << 16 | low
+        return whole
 
     def __str__(self) -> str:
         return f"{self.crc32c:08x}{self._adler:08x}" + (f"@{self.start}" if self.start else "")

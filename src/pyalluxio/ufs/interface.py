@@ -196,11 +196,6 @@ class UfsReader(ABC):
 class UfsWriter(ABC):
     """A file being written; nothing is visible under its name before `close`."""
 
-    @property
-    def is_beside(self) -> bool:
-        """Whether the unfinished content is in the folder of the file, where it stays if its writer dies."""
-        return False
-
     @abstractmethod
     async def write(self, data: bytes | memoryview) -> None:
         """Append; the caller may reuse `data` after the call."""
@@ -236,13 +231,6 @@ class UfsWriter(ABC):
     @abstractmethod
     async def abort(self) -> None:
         """Discard the content; an existing file of that name stays. Does nothing after `close`."""
-
-    async def redirect(self, path: str, options: CreateOptions) -> bool:
-        """Continue as if the file had been created at `path`, with the owner, group and mode of `options`.
-
-        Returns False, without a change, if the store cannot do that, or has lost what was written.
-        """
-        return False
 
 
 class UnsortedListing(UfsError):

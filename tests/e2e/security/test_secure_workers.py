@@ -25,10 +25,11 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.official_hashes import by_hash
 from pyalluxio.client.ownership import owner
 from pyalluxio.client.read.file_reader import AsyncFileReader
-from pyalluxio.client.write import block_links
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
-from pyalluxio.errors import NotFound, PermissionDenied, Unauthenticated
+from pyalluxio.client.write.passed_parts import AssembledWrite
+from pyalluxio.errors import InvalidArgument, NotFound, PermissionDenied, Unauthenticated, Unimplemented
 from pyalluxio.processes.proxy_address import PERSONAL
+from pyalluxio.proxy.s3.uploads import FOLDER, RECEIPT
 from pyalluxio.wire import holds
 from pyalluxio.wire.auth.tls import SECURE, Tls
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, SMALL_BLOCKS, WORKER
@@ -43,7 +44,7 @@ from pyalluxio.wire.links.descriptor_socket import DescriptorClient
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server import own_user
 from tests.peer import official
-from tests.support.e2e import proxy, secure
+from tests.support.e2e import proxy, secure, uploads
 from tests.support.e2e.cluster import HOST, PROCESSES
 from tests.support.e2e.secure import SecureCluster
 from tests.support.e2e.worker_processes import FIRST_SERVING, MAIN, metric, port_of, steer, until_serving
@@ -185,9 +186,12 @@ async def test_no_call_reaches_another_users_file(either: SecureCluster) -> None
             (BLOCK_LINKS, "LinkBlock", links.LinkBlockRequest(id=his_new_block, sourceId=block, length=hers.length)),
             (BLOCK_LINKS, "LinkBlock", links.LinkBlockRequest(id=unfinished_block, sourceId=his.block_ids[0])),
             (BLOCK_LINKS, "StoreBlocks", links.StoreBlocksRequest(command=storing(his_new.ufsPath), blockIds=[block])),
-            (BLOCK_LINKS, "StoreAhead", links.StoreAheadRequest(headStart=folder, mountId=1, ufsPath=hers.ufs_path)),
-            (BLOCK_LINKS, "StoreAhead", links.StoreAheadRequest(headStart=folder, blockIds=[block])),
-            (BLOCK_LINKS, "DropHeadStart", links.DropHeadStartRequest(headStart=unfinished.fileId)),
+            (
+                BLOCK_LINKS,
+                "BeginParts",
+                links.BeginPartsRequest(uploadFolderId=folder, mountId=1, ufsPath=hers.ufs_path),
+            ),
+            (BLOCK_LINKS, "BeginParts", links.BeginPartsRequest(uploadFolderId=unfinished.fileId)),
         ]
         for service, name, request in refused:
             with pytest.raises(PermissionDenied):
@@ -394,15 +398,13 @@ async def test_small_writes_cost_the_master_no_question(site: SecureCluster) -> 
 async def test_a_proxy_links_its_parts_for_a_user(site: SecureCluster) -> None:
     """The parts of a multipart upload are private files of the proxy; without this, each upload would be copied."""
     async with client(site, "proxy") as own, client(site, "proxy", impersonated="bob") as for_bob:
-        part, folder = await written(own, "proxy", OWN), await own.get_status("/proxy")
-        start = block_links.HeadStart(folder.file_id, 1, f"{site.cluster.ufs}/bob/linked", replaces_file=False)
-        await block_links.store_ahead(for_bob.context, start, 1, part.blocks, own.context.settings.write_policy)
+        part = await written(own, "proxy", OWN)
         writer = await for_bob.create_file(
             "/bob/linked", write_type="CACHE_THROUGH", length_bytes=len(OWN), linked=True, hidden=True
         )
-        await writer.link(part.blocks, start.id)
+        await writer.link(part.blocks)
         await writer.close()
-        assert await for_bob.read_bytes("/bob/linked") == OWN == Path(start.ufs_path).read_bytes()
+        assert await for_bob.read_bytes("/bob/linked") == OWN == (site.cluster.ufs / "bob/linked").read_bytes()
 
 
 async def test_descriptors_need_a_login_and_the_right_to_read(either: SecureCluster) -> None:
@@ -662,8 +664,8 @@ def test_an_official_client_on_the_workers_host_uses_the_network(
     assert "through the network" in official.run(tmp_path / "client", insisting, official.SHELL, "cat", "/alice/java")
 
 
-def test_an_endpoint_that_is_no_superuser_aborts_what_was_stored_ahead(site: SecureCluster, tmp_path: Path) -> None:
-    """The worker checks the right to the upload's folder, so that has to exist until then."""
+def test_an_endpoint_that_is_no_superuser_aborts_the_upload_in_the_bucket(site: SecureCluster, tmp_path: Path) -> None:
+    """Its parts would be billed forever."""
     own = {
         "alluxio.proxy.s3.uploads.folder": "/proxy/uploads",
         PERSONAL: "true",
@@ -680,7 +682,65 @@ def test_an_endpoint_that_is_no_superuser_aborts_what_was_stored_ahead(site: Sec
         upload = {"Bucket": bucket, "Key": "aborted"}
         upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
         s3.upload_part(**upload, PartNumber=1, Body=LARGE * 2)
-        wait_until(lambda: service.unfinished_uploads(bucket), 30, "the head start")
+        wait_until(lambda: service.unfinished_uploads(bucket), 30, "the upload in the bucket")
         s3.abort_multipart_upload(**upload)
-        wait_until(lambda: not service.unfinished_uploads(bucket), 30, "the end of the head start")
+        wait_until(lambda: not service.unfinished_uploads(bucket), 30, "the end of the upload in the bucket")
+        fs.unmount(f"/{bucket}")
+
+
+async def test_only_its_user_reaches_an_upload_in_a_bucket(either: SecureCluster, tmp_path: Path) -> None:
+    """Another user could add parts to it, or complete it as his own file and read them. Alice has a token."""
+    site, certificate = either, either.authority.issue("proxy", HOST, file="endpoint")
+    own = site.certified("proxy") | certificate.properties() | {SECURE: "true", "alluxio.proxy.web.hostname": HOST}
+    with (
+        s3_server() as service,
+        site.file_system("root") as fs,
+        proxy.running(tmp_path, own, with_keys=False) as endpoint,
+    ):
+        bucket = service.new_bucket()
+        fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=service.options, shared=True)
+        fs.set_attribute(f"/{bucket}", mode=0o777)
+        fs.create_directory(FOLDER, recursive=True, allow_exists=True, write_type="MUST_CACHE")
+        fs.set_attribute(FOLDER, owner="proxy", mode=0o700)
+        s3 = endpoint.s3(key=("token", "token"), token=site.token("alice").secret, authority=certificate.authority)
+        named = uploads.upload(s3, bucket, "k", {1: LARGE})
+        assert service.unfinished_uploads(bucket) == ["k"]
+        folder = fs.get_status(f"{FOLDER}/{named['UploadId']}")
+        part = fs.get_status(f"{folder.path}/00001")
+        receipt = part.xattr[RECEIPT].decode()
+        assert not [name for name in folder.xattr if name.startswith("pyalluxio.")]
+
+        async def assemble(user: str, key: str, receipt: str) -> None:
+            async with (
+                client(site, user) as own,
+                await own.create_file(
+                    f"/{bucket}/{key}", write_type="CACHE_THROUGH", length_bytes=len(LARGE), linked=True
+                ) as writer,
+            ):
+                await writer.fill_by(lambda attempt: AssembledWrite(attempt, folder.file_id, [receipt], []))
+
+        with pytest.raises(PermissionDenied):
+            await assemble("bob", "k", receipt)
+        with pytest.raises(InvalidArgument, match="not the receipt"):
+            await assemble("alice", "k", "2" + receipt[1:])
+        with pytest.raises(Unimplemented, match="another key"):
+            await assemble("alice", "other", receipt)
+        command = pb.WriteRequestCommand(type=pb.UFS_FILE, uploadFolderId=folder.file_id, partNumber=1)
+        async with worker_channel(site, "bob") as channel, client(site, "bob") as bob:
+            with pytest.raises(PermissionDenied):
+                await RemoteWriter.open(channel, command, WriteLimits())
+            with pytest.raises(PermissionDenied):
+                await (await bob.create_file("/bob/part", length_bytes=len(LARGE), linked=True)).link(part.blocks)
+        command.create_ufs_file_options.mount_id = 1
+        command.create_ufs_file_options.ufs_path = f"{site.cluster.ufs}/bob/planted"
+        async with worker_channel(site, "alice") as channel:  # the right to an upload is not that to any path
+            with pytest.raises(InvalidArgument):
+                await call(channel, SMALL_BLOCKS, "PutFile", small.PutFileRequest(command=command, data=b"x"))
+            with pytest.raises(InvalidArgument):
+                await call(channel, BLOCK_LINKS, "StoreBlocks", links.StoreBlocksRequest(command=command))
+
+        s3.complete_multipart_upload(**named)
+        made = fs.get_status(f"/{bucket}/k")
+        assert (made.owner, made.in_alluxio_percentage, service.unfinished_uploads(bucket)) == ("alice", 100, [])
+        assert proxy.content(service.client, bucket, "k") == proxy.content(s3, bucket, "k") == LARGE
         fs.unmount(f"/{bucket}")

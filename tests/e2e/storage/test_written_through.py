@@ -183,7 +183,7 @@ def test_an_upload_is_completed_on_a_condition(setting: Setting) -> None:
 
 @pytest.mark.parametrize("lengths", [[100], [5 << 20, 100]], ids=["one part", "two parts"])
 def test_an_upload_has_the_same_etag_in_the_bucket(setting: Setting, lengths: list[int]) -> None:
-    """A program keeps the ETag, and later reads the bucket with `If-Match`. Only a new key has a head start."""
+    """A program keeps the ETag, and later reads the bucket with `If-Match`."""
     s3, key = setting.s3, {"Bucket": setting.bucket, "Key": f"etag/{len(lengths)}"}
     for _ in ("new", "replaced"):
         upload = {**key, "UploadId": s3.create_multipart_upload(**key)["UploadId"]}
@@ -262,7 +262,7 @@ def test_no_acknowledged_commit_is_lost(setting: Setting) -> None:
 
 
 def test_uploads_leave_no_parts_in_the_bucket_if_workers_join(s3: S3Server, tmp_path: Path) -> None:
-    """Later parts then go to another worker than the one that has begun to store the object."""
+    """Later parts then go to another worker than the earlier ones."""
     bucket, first = s3.new_bucket(), os.urandom(5 << 20)
     always_asks = {"alluxio.user.worker.list.refresh.interval": "1ms"}
     with (
@@ -275,7 +275,7 @@ def test_uploads_leave_no_parts_in_the_bucket_if_workers_join(s3: S3Server, tmp_
         for upload in uploads:
             upload["UploadId"] = client.create_multipart_upload(**upload)["UploadId"]
             part = {"PartNumber": 1, "ETag": client.upload_part(**upload, PartNumber=1, Body=first)["ETag"]}
-        wait_until(lambda: len(s3.unfinished_uploads(bucket)) == len(uploads), 30, "the head starts")
+        wait_until(lambda: len(s3.unfinished_uploads(bucket)) == len(uploads), 30, "the uploads in the bucket")
         for _ in range(2):
             servers.add_worker()
         for upload in uploads[:4]:
@@ -284,4 +284,4 @@ def test_uploads_leave_no_parts_in_the_bucket_if_workers_join(s3: S3Server, tmp_
             assert s3.client.get_object(Bucket=bucket, Key=upload["Key"])["Body"].read() == first + b"end"
         for upload in uploads[4:]:
             client.abort_multipart_upload(**upload)
-        wait_until(lambda: not s3.unfinished_uploads(bucket), 30, "the end of the head starts")
+        wait_until(lambda: not s3.unfinished_uploads(bucket), 30, "the end of the uploads in the bucket")

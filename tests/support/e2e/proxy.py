@@ -46,6 +46,7 @@ class Proxy:
         base: str = "",
         attempts: int = 1,
         key: Any = None,
+        token: str | None = None,
         authority: Path | None = None,
         **options: Any,
     ) -> Any:
@@ -55,9 +56,9 @@ class Proxy:
         url = self.url if authority is None else self.url.replace("http", "https", 1)
         session = botocore.session.Session()
         session.register_component("data_loader", _MODELS)
-        return boto3.session.Session(access_key, secret, region_name="us-east-1", botocore_session=session).client(
-            "s3", endpoint_url=url + base, config=config, verify=authority and str(authority)
-        )
+        return boto3.session.Session(
+            access_key, secret, token, region_name="us-east-1", botocore_session=session
+        ).client("s3", endpoint_url=url + base, config=config, verify=authority and str(authority))
 
     def signed(
         self, method: str, target: str, body: bytes = b"", user: str = "root", headers: Mapping[str, str] | None = None
@@ -99,7 +100,12 @@ def write_keys(home: Path) -> Path:
 
 @contextlib.contextmanager
 def running(
-    home: Path, client: Mapping[str, str], *, with_keys: bool = True, properties: Mapping[str, str] | None = None
+    home: Path,
+    client: Mapping[str, str],
+    *,
+    with_keys: bool = True,
+    properties: Mapping[str, str] | None = None,
+    source: Path | None = None,
 ) -> Iterator[Proxy]:
     """Run a proxy with one process for the cluster that `client` names; a bug in its log fails the test."""
     home.mkdir(parents=True, exist_ok=True)
@@ -108,7 +114,7 @@ def running(
     if with_keys:
         write_keys(home)
         own |= {"alluxio.proxy.s3.keys.file": str(keys_file), "alluxio.proxy.web.bind.host": HOST}
-    process = ServerProcess("proxy", home, {**client, **own, **(properties or {})})
+    process = ServerProcess("proxy", home, {**client, **own, **(properties or {})}, source=source)
     try:
         process.start()
         yield Proxy(process, port, keys_file)

@@ -243,8 +243,7 @@ def _of_workers(it: Private) -> dict[str, dict[str, list[Case]]]:
             "LinkBlock": refused(id=unfinished, sourceId=own, length=length),
             "ExtendBlocks": refused(fileId=unfinished | 0xFFFFFF, sourceFileId=it.file_id, sourceLength=length),
             "StoreBlocks": refused(command=store, blockIds=[own], length=length),
-            "StoreAhead": refused(headStart=it.file_id, mountId=1, ufsPath=it.ufs_path, number=1, blockIds=[own]),
-            "DropHeadStart": refused(headStart=it.file_id),
+            "BeginParts": refused(uploadFolderId=it.file_id, mountId=1, ufsPath=it.ufs_path),
         },
         "CopyService": {"Copy": refused(user="alice", paths=[{"source": FILE, "target": "/all/mine"}])},
     }

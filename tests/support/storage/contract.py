@@ -22,7 +22,6 @@ from pyalluxio.errors import (
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, MkdirOptions, Ufs
 from pyalluxio.ufs.attributes import Attributes, as_xattr
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from tests.support.storage.memory_ufs import MemoryUfs
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import until
 
@@ -174,18 +173,6 @@ class UfsContract:
         await store.rename_file(f"{root}/f", f"{root}/free", condition=ABSENT)
         assert [child.name for child in await store.list(root) or ()] == ["free"]
         assert await store.read(f"{root}/free", 0, 9) == b"4444"
-
-    async def test_a_redirected_file_gets_the_new_name_or_keeps_the_old(self, store: Ufs, root: str) -> None:
-        """The name and mode of an object are known only when its last part has been written."""
-        writer = await store.create(f"{root}/first", CreateOptions(mode=0o600))
-        await writer.write(b"be")
-        is_redirected = await writer.redirect(f"{root}/second", CreateOptions(mode=0o640))
-        await writer.write(b"gun")
-        await writer.close()
-        (found,) = await store.list(root) or []
-        assert is_redirected == (store.type_name in ("local", "hdfs") and not isinstance(store, MemoryUfs))
-        assert (found.name, found.mode) == ("second", 0o640) if is_redirected else found.name == "first"
-        assert await store.read(f"{root}/{found.name}", 0, 9) == b"begun"
 
     async def test_aborted_file_leaves_nothing(self, store: Ufs, root: str) -> None:
         """Cancelled uploads must not fill the store."""

@@ -73,6 +73,7 @@ class Attempt:
 
     expected_bytes  the length that the file will probably have
     is_refused      the master had only reserved the file, and it cannot be created that way any more
+    is_stored_once  storing uses up its content, so a second attempt could not store it again
     completed       the status of its path after the completion, if `returns_status` and the master can do that
     """
 
@@ -89,7 +90,7 @@ class Attempt:
             self.workers.patience_s = PATIENCE_S
         self._publisher: WorkerAddress | None = None
         self.expected_bytes = file.length_bytes
-        self.is_refused = self.returns_status = False
+        self.is_refused = self.returns_status = self.is_stored_once = False
         self.completed: FileInfo | None = None
         self._may_exist = not file.is_deferred
         self._renew()
@@ -97,8 +98,10 @@ class Attempt:
     @property
     def storage_limits(self) -> WriteLimits:
         """The deadlines of steps that may wait for the under storage. `limits` then bounds their worker's silence."""
-        if not is_in_bucket(self.file.created.ufs_path):
-            return self.limits
+        return self.bucket_limits if is_in_bucket(self.file.created.ufs_path) else self.limits
+
+    @property
+    def bucket_limits(self) -> WriteLimits:
         deadlines = self.settings.for_bucket
         return WriteLimits(self.limits.chunk_bytes, deadlines.write_s, deadlines.flush_s, deadlines.close_s)
 
@@ -230,7 +233,9 @@ class Attempt:
 
         A second attempt at a new file would find its name taken by the first.
         """
-        if self._publisher is None or self.file.is_beside or not self.context.silent.are_all_silent([self._publisher]):
+        if self._publisher is None or self.file.is_beside:
+            return False
+        if not (self.is_stored_once or self.context.silent.are_all_silent([self._publisher])):
             return False
         try:
             await self.complete(LENGTH_AS_STORED, None, xattr)

@@ -2,19 +2,18 @@
 
     LINKING -- LinkBlock --> LINKED -- StoreBlocks, if it is written through --> PUBLISHING
 
-A file that is written through is stored by one worker that has all of them. It may have begun while they arrived, see
-`worker/uploads/head_starts.py`.
+A file that is written through is stored by one worker that has all of them.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import nullcontext
 from enum import Enum
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
-from pyalluxio.errors import AlluxioError, BlockHasNoCopy, InvalidArgument, Unimplemented
+from pyalluxio.errors import AlluxioError, BlockHasNoCopy, InvalidArgument, NotFound, Unimplemented
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
 from pyalluxio.wire.gen import block_link_pb2
@@ -30,21 +29,8 @@ AT_ONCE = 16
 # The time for the under storage: this much, and a second more for each `STORED_BYTES_PER_S`.
 STORED_WITHIN_S = 120.0
 STORED_BYTES_PER_S = 5 << 20
-AHEAD_TIMEOUT_S = 10.0
-DROP_TIMEOUT_S = 2.0
-
-
-class HeadStart(NamedTuple):
-    """Where the file that consists of some parts will probably be stored.
-
-    id  of an inode that exists as long as the parts
-    """
-
-    id: int
-    mount_id: int
-    ufs_path: str
-    replaces_file: bool
-    xattr: Mapping[str, bytes] | None = None  # that go into a bucket
+# A worker that takes longer for a link is left out, if the file can do without its copies.
+OPTIONAL_LINK_TIMEOUT_S = 10.0
 
 
 class State(Enum):
@@ -56,21 +42,20 @@ class State(Enum):
 
 
 class LinkedWrite:
-    """A file that consists of `sources`, which were offered to their worker under `head_start_id` unless that is 0."""
+    """A file that consists of `sources`."""
 
-    def __init__(self, attempt: Attempt, sources: Sequence[BlockInfo], head_start_id: int) -> None:
+    def __init__(self, attempt: Attempt, sources: Sequence[BlockInfo]) -> None:
         self.state = State.LINKING
         self.length_bytes = sum(source.length for source in sources)
         self._attempt = attempt
         self._sources = sources
-        self._head_start_id = head_start_id
         self._storing_worker: WorkerAddress | None = None
 
     @property
     def may_be_stored(self) -> bool:
         return self.state is State.PUBLISHING
 
-    async def link(self) -> None:
+    async def fill(self) -> None:
         """Commit the blocks under the ids of the new file. Raises like `AsyncFileWriter.link`."""
         attempt, sources, file = self._attempt, self._sources, self._attempt.file
         size, block_size = common_block_size([source.length for source in sources]) or 0, attempt.block_size_bytes
@@ -96,19 +81,23 @@ class LinkedWrite:
             command=attempt.ufs_command(),
             blockIds=[source.block_id for source in self._sources],
             length=self.length_bytes,
-            headStart=self._head_start_id,
         )
-        timeout_s = STORED_WITHIN_S + self.length_bytes / STORED_BYTES_PER_S
-        deadline_s = max(timeout_s, BUCKET_STEP_MAX_S) if is_in_bucket(attempt.file.created.ufs_path) else timeout_s
         self.state = State.PUBLISHING
-        with attempt.publishing(address, timeout_s, in_parts=True):
-            reply = await attempt.context.channel(address).unary(
-                method(BLOCK_LINKS, "StoreBlocks"), request, deadline_s
-            )
-        return str(reply.contentHash) or None
+        return await store_blocks(attempt, address, request)
 
     def cancel(self) -> None:
         """Do nothing: no stream is open, and the master frees the linked blocks with the file."""
+
+
+async def store_blocks(
+    attempt: Attempt, address: WorkerAddress, request: block_link_pb2.StoreBlocksRequest
+) -> str | None:
+    """Let a worker store and publish a file; return its content hash, if it has one."""
+    timeout_s = STORED_WITHIN_S + request.length / STORED_BYTES_PER_S
+    deadline_s = max(timeout_s, BUCKET_STEP_MAX_S) if is_in_bucket(attempt.file.created.ufs_path) else timeout_s
+    with attempt.publishing(address, timeout_s, in_parts=True):
+        reply = await attempt.context.channel(address).unary(method(BLOCK_LINKS, "StoreBlocks"), request, deadline_s)
+    return str(reply.contentHash) or None
 
 
 def common_block_size(lengths: Sequence[int]) -> int | None:
@@ -126,11 +115,36 @@ async def link_all(
 
     Raises:  the error of a block that no worker has linked.
     """
+    await _for_each(first_id, sources, lambda block_id, source: _link(context, block_id, source, copies, timeout_s))
+
+
+async def link_cached(
+    context: Context, first_id: int, sources: Sequence[BlockInfo], failed: Collection[WorkerAddress]
+) -> None:
+    """Like `link_all`, but leave out the blocks that are evicted, or whose workers have failed or do so now."""
+    left_out = set(failed)
+
+    async def link(block_id: int, source: BlockInfo) -> None:
+        addresses = {location.address for location in source.locations}
+        try:
+            if addresses - left_out:
+                await _link(context, block_id, source, 1, OPTIONAL_LINK_TIMEOUT_S)
+        except NotFound:
+            pass
+        except AlluxioError:
+            left_out.update(addresses)
+
+    await _for_each(first_id, sources, link)
+
+
+async def _for_each(
+    first_id: int, sources: Sequence[BlockInfo], link: Callable[[int, BlockInfo], Awaitable[None]]
+) -> None:
     waiting = enumerate(sources, first_id)
 
     async def link_some(rest: Iterator[tuple[int, BlockInfo]]) -> None:
         for block_id, source in rest:
-            await _link(context, block_id, source, copies, timeout_s)
+            await link(block_id, source)
 
     tasks = [asyncio.create_task(link_some(waiting)) for _ in range(min(AT_ONCE, len(sources)))]
     try:
@@ -165,25 +179,3 @@ async def worker_with_all(context: Context, sources: Sequence[BlockInfo], policy
         if candidates := [each for each in await context.workers(fresh=fresh) if each.address in common]:
             return policy.pick(candidates, context.settings.locality).address
     raise BlockHasNoCopy(f"No live worker has all {len(sources)} blocks from {sources[0].block_id} on.")
-
-
-async def store_ahead(
-    context: Context, start: HeadStart, number: int, sources: Sequence[BlockInfo], policy: Policy
-) -> None:
-    """Offer a part to the worker that has it; return when that has written it, or after a few seconds."""
-    request = block_link_pb2.StoreAheadRequest(
-        headStart=start.id,
-        mountId=start.mount_id,
-        ufsPath=start.ufs_path,
-        replacesFile=start.replaces_file,
-        xattr=start.xattr,
-        number=number,
-        blockIds=[source.block_id for source in sources],
-    )
-    channel = context.channel(await worker_with_all(context, sources, policy))
-    await channel.unary(method(BLOCK_LINKS, "StoreAhead"), request, AHEAD_TIMEOUT_S)
-
-
-async def drop_head_start(context: Context, start: HeadStart, address: WorkerAddress) -> None:
-    request = block_link_pb2.DropHeadStartRequest(headStart=start.id)
-    await context.channel(address).unary(method(BLOCK_LINKS, "DropHeadStart"), request, DROP_TIMEOUT_S)

@@ -7,9 +7,9 @@ and may be small. As soon as bytes have to be sent earlier, the file is streamed
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
-from typing import Any
+from typing import Any, TypeVar
 
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress
@@ -19,13 +19,15 @@ from pyalluxio.client.write.block_links import LinkedWrite
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.placement import PATIENCE_S
-from pyalluxio.client.write.plan import Plan, is_small
+from pyalluxio.client.write.plan import Plan, WholePlan, is_small
 from pyalluxio.client.write.small import NeedsStream, SmallWrite
 from pyalluxio.client.write.streamed import StreamedWrite
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, InvalidFileSize, NotFound, Unavailable
 from pyalluxio.ids import BLOCKS_MAX
 
 log = logging.getLogger(__name__)
+
+P = TypeVar("P", bound=WholePlan)
 
 
 class State(Enum):
@@ -181,23 +183,28 @@ class AsyncFileWriter:
     async def link(self, sources: Sequence[BlockInfo], head_start_id: int = 0) -> None:
         """Take blocks of other files as the whole content of a file that was created as `linked`; nothing is sent.
 
-        head_start_id  the blocks were offered to their worker under this id; see `block_links.store_ahead`
+        head_start_id  has no effect
 
         Raises:   Unimplemented: masters or workers cannot do that.  Unavailable, NotFound: no worker has a block, or
                   for CACHE_THROUGH all of them.
         """
+        await self.fill_by(lambda attempt: LinkedWrite(attempt, sources))
+
+    async def fill_by(self, make_plan: Callable[[Attempt], P]) -> P:
+        """Leave the whole content of a file that was created as `linked` to a plan, and return that."""
         self._check_open()
         try:
             if self._length_bytes:
                 raise InvalidArgument(f"{self.status.path} cannot be made of other files' blocks: it is not empty.")
-            plan = LinkedWrite(self._attempt, sources, head_start_id)
-            await plan.link()
+            plan = make_plan(self._attempt)
+            await plan.fill()
         except BaseException as error:
             await self._drop(error)
             raise
         if self._plan is not None:
             self._plan.cancel()
         self._plan, self._length_bytes = plan, plan.length_bytes
+        return plan
 
     async def close(self) -> None:
         """Commit all blocks and complete the file; on an error the file stays incomplete and the error is raised.

@@ -1,8 +1,8 @@
 """Says which files are small, and what every way to send a file's content can do.
 
 A file is streamed (`streamed.py`), unless one message can carry it (`small.py`), or the workers have its content
-already as blocks of other files (`block_links.py`). A plan only moves the content: all of them create and complete the
-file by the same calls of the master (`attempt.py`).
+already as blocks of other files (`block_links.py`), or a bucket has it as parts (`passed_parts.py`). A plan only moves
+the content: all of them create and complete the file by the same calls of the master (`attempt.py`).
 """
 
 from __future__ import annotations
@@ -31,3 +31,12 @@ class Plan(Protocol):
 
     def cancel(self) -> None:
         """Drop everything that is not committed yet."""
+
+
+class WholePlan(Plan, Protocol):
+    """A plan that has the whole content of its file, and takes no bytes from the writer."""
+
+    length_bytes: int
+
+    async def fill(self) -> None:
+        """Move the content to where it waits for `finish`."""

@@ -28,6 +28,7 @@ from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.blocks.block_ids import BlockIds
 from pyalluxio.master.blocks.block_master import MISSED_HEARTBEATS, BlockMaster
 from pyalluxio.master.blocks.workers import Worker, WorkerState
+from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.ops.lost_files import is_lost_version
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
@@ -114,7 +115,7 @@ class LostFileWatch:
             with self._store.read() as tx:
                 inodes, start = tx.unpersisted_inodes(start, PAGE)
                 for inode in inodes:
-                    if inode.is_directory or not inode.completed or is_temporary(inode.name):
+                    if inode.is_directory or not inode.completed or _is_dispensable(inode):
                         continue
                     needed = [each for each in inode.block_ids if (tx.get(BLOCKS, each) or 0) > 0]
                     if any(
@@ -169,8 +170,7 @@ class LostFileWatch:
             missing.difference_update(inode.block_ids)
         if is_lost_version(inode):
             self.lost_versions.add(file_id)
-        # Listings do not show a file with a temporary name.
-        if inode.is_directory or inode.persistence_state == PERSISTED or is_temporary(inode.name):
+        if inode.is_directory or inode.persistence_state == PERSISTED or _is_dispensable(inode):
             return
         if inode.completed:
             self._add_missing(tx, file_id, inode.block_ids)
@@ -187,6 +187,11 @@ class LostFileWatch:
                 self._undecided.add(file_id)
             else:
                 self._locations.missing.add(block_id)
+
+
+def _is_dispensable(inode: Inode) -> bool:
+    """Listings do not show a file with a temporary name, and a passed part is in its bucket."""
+    return is_temporary(inode.name) or is_passed_part(inode.xattr)
 
 
 async def _rest(began_s: float) -> None:

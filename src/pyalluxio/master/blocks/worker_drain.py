@@ -24,6 +24,7 @@ from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import schedule_persist
 from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.state import inode_tree
 from pyalluxio.master.state.tx import BLOCKS, INODES
 
@@ -172,6 +173,8 @@ class WorkerDrain:
                     inode = context.tx.get(INODES, file_id_of_block(block_id))
                     length_bytes = context.tx.get(BLOCKS, block_id)
                     if inode is None or block_id not in inode.block_ids or inode.persistence_state == PERSISTED:
+                        continue
+                    if is_passed_part(inode.xattr):
                         continue
                     if inode.pinned or inode.persistence_state == TO_BE_PERSISTED:
                         keepers = holders  # the list of pinned files keeps the other copies

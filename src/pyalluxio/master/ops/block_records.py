@@ -9,6 +9,7 @@ from pyalluxio.errors import InvalidArgument
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import LOST, PERSISTED, BlockInfoEntry, DeleteBlockEntry, UpdateInodeEntry
 from pyalluxio.master.ops.context import Chunks, OpContext
+from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.state.tx import BLOCKS, INODES
 
 UNKNOWN_LENGTH = -1
@@ -73,6 +74,8 @@ def mark_lost(context: OpContext, lost_block_ids: Iterable[int]) -> list[int]:
             continue
         inode = context.tx.get(INODES, file_id)
         if inode is None or block_id not in inode.block_ids or inode.persistence_state in (PERSISTED, LOST):
+            continue
+        if is_passed_part(inode.xattr):
             continue
         context.emit(UpdateInodeEntry(id=file_id, persistence_state=LOST))
         marked[file_id] = None

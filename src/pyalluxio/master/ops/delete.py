@@ -55,10 +55,11 @@ from pyalluxio.master.ops.ufs_steps import (
 )
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import ttl
-from pyalluxio.master.state.effects import DeleteGivenUp
+from pyalluxio.master.state.effects import DeleteGivenUp, UploadDeleted
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.master.state.intents import BUCKET_UPLOAD
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.tx import BLOCKS, INODES, MOUNTS, PUBLICATIONS, SYNC_POINTS
 
@@ -461,6 +462,8 @@ def remove_inode(context: OpContext, inode: Inode, path: str, operation_id: Oper
         for _, entry in list(context.tx.scan(PUBLICATIONS, (inode.id, 0), (inode.id + 1, 0))):
             if entry.acl not in (None, acl := acls.to_entry(inode.acl)):
                 context.emit(replace(entry, acl=acl))
+    if inode.xattr and BUCKET_UPLOAD in inode.xattr:
+        context.effects.append(UploadDeleted(inode.id, inode.xattr[BUCKET_UPLOAD]))
     if inode.pinned:
         context.pins.note(context.tx, inode.id)  # so that a file which replaces it is not counted beside it
     may_have_unlisted = not (inode.is_directory or inode.completed or inode.block_ids)  # CompleteFile would add it

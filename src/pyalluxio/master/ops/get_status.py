@@ -10,6 +10,7 @@ from pyalluxio.master.ops import lost_files
 from pyalluxio.master.ops.checks import check_credential, check_file, check_traversal, denied, may
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import FileInfo, file_info, info_of
+from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.state import inode_tree
 from pyalluxio.master.state.acl import NONE, READ
 from pyalluxio.master.state.inode import Inode
@@ -84,7 +85,7 @@ def _check_places(context: ReadContext, inode: Inode) -> None:
 
     Raises:  SafeMode: a worker may have the block and not have reported it yet.
     """
-    if not inode.completed or inode.persistence_state in (PERSISTED, LOST):
+    if not inode.completed or inode.persistence_state in (PERSISTED, LOST) or is_passed_part(inode.xattr):
         return
     for block_id in inode.block_ids:
         if not context.locations(block_id) and context.tx.get(BLOCKS, block_id) is not None:

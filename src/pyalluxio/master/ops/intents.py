@@ -142,6 +142,8 @@ def guarded(tx: ReadTx, entry: Entry) -> Entry:
         return entry  # the master's own: `check_names` refuses such a request
     if isinstance(entry, UpdateInodeEntry) and all(key.startswith(_OF_ROOT) for key in entry.xattr):
         return entry  # likewise
+    if isinstance(entry, UpdateInodeEntry) and intents.BUCKET_UPLOAD in entry.xattr:
+        return entry  # likewise
     if isinstance(entry, InodeFileEntry) and intents.EXTENDS in entry.xattr and is_temporary(entry.name):
         return entry  # likewise; no such name is loaded from a storage
     if isinstance(entry, InodeDirectoryEntry) and entry.id == ROOT_INODE_ID:

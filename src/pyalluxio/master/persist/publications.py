@@ -40,6 +40,7 @@ from pyalluxio.master.ops.publication_state import Content, Event, Holder, Kind,
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.target_write import TargetWrite
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, StepResult, UfsResults
+from pyalluxio.master.persist.bucket_uploads import BucketUploads
 from pyalluxio.master.persist.commit_delay import CommitDelay
 from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler, WaitingFiles, content_of
 from pyalluxio.master.state.inode_tree import inode_at
@@ -95,6 +96,7 @@ class Publications:
         waiting: WaitingFiles,
         resync: Callable[[str], Awaitable[object]],
     ) -> None:
+        self.uploads = BucketUploads(master)
         self._master = master
         self._published = master.published
         self._reconciler = reconciler
@@ -111,6 +113,8 @@ class Publications:
 
     async def answer(self, mount_id: int, step: pb.Step) -> pb.Reply:
         """Handle one request of a worker. Raises like `publish.grant`."""
+        if step.HasField("ofUpload"):
+            return await self.uploads.answer(mount_id, step)
         if step.overflowedUfsPath:
             return pb.Reply(isJournaled=await self._announce_overflowed(mount_id, step))
         if step.isRenewal:  # a new lease would hide that the path was unlocked in between

@@ -564,6 +564,7 @@ def _info(worker: Worker, fields: frozenset[int], now_ms: int, cluster_id: str) 
         release = re.match(r"(\d{1,4})\.(\d{1,4})", worker.revision)  # an official worker has the id of a commit
         if release and (int(release[1]), int(release[2])) >= (0, 3):
             info.storesAttributes = info.cachesPages = True
+            info.passesParts = (int(release[1]), int(release[2])) >= (0, 6)
         if worker.holds_leases:
             info.holdsLeases, info.clusterId = True, cluster_id
     if wanted(field.NUM_VCPU):

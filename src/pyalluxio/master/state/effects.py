@@ -48,6 +48,13 @@ class DeleteGivenUp(Struct, frozen=True):
     inode_id: int
 
 
+class UploadDeleted(Struct, frozen=True):
+    """The folder of a multipart upload is gone, and `record` was its `BUCKET_UPLOAD`. No later leader finds that."""
+
+    inode_id: int
+    record: bytes
+
+
 class PinChanged(Struct, frozen=True):
     """Workers must keep the blocks of a file from now on, or no longer: see `indexes.keeps_blocks`."""
 
@@ -77,6 +84,7 @@ Effect = (
     | PersistFile
     | FileGrew
     | DeleteGivenUp
+    | UploadDeleted
     | PinChanged
     | PinsCleared
     | Moved

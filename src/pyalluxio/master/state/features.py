@@ -57,6 +57,8 @@ class Feature(Enum):
     # An older leader would drop the records of what such a worker has missed.
     PARKED_HOLDERS = (6, "a worker keeps its table of leases across a restart")
     TEMPORARY_CONTENT = (6, "in secure mode, a file with a temporary name records its object, too")
+    # An older leader would neither name that upload to the workers, nor abort it.
+    PASSED_PARTS = (7, "the folder of a multipart upload records an upload in its bucket")
 
     @property
     def level(self) -> int:

@@ -33,6 +33,8 @@ ACTING_USER = f"{FOLDER}.acting-user"
 VERSION_OF = f"{FOLDER}.version-of"
 # Set on the hidden file of an append: the version that it extends (`ops/append.py`).
 EXTENDS = f"{FOLDER}.extends"
+# Set on the folder of a multipart upload: its upload in the bucket (`persist/bucket_uploads.py`).
+BUCKET_UPLOAD = f"{FOLDER}.bucket-upload"
 # Set on folders of which a child was forgotten (`loaded.py`).
 FORGOTTEN = f"{FOLDER}.forgotten"
 # When the cluster last wrote the objects of a file or folder without changing its time (`object_times.py`).

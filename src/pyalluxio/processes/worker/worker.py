@@ -241,7 +241,6 @@ async def _serve(conf: Configuration) -> None:
         service, cache_requests = _service(
             conf, link, uploader, persister.early.follow, reporting, metrics, address, peers, spares, attributes, ranges
         )
-        on_exit.push_async_callback(service.writes.head_starts.close)
         on_exit.push_async_callback(service.reads.fetches.close)
         cache_requests.start()
         on_exit.push_async_callback(cache_requests.close)

@@ -1,8 +1,11 @@
-"""CompleteMultipartUpload: the object takes over the blocks of its parts.
+"""CompleteMultipartUpload: makes the object in the first of three ways that is possible.
 
-All blocks of a file have one size, so that works if the parts have, too, as nearly all clients send them. Otherwise,
-or if a part is no longer cached, the parts are copied. They are deleted last, so a failed request can be repeated.
-Where objects are written through, the worker of the parts has stored most of the new one by then.
+    assembled  its bucket has the parts, and completes its own upload. Those that are still cached become its blocks
+    linked     it takes over the blocks of its parts, and their worker stores it if it is written through
+    copied     the proxy reads the parts, and writes them as one file
+
+All blocks of a file have one size, so parts can only become blocks if they have, too, as nearly all clients send them.
+They are deleted last, so a failed request can be repeated.
 """
 
 from __future__ import annotations
@@ -13,20 +16,23 @@ import re
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing
 from itertools import pairwise
+from typing import Any
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
 from pyalluxio.client.copy.file_copy import Source
-from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.file_info import BlockInfo, FileInfo
 from pyalluxio.client.write import block_links
 from pyalluxio.client.write.file_writer import AsyncFileWriter
-from pyalluxio.errors import AlluxioError, BlockIsGone, NotFound, StorageUnavailable
+from pyalluxio.client.write.passed_parts import AssembledWrite
+from pyalluxio.errors import AlluxioError, BlockIsGone, NotFound, StorageUnavailable, Unimplemented
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents, writing
 from pyalluxio.proxy.s3.attributes import ETAG, UPLOAD_ID
+from pyalluxio.proxy.s3.part_files import NewPart
 from pyalluxio.proxy.s3.request import Request
-from pyalluxio.proxy.s3.uploads import PARTS_MAX, SameWorker, Upload, Uploads
+from pyalluxio.proxy.s3.uploads import PARTS_MAX, RECEIPT, SameWorker, Upload, Uploads
 
 log = logging.getLogger(__name__)
 
@@ -130,18 +136,71 @@ async def _make(
     request: Request, store: Uploads, upload: Upload, parts: Sequence[FileInfo], xattr: Mapping[str, bytes]
 ) -> None:
     length = sum(part.length for part in parts)
+    if passed := [part for part in parts if RECEIPT in part.xattr]:
+        try:
+            await _assemble(request, upload, [await _passed(store, upload, part) for part in parts], length, xattr)
+            return
+        except Unimplemented as reason:
+            if not all(block.locations for part in passed for block in part.blocks):
+                raise Refusal("InvalidPart", f"{reason} Not all parts are cached: begin a new upload.") from None
+            log.info("%s is made of the cached copies of its parts: %s", request.address.new_path, reason)
     try:
         await _link(request, upload, parts, length, xattr)
         return
     except _NotLinked as reason:
         log.info("The %d parts of %s are copied: %s", len(parts), request.address.new_path, reason)
-    await store.drop_head_start(upload, parts)
     content = _JoinedParts(store, parts)
 
     async def fill(writer: AsyncFileWriter) -> None:
         await writing.fill_with(writer, content, xattr)
 
     await writing.write_object(request, fill, length, xattr, is_repeatable=True)
+
+
+async def _passed(store: Uploads, upload: Upload, part: FileInfo) -> FileInfo:
+    """Return a part once the bucket has it. One of unknown length, or from an older proxy, has only been staged."""
+    if RECEIPT in part.xattr:
+        return part
+    await NewPart.of_copy(int(part.name), _JoinedParts(store, [part])).pass_on(store, upload, part)
+    passed = await store.fs.get_status(part.path)
+    if RECEIPT not in passed.xattr or attributes.etag_of(passed) != attributes.etag_of(part):
+        raise Refusal("InvalidPart", f"Part {int(part.name)} was replaced during the completion: name its new ETag.")
+    return passed
+
+
+async def _assemble(
+    request: Request, upload: Upload, parts: Sequence[FileInfo], length: int, xattr: Mapping[str, bytes]
+) -> None:
+    receipts = [part.xattr[RECEIPT].decode() for part in parts]
+    blocks = [block for part in parts for block in part.blocks]
+    size = _block_size(request, blocks) if any(block.locations for block in blocks) else None
+
+    async def fill(writer: AsyncFileWriter) -> None:
+        await writer.fill_by(
+            lambda attempt: AssembledWrite(attempt, upload.folder_id, receipts, blocks if size else ())
+        )
+        writer.set_xattr(xattr)
+
+    options = _linked_options(upload, "CACHE_THROUGH", size)
+    await writing.write_object(request, fill, length, xattr, is_repeatable=True, **options)
+
+
+def _block_size(request: Request, blocks: Sequence[BlockInfo]) -> int | None:
+    """Return the block size of an object that consists of these blocks; None if their sizes differ."""
+    size = block_links.common_block_size([block.length for block in blocks])
+    # A reader of the under storage takes a block at a time, so a small object must not get tiny ones.
+    return size if size is None or len(blocks) > 1 else max(size, request.fs.defaults.block_size_bytes)
+
+
+def _linked_options(upload: Upload, write_type: str, block_size_bytes: int | None) -> dict[str, Any]:
+    return {
+        "write_type": write_type,
+        "block_size_bytes": block_size_bytes,
+        "policy": SameWorker(upload.id),
+        "deferred": write_type == "CACHE_THROUGH",
+        "linked": True,
+        "hidden": True,
+    }
 
 
 class _JoinedParts(Source):
@@ -180,30 +239,20 @@ async def _link(
     if not request.may_use_parts:
         raise _NotLinked("its user has a token")
     blocks = [block for part in parts for block in part.blocks]
-    size = block_links.common_block_size([block.length for block in blocks])
+    size = _block_size(request, blocks)
     if size is None or not all(block.locations for block in blocks):
         raise _NotLinked("their sizes differ" if size is None else "not all are cached")
 
     async def fill(writer: AsyncFileWriter) -> None:
         _check_reachable(request, parts)
         try:
-            await writer.link(blocks, 0 if upload.head_start is None else upload.head_start.id)
+            await writer.link(blocks)
         except AlluxioError as error:
             _check_reachable(request, parts)
             raise _NotLinked(str(error)) from None
         writer.set_xattr(xattr)
 
-    await writing.write_object(
-        request,
-        fill,
-        length,
-        xattr,
-        is_repeatable=True,
-        write_type="CACHE_THROUGH" if request.settings.writes_through else request.settings.write_type,
-        # A reader of the under storage takes a block at a time, so a small object must not get tiny ones.
-        block_size_bytes=size if len(blocks) > 1 else max(size, request.fs.defaults.block_size_bytes),
-        policy=SameWorker(upload.id),
-        deferred=request.settings.writes_through,
-        linked=True,
-        hidden=True,
+    options = _linked_options(
+        upload, "CACHE_THROUGH" if request.settings.writes_through else request.settings.write_type, size
     )
+    await writing.write_object(request, fill, length, xattr, is_repeatable=True, **options)

@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 import heapq
+import logging
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.write.file_writer import AsyncFileWriter
-from pyalluxio.errors import AlreadyExists, NotFound, ResourceExhausted
+from pyalluxio.client.write import passed_parts
+from pyalluxio.errors import AlluxioError, PermissionDenied, Unimplemented
+from pyalluxio.proxy import file_content
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, copying, listing, uploads, writing
 from pyalluxio.proxy.s3.documents import fields, group, iso_time, person
+from pyalluxio.proxy.s3.part_files import NewPart
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.proxy.s3.uploads import PARTS_MAX, Upload, Uploads
+from pyalluxio.ufs.registry import is_bucket
+
+log = logging.getLogger(__name__)
 
 LISTED_MAX = 1000
 
@@ -26,20 +32,33 @@ async def begin(request: Request) -> None:
     xattr = attributes.of_request(headers, settings) | attributes.tags_of_request(headers, settings)
     if address.is_folder:
         raise Refusal("InvalidArgument", "A key that ends with a slash is a folder here, and has no content.")
+    if "x-amz-checksum-algorithm" in headers:
+        xattr[uploads.GAPLESS] = b"1"
     path = address.new_path
-    above, target = await _nearest_above(request, path), None
+    above = await _nearest_above(request, path)
     await request.fs.check_access(above.path, "-w-")
-    if settings.writes_through and request.may_use_parts:
-        ufs_path = above.ufs_path.rstrip("/") + path.removeprefix(above.path)
-        target = uploads.Target(above.mount_id, ufs_path, is_taken=await request.status(path) is not None)
     async with request.users.client() as own:
-        now_ms = time.time_ns() // 1_000_000
-        upload_id = await Uploads(own).begin(
-            address, request.user, attributes.filled(xattr), target, settings.upload_ttl_ms, now_ms
-        )
+        store, now_ms = Uploads(own), time.time_ns() // 1_000_000
+        upload_id = await store.begin(address, request.user, attributes.filled(xattr), settings.upload_ttl_ms, now_ms)
+        if settings.passes_parts and is_bucket(above.ufs_path):
+            await _begin_in_bucket(request, store, await store.get(upload_id, address, request.user), above)
     await request.answer(
         "InitiateMultipartUploadResult", fields(Bucket=address.bucket, Key=address.key, UploadId=upload_id)
     )
+
+
+async def _begin_in_bucket(request: Request, store: Uploads, upload: Upload, above: FileInfo) -> None:
+    """Let the upload pass its parts on if it can. Otherwise they are staged, and the completion reports a refusal."""
+    path, policy = upload.address.new_path, uploads.SameWorker(upload.id)
+    ufs_path = above.ufs_path.rstrip("/") + path.removeprefix(above.path)
+    try:
+        await passed_parts.begin(request.fs.context, path, upload.folder_id, above.mount_id, ufs_path, policy)
+    except (Unimplemented, PermissionDenied) as reason:
+        log.info("The parts of %s stay in the cluster until its upload is completed: %s", path, reason)
+    except AlluxioError:
+        with suppress(AlluxioError):
+            await store.remove(upload)
+        raise
 
 
 async def _nearest_above(request: Request, path: str) -> FileInfo:
@@ -69,8 +88,7 @@ async def put_part(request: Request) -> None:
             await _copy_part(request, store, upload, number)
             return
         payload = writing.payload_of(request)
-        fill, is_repeatable = await writing.filler(payload, {})
-        await _write_part(request, store, upload, number, fill, payload.length, is_repeatable=is_repeatable)
+        await (await NewPart.of_body(number, payload)).write(store, upload)
     await exchange.answer(200, headers={"etag": f'"{payload.md5}"', **payload.checksums})
 
 
@@ -80,50 +98,15 @@ async def _copy_part(request: Request, store: Uploads, upload: Upload, number: i
     start, end = conditions.copied_range(header, 0 if source.is_directory else source.length)
 
     async def work() -> str:
-        fill = copying.CopyFill(request, source, start, end, {})
-        await _write_part(request, store, upload, number, fill, end - start, is_repeatable=True)
-        return copying.result(fill.etag, await store.fs.get_status(upload.path_of(number)))
+        part = NewPart.of_copy(number, file_content.source(request.fs, source, start, end))
+        await part.write(store, upload)
+        return copying.result(part.etag, await store.fs.get_status(upload.path_of(number)))
 
     await request.answer_patiently("CopyPartResult", work())
 
 
-async def _write_part(
-    request: Request,
-    store: Uploads,
-    upload: Upload,
-    number: int,
-    fill: writing.Fill,
-    length: int | None,
-    *,
-    is_repeatable: bool,
-) -> None:
-    options = await store.part_options(upload, number, length)
-    writer: AsyncFileWriter
-
-    async def fill_latest(latest: AsyncFileWriter) -> None:
-        nonlocal writer
-        writer = latest
-        if upload.head_start is not None:
-            writer.request_status()
-        await fill(writer)
-
-    try:
-        writer = await store.fs.create_file(upload.path_of(number), **options)
-        await writing.complete_file(store.fs, writer, fill_latest, options, is_repeatable=is_repeatable)
-    except (NotFound, AlreadyExists) as error:
-        await store.get(upload.id, upload.address, upload.user)
-        raise Refusal("ServiceUnavailable", f"Part {number} was sent twice at a time: send it again. {error}") from None
-    except ResourceExhausted:
-        if not upload.is_uncached:
-            await store.stop_caching(upload)  # clients repeat a request after SlowDown
-        raise
-    await store.store_ahead(upload, number, writer.completed_status, request.fs)
-
-
 async def abort(request: Request) -> None:
     async with named_upload(request) as (store, upload):
-        # In this order: in secure mode, workers check the right to the upload's folder.
-        await store.drop_head_start(upload, (await store.parts(upload)).values())
         await store.remove(upload)
     await request.exchange.answer(204)
 

@@ -35,7 +35,7 @@ NUMBER_MAX = (1 << 31) - 1
 class Request(Struct):
     """What an operation works with; `fs` acts as `user`.
 
-    may_use_parts  workers let `fs` use the blocks of parts, which belong to the proxy: not if it has the user's token
+    may_use_parts  workers let `fs` use staged parts, which belong to the proxy: not if it has the user's token
     """
 
     exchange: Exchange

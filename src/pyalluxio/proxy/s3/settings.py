@@ -12,6 +12,7 @@ _KEY = "alluxio.proxy.s3."
 DELETE_TYPES = ("ALLUXIO_AND_UFS", "ALLUXIO_ONLY")
 # Without the cleaner of 2.9, uploads would stay for ever.
 UPLOAD_TTL_MS = 7 * 86_400_000
+BUCKET_PART_BYTES_MIN = 5 << 20  # of all parts but the last
 
 
 class Settings(NamedTuple):
@@ -19,7 +20,7 @@ class Settings(NamedTuple):
 
     write_type: str = "CACHE_THROUGH"
     deletes_stored: bool = True
-    part_bytes_min: int = 5 << 20
+    part_bytes_min: int = BUCKET_PART_BYTES_MIN
     metadata_bytes_max: int = 2 << 10
     limits_tags: bool = True
     limits_bucket_names: bool = False
@@ -54,3 +55,8 @@ class Settings(NamedTuple):
     def writes_through(self) -> bool:
         """Whether an object must be in the under storage before its request is answered."""
         return self.write_type in ("CACHE_THROUGH", "THROUGH")
+
+    @property
+    def passes_parts(self) -> bool:
+        """Whether buckets should get parts as they arrive. They would refuse shorter ones, and never return them."""
+        return self.writes_through and self.part_bytes_min >= BUCKET_PART_BYTES_MIN

@@ -5,57 +5,46 @@
 
 All of it belongs to the proxy's own user. Only the user who began an upload can see or change it.
 
-If objects are written through, the worker of the parts begins to store the object while they arrive: its head start.
+If the object is written through to a bucket, each part is passed on to that (`client/write/passed_parts.py`), and the
+content of its file is only a copy. Any other part is staged: its file has the only content until the completion.
 """
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import json
-import logging
 import re
 import secrets
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from pyalluxio import path as paths
-from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo
+from pyalluxio.client.file_info import FileInfo, WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
-from pyalluxio.client.write import block_links
-from pyalluxio.client.write.block_links import HeadStart
-from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied
+from pyalluxio.errors import NotFound, PermissionDenied
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3.names import BOOKKEEPING, Address
 from pyalluxio.ufs import nowhere
-from pyalluxio.ufs.attributes import as_written, of_object
+from pyalluxio.ufs.attributes import as_written
 from pyalluxio.wire.auth.users import terms_of
-
-log = logging.getLogger(__name__)
 
 FOLDER = f"/{BOOKKEEPING}/multipart"
 RECORD = "s3_upload"  # JSON: bucket, key, user
-TARGET = "s3_upload_target"  # JSON: the `Target`, if the object is written through
+# The master knows these, see `master/ops/key_folders.py`.
+OBJECT_PATH, UPLOADER, GAPLESS = "s3_upload_path", "s3_upload_user", "s3_upload_gapless"
+PASSES_PARTS, RECEIPT = "s3_upload_passed", "s3_part_receipt"
 UNCACHED = "s3_upload_uncached"  # the cache had no room for a part
 PARTS_MAX = 10_000
 # A part is one block, which the object takes over. A larger part has blocks of this size.
 BLOCK_BYTES_MAX = 256 << 20
-# After this time a part is persisted, so that a slow or abandoned upload does not hold on to the cache.
+# After this time a staged part is persisted, so that a slow or abandoned upload does not hold on to the cache.
 CACHED_MS = 10 * 60_000
 # While an upload is completed, its blocks count twice; other files need space, too.
 SHARE_OF_WORKER_MAX = 1 / 3
 _ID = re.compile(r"[0-9a-f]{32}")
-
-
-class Target(NamedTuple):
-    """The place of a key in the under storage when its upload began."""
-
-    mount_id: int
-    ufs_path: str
-    is_taken: bool
 
 
 class Upload(NamedTuple):
@@ -67,7 +56,8 @@ class Upload(NamedTuple):
     began_ms: int
     xattr: Mapping[str, bytes]
     is_uncached: bool = False
-    head_start: HeadStart | None = None
+    folder_id: int = 0
+    passes_parts: bool = False
     parent: str = FOLDER
     has_storage: bool = True  # for its parts
 
@@ -101,16 +91,14 @@ class Uploads:
         self.fs = fs
         self._folder = fs.configuration.text_or_none("alluxio.proxy.s3.uploads.folder") or FOLDER
 
-    async def begin(
-        self, address: Address, user: str, xattr: Mapping[str, bytes], target: Target | None, ttl_ms: int, now_ms: int
-    ) -> str:
+    async def begin(self, address: Address, user: str, xattr: Mapping[str, bytes], ttl_ms: int, now_ms: int) -> str:
         """Record an upload and return its id; ids sort by time. Raises Refusal."""
         upload_id = f"{now_ms:012x}{secrets.token_hex(10)}"
         record = json.dumps([*address, user]).encode()
         options: dict[str, Any] = {"mode": 0o700, "write_type": "MUST_CACHE"}
 
         async def create() -> None:
-            own = {**xattr, RECORD: record} | ({} if target is None else {TARGET: json.dumps(target).encode()})
+            own = {**xattr, RECORD: record, OBJECT_PATH: address.new_path.encode(), UPLOADER: user.encode()}
             await self.fs.create_directory(
                 f"{self._folder}/{upload_id}", ttl_ms=ttl_ms, ttl_action="DELETE", xattr=own, **options
             )
@@ -153,55 +141,39 @@ class Uploads:
             raise missing(upload.id) from None
         return {int(part.name): part for part in listed if part.is_completed and part.name.isdecimal()}
 
+    async def has_room(self, upload: Upload, number: int, length: int) -> bool:
+        """Return whether the upload's worker should cache a part, judged as if all earlier ones had its length."""
+        if not (workers := await self.fs.context.workers()):
+            return False
+        worker = SameWorker(upload.id).pick(workers, Locality(frozenset()))
+        return number * length <= worker.capacity_bytes * SHARE_OF_WORKER_MAX
+
+    def passed_part_options(self, upload: Upload, length: int) -> dict[str, Any]:
+        """Return the options of `create_file` for a passed part. Nothing pins or persists it."""
+        return _OF_PART | {
+            "write_type": "MUST_CACHE",
+            "replication_min": 0,
+            "length_bytes": length,
+            "block_size_bytes": min(length + 1, BLOCK_BYTES_MAX),
+            "linked": True,
+            "policy": SameWorker(upload.id),
+        }
+
     async def part_options(self, upload: Upload, number: int, length: int | None) -> dict[str, Any]:
-        """Return the options of `create_file` for a part; those of a very large upload go to the under storage."""
-        policy, workers = SameWorker(upload.id), await self.fs.context.workers()
-        room = policy.pick(workers, Locality(frozenset())).capacity_bytes * SHARE_OF_WORKER_MAX if workers else 0
-        options: dict[str, Any] = {"overwrite": True, "length_bytes": length, "ttl_ms": -1, "mode": 0o600}
+        """Return those for a staged part; the parts of a very large upload go to the under storage."""
+        policy, has_room = SameWorker(upload.id), await self.has_room(upload, number, length or 0)
+        options = _OF_PART | {"length_bytes": length}
         if not upload.has_storage:
             options |= {"write_type": "MUST_CACHE", "replication_min": 1}  # which pins it
             if length is not None:
                 options["block_size_bytes"] = min(length + 1, BLOCK_BYTES_MAX)
-            is_spread = upload.is_uncached or number * (length or 0) > room
+            is_spread = upload.is_uncached or not has_room
             return options | {"policy": SameWorker(upload.path_of(number)) if is_spread else policy}
-        if upload.is_uncached or length is None or number * length > room:
+        if upload.is_uncached or length is None or not has_room:
             return options | {"write_type": "THROUGH"}
         # With one byte to spare, the master adds the block when it creates the file.
         options["block_size_bytes"] = min(length + 1, BLOCK_BYTES_MAX)
         return options | {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": CACHED_MS, "policy": policy}
-
-    async def store_ahead(self, upload: Upload, number: int, part: FileInfo | None, writer: AsyncFileSystem) -> None:
-        """Let the worker of a part add it to the head start. A failure only leaves more work for the completion.
-
-        part    its status, if the master has sent that with the completion
-        writer  the client of the upload's user, who may write the object
-        """
-        if upload.head_start is None:
-            return
-        try:
-            blocks = (part or await self.fs.get_status(upload.path_of(number), **_KNOWN)).blocks
-            if blocks and all(block.locations for block in blocks):
-                await block_links.store_ahead(writer.context, upload.head_start, number, blocks, SameWorker(upload.id))
-        except AlluxioError as error:
-            log.info("Part %d of %s is not stored ahead: %s", number, upload.address.new_path, error)
-
-    async def drop_head_start(self, upload: Upload, parts: Iterable[FileInfo]) -> None:
-        """Free what workers have stored ahead; otherwise they do so after some idle minutes.
-
-        If a worker has joined meanwhile, the earlier parts are not where the next one would go.
-        """
-        if (start := upload.head_start) is None:
-            return
-        addresses = {location.address for part in parts for block in part.blocks for location in block.locations}
-        with suppress(AlluxioError):
-            if workers := await self.fs.context.workers():  # the upload's worker may have evicted its parts
-                addresses.add(SameWorker(upload.id).pick(workers, Locality(frozenset())).address)
-
-        async def drop_at(address: WorkerAddress) -> None:
-            with suppress(AlluxioError):
-                await block_links.drop_head_start(self.fs.context, start, address)
-
-        await asyncio.gather(*map(drop_at, addresses))
 
     async def stop_caching(self, upload: Upload) -> None:
         """Let further parts go to the under storage, whichever proxy gets them."""
@@ -209,11 +181,12 @@ class Uploads:
             await self.fs.set_attribute(upload.folder, xattr={UNCACHED: b"1"})
 
     async def remove(self, upload: Upload) -> None:
-        """Delete an upload with its parts."""
+        """Delete an upload with its parts; the leader then aborts its upload in the bucket."""
         with suppress(NotFound):
             await self.fs.delete(upload.folder, recursive=True, unchecked=True)
 
 
+_OF_PART: dict[str, Any] = {"overwrite": True, "ttl_ms": -1, "mode": 0o600}
 # Only proxies write here, so the under storage has nothing to add.
 _KNOWN: dict[str, Any] = {"load_metadata_type": "NEVER", "sync_interval_ms": -1}
 
@@ -231,11 +204,15 @@ def _upload_of(status: FileInfo) -> Upload | None:
         bucket, key, user = json.loads(status.xattr[RECORD])
     except (KeyError, ValueError, TypeError):
         return None
-    xattr = as_written(status.xattr)
-    start = None
-    if TARGET in status.xattr:
-        mount_id, ufs_path, is_taken = json.loads(status.xattr[TARGET])
-        start = HeadStart(status.file_id, mount_id, ufs_path, is_taken, of_object(xattr))
-    is_uncached = UNCACHED in status.xattr
-    place = paths.parent(status.path), not status.ufs_path.startswith(f"{nowhere.SCHEME}://")
-    return Upload(status.name, Address(bucket, key), user, status.creation_time_ms, xattr, is_uncached, start, *place)
+    return Upload(
+        status.name,
+        Address(bucket, key),
+        user,
+        status.creation_time_ms,
+        as_written(status.xattr),
+        is_uncached=UNCACHED in status.xattr,
+        folder_id=status.file_id,
+        passes_parts=PASSES_PARTS in status.xattr,
+        parent=paths.parent(status.path),
+        has_storage=not status.ufs_path.startswith(f"{nowhere.SCHEME}://"),
+    )

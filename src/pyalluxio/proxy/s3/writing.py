@@ -12,6 +12,7 @@ from pyalluxio.client.copy.file_copy import Source
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.client.write.passed_parts import Write
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import AlreadyExists, DirectoryExists, FileReplaced, NotDirectory, NotFound, PermissionDenied
 from pyalluxio.proxy.payload import Payload
@@ -42,7 +43,12 @@ async def put(request: Request) -> None:
         await payload.whole(0)
         await write_folder(request, xattr)
     else:
-        fill, is_repeatable = await filler(payload, xattr)
+        write_body, is_repeatable = await body_writer(payload)
+
+        async def fill(writer: AsyncFileWriter) -> None:
+            await write_body(writer.write)
+            writer.set_xattr({**attributes.filled(xattr), ETAG: payload.md5.encode()})
+
         await write_object(request, fill, payload.length, xattr, is_repeatable=is_repeatable, deferred=is_repeatable)
     await request.exchange.answer(200, headers={"etag": f'"{payload.md5}"', **payload.checksums})
 
@@ -54,20 +60,19 @@ def payload_of(request: Request) -> Payload:
     return request.payload()
 
 
-async def filler(payload: Payload, xattr: Mapping[str, bytes]) -> tuple[Fill, bool]:
-    """Return the function that writes a body with its ETag, and whether it may be called again."""
+async def body_writer(payload: Payload) -> tuple[Callable[[Write], Awaitable[None]], bool]:
+    """Return the function that writes a body, and whether it may be called again."""
     is_small = payload.length is not None and payload.length <= HELD_BYTES_MAX
     held = await payload.whole(HELD_BYTES_MAX) if is_small else None
 
-    async def fill(writer: AsyncFileWriter) -> None:
+    async def write_body(write: Write) -> None:
         if held is not None:
-            await writer.write(held)
+            await write(held)
         else:
             async for piece in payload.pieces():
-                await writer.write(piece)
-        writer.set_xattr({**attributes.filled(xattr), ETAG: payload.md5.encode()})
+                await write(piece)
 
-    return fill, is_small
+    return write_body, is_small
 
 
 async def fill_with(writer: AsyncFileWriter, source: Source, xattr: Mapping[str, bytes]) -> str:

@@ -16,7 +16,7 @@ from pyalluxio.errors import UfsError
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.gcs.credentials import fetch_token, hidden_from_obstore
 from pyalluxio.ufs.gcs.requests import GcsRequests, kms_key_in
-from pyalluxio.ufs.gcs.uploads import LIMITS, GcsWriter
+from pyalluxio.ufs.gcs.uploads import LIMITS, GcsParts, GcsWriter
 from pyalluxio.ufs.interface import UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects.http_connections import lazy_requests
 from pyalluxio.ufs.objects.leftovers import Leftovers
@@ -105,6 +105,9 @@ class GcsObjects(ObstoreObjects):
         self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
     ) -> UfsWriter:
         return GcsWriter(self, self._keys, key, length_bytes, attributes)
+
+    async def passed_parts(self) -> GcsParts:
+        return GcsParts(self, self._keys)
 
     async def abort_upload(self, key: str, upload_id: str) -> None:
         abort = partial(self._keys.send, "DELETE", key, {"uploadId": upload_id})

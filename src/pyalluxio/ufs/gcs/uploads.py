@@ -7,6 +7,7 @@ Source:   https://cloud.google.com/storage/docs/multipart-uploads
 from __future__ import annotations
 
 import sys
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Protocol
 from xml.sax.saxutils import escape
@@ -14,11 +15,13 @@ from xml.sax.saxutils import escape
 from pyalluxio.crc import joined
 from pyalluxio.errors import AlreadyExists, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs.attributes import Attributes
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.gcs.requests import KMS_KEY, GcsRequests
 from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed
 from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.object_errors import follows_lost_reply
 from pyalluxio.ufs.objects.parted_writer import PartedWriter
+from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, StoredPart, ending_if_refused, object_is_gone
 from pyalluxio.ufs.objects.sender import rechecking
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 from pyalluxio.ufs.s3.multipart import PartLimits
@@ -60,9 +63,7 @@ class GcsWriter(PartedWriter):
         self._length_bytes = self._crc32c = 0
 
     async def _begin_upload(self) -> None:
-        upload_id = await self._requests.begin_upload(self._key, self._headers)
-        if not upload_id:  # requests without it would change the object itself
-            raise UfsError(f"The service has begun the upload of {self._key} without an id. Check its address.")
+        upload_id = await _begin(self._requests, self._key, self._headers)
         self._upload = {"uploadId": upload_id}
         self._on_begun(upload_id)
 
@@ -77,21 +78,9 @@ class GcsWriter(PartedWriter):
                 content_hash = await self._put_whole(condition)
             self._buffer.discard()
             return content_hash
-        parts = "".join(
-            f"<Part><PartNumber>{number}</PartNumber><ETag>{escape(tag)}</ETag></Part>"
-            for number, tag in enumerate(await self._all_parts(), start=1)
-        )
-        compare = None if condition is None else partial(self._bucket.compare_instead, self._key, condition)
-        if compare is not None:
-            await compare()
-        body = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
-        try:
-            with rechecking(compare):
-                await self._requests.complete_upload(self._key, self._upload, body)
-        except (ConditionFailed, UfsError) as error:
-            there = await self._requests.checksums(self._key) if follows_lost_reply(error) else None
-            if there is None or (there.length_bytes, there.crc32c) != (self._length_bytes, f"{self._crc32c:08x}"):
-                raise
+        tags = dict(enumerate(await self._all_parts(), start=1))
+        upload, content = BucketUpload(self._key, self._upload["uploadId"]), (self._length_bytes, self._crc32c)
+        await _complete(self._bucket, self._requests, upload, tags, content, condition)
         self._upload = {}
         return await self._bucket.hash_of_upload(self._key, self._length_bytes, self._crc32c)
 
@@ -123,6 +112,66 @@ class GcsWriter(PartedWriter):
         upload, self._upload = self._upload, {}
         if upload:
             await self._bucket.abort_upload(self._key, upload["uploadId"])
+
+
+class GcsParts:
+    """The `PassedParts` of one bucket."""
+
+    def __init__(self, bucket: Bucket, requests: GcsRequests) -> None:
+        self._bucket = bucket
+        self._requests = requests
+
+    async def begin(self, key: str, attributes: Attributes, *, is_gapless: bool) -> BucketUpload:
+        return BucketUpload(key, await _begin(self._requests, key, _headers_of(attributes)))
+
+    async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, sums: KnownSums) -> str:
+        content.use_md5(sums.md5)
+        with ending_if_refused(upload):
+            return await self._requests.put(upload.key, content, {}, {"partNumber": str(number), "uploadId": upload.id})
+
+    def expected_hash(self, parts: Sequence[StoredPart]) -> None:
+        """Return nothing, since it cannot be predicted."""
+
+    async def complete(
+        self, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes, condition: Condition | None
+    ) -> str | None:
+        whole, tags = Digest.of_all(part.digest for part in parts), {part.number: part.tag for part in parts}
+        with ending_if_refused(upload):
+            await _complete(self._bucket, self._requests, upload, tags, (whole.end, whole.crc32c), condition)
+        if (content_hash := await self._bucket.hash_of_upload(upload.key, whole.end, whole.crc32c)) is None:
+            raise object_is_gone(upload)
+        return content_hash
+
+
+async def _begin(requests: GcsRequests, key: str, headers: Mapping[str, str]) -> str:
+    if not (upload_id := await requests.begin_upload(key, headers)):  # requests without it would change the object
+        raise UfsError(f"The service has begun the upload of {key} without an id. Check its address.")
+    return upload_id
+
+
+async def _complete(
+    bucket: Bucket,
+    requests: GcsRequests,
+    upload: BucketUpload,
+    tags: Mapping[int, str],
+    content: tuple[int, int],
+    condition: Condition | None,
+) -> None:
+    """Make the object of the parts with these numbers and ETags; `content` is its length and CRC32C."""
+    parts = "".join(
+        f"<Part><PartNumber>{number}</PartNumber><ETag>{escape(tag)}</ETag></Part>" for number, tag in tags.items()
+    )
+    compare = None if condition is None else partial(bucket.compare_instead, upload.key, condition)
+    if compare is not None:
+        await compare()
+    body = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
+    try:
+        with rechecking(compare):
+            await requests.complete_upload(upload.key, {"uploadId": upload.id}, body)
+    except (ConditionFailed, UfsError) as error:
+        there = await requests.checksums(upload.key) if follows_lost_reply(error) else None
+        if there is None or (there.length_bytes, there.crc32c) != (content[0], f"{content[1]:08x}"):
+            raise
 
 
 def _headers_of(attributes: Attributes) -> dict[str, str]:

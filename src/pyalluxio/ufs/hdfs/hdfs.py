@@ -253,10 +253,6 @@ class _HdfsWriter(UfsWriter):
         self.temporary = temporary
         self._file: FileWriter | None = file
 
-    @property
-    def is_beside(self) -> bool:
-        return self.temporary.rpartition("/")[0] == self._path.rpartition("/")[0]
-
     def move(self, client: Client, temporary: str) -> None:
         """Continue under another temporary name if HDFS allows it: not out of an encryption zone, for example."""
         try:
@@ -303,24 +299,6 @@ class _HdfsWriter(UfsWriter):
                 file.close()  # ends the renewal of the lease; the error for the deleted file is expected
 
         await self._store.call(self._path, discard)
-
-    async def redirect(self, path: str, options: CreateOptions) -> bool:
-        where = _path(path)
-
-        def set_attributes(client: Client) -> bool:
-            if _found(client, self.temporary) is None:
-                return False
-            client.set_permission(self.temporary, options.mode & _MODE_BITS)
-            _try_owner(client, self.temporary, options.owner, options.group)
-            return True
-
-        # It has inherited from the folder in which it was created.
-        if where.rpartition("/")[0] != self._path.rpartition("/")[0]:
-            return False
-        if not await self._store.call(where, set_attributes):
-            return False
-        self._path = where
-        return True
 
 
 def _rename_if(client: Client, source: str, target: str, there: FileStatus | None, condition: Condition | None) -> None:

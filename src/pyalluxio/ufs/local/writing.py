@@ -61,10 +61,6 @@ class LocalWriter(UfsWriter):
         self._unsynced_bytes = 0
         self._syncing: asyncio.Task[None] | None = None
 
-    @property
-    def is_beside(self) -> bool:
-        return os.path.dirname(self._temporary) == os.path.dirname(self._path)
-
     async def write(self, data: bytes | memoryview) -> None:
         await in_thread(_write_all, self._descriptor, data, self._path)
         self._unsynced_bytes += len(data)
@@ -106,14 +102,6 @@ class LocalWriter(UfsWriter):
             descriptor, self._descriptor = self._descriptor, -1
             await in_thread(discard, descriptor, self._temporary)
 
-    async def redirect(self, path: str, options: CreateOptions) -> bool:
-        where = local_path(path)
-        if not await in_thread(_can_become, self._descriptor, self._temporary, where, self._root):
-            return False
-        await in_thread(_set_attributes, self._descriptor, self._temporary, options)
-        self._path = where
-        return True
-
 
 def open_for_write(path: str, names: list[str], options: CreateOptions, root: str) -> int:
     """Open a new file under the last of the temporary names that can be moved to `path`; others are removed."""
@@ -143,15 +131,6 @@ def open_for_write(path: str, names: list[str], options: CreateOptions, root: st
 def _set_attributes(descriptor: int, temporary: str, options: CreateOptions) -> None:
     os.fchmod(descriptor, options.mode & owners.MODE_BITS)
     owners.try_owner(temporary, options.owner, group_to_set(temporary, options.owner, options.group))
-
-
-def _can_become(descriptor: int, temporary: str, path: str, root: str) -> bool:
-    """Return whether an open file still has its temporary name, and may be renamed to `path`."""
-    try:
-        is_there = os.path.samestat(os.fstat(descriptor), os.lstat(temporary))
-    except OSError:
-        return False
-    return is_there and (os.path.dirname(temporary) == os.path.dirname(path) or _can_move(temporary, path, root))
 
 
 def _write_all(descriptor: int, data: bytes | memoryview, path: str) -> None:

@@ -40,6 +40,7 @@ from pyalluxio.errors import (
     NotLeader,
     UfsAccessDenied,
     UfsFileDoesNotExist,
+    Unimplemented,
     reworded,
 )
 from pyalluxio.path import is_temporary
@@ -80,6 +81,7 @@ from pyalluxio.ufs.objects.key_tree import (
     statuses_of,
 )
 from pyalluxio.ufs.objects.objects import Fetched, Objects, Stored, is_marker
+from pyalluxio.ufs.objects.passed_parts import BucketUpload, PassedParts
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
 from pyalluxio.ufs.sorted_names import SortedNames
 
@@ -371,8 +373,18 @@ class ObjectUfs(Ufs):
             return await self._objects.create_grown(key, options.length_bytes, kept, options.extended_hash)
         return await self._objects.create(key, options.length_bytes, kept)
 
+    async def passed_parts(self) -> PassedParts:
+        """Return the requests for the parts of the S3 endpoint. Raises Unimplemented: the service has other rules."""
+        if (service := await self._objects.passed_parts()) is None:
+            raise Unimplemented(f"This {self.type_name} service does not take all parts that Amazon S3 takes.")
+        return service
+
+    async def begin_parts(self, path: str, kept: attributes.Attributes, *, is_gapless: bool) -> BucketUpload:
+        """See `PassedParts.begin`."""
+        return await (await self.passed_parts()).begin(_writable(path), kept, is_gapless=is_gapless)
+
     async def drop_parts(self, path: str, upload_id: str) -> None:
-        """Abort an upload whose writer has ended with its process."""
+        """Abort an upload that no writer of this process owns."""
         await self._objects.abort_upload(key_of(path), upload_id)
 
     async def has_encryption_key(self, path: str) -> bool:

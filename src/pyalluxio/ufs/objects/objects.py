@@ -17,6 +17,7 @@ from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsReader, UfsWriter
 from pyalluxio.ufs.limits import UNLIMITED, Limiter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.passed_parts import PassedParts
 
 DELETES_AT_ONCE = 16
 COMPARED_BYTES = 1 << 20
@@ -189,6 +190,10 @@ class Objects(ABC):
         writer = await self.create(key, length_bytes, attributes)
         await writer.keep_encryption(old_hash)
         return writer
+
+    async def passed_parts(self) -> PassedParts | None:
+        """Return the requests for parts that an S3 client has cut; None if the service would refuse some of them."""
+        return None
 
     async def abort_upload(self, key: str, upload_id: str) -> None:  # noqa: B027 - Azure drops unused blocks itself
         """Drop the parts of an upload; a failure is only logged, since something else failed before."""

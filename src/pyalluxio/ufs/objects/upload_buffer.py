@@ -187,6 +187,10 @@ class UploadBuffer:
                 yield memoryview(piece)
         self.discard()
 
+    def use_md5(self, md5: str) -> None:
+        """Take the MD5 of the content from a caller that has it, or "". Nothing more may be written."""
+        self._md5 = md5
+
     async def md5(self) -> str:
         """Return the MD5 of the content. Nothing more may be written."""
         if not self._md5:

@@ -8,7 +8,7 @@ from typing import Any
 
 from pyalluxio.ufs.objects.packed_objects import ACCEPT_GZIP
 from pyalluxio.ufs.objects.sender import SMALL_BYTES
-from pyalluxio.ufs.s3 import listing
+from pyalluxio.ufs.s3 import known_hash, listing
 from pyalluxio.ufs.s3.settings import EXPRESS, S3Settings
 
 IS_REPEATED = "IsRepeated"  # an argument of every attempt but the first
@@ -23,6 +23,7 @@ def register(events: Any, settings: S3Settings) -> None:
             events.register_first(f"request-created.s3.{operation}", _replace_checksum_by_md5)
         for operation in ("PutObject", "UploadPart"):
             events.register_first(f"request-created.s3.{operation}", _add_md5)
+    known_hash.register(events)
     if settings.requester_pays:
         events.register_first("request-created.s3", _accept_charges)
     for operation in ("ListObjects", "ListObjectsV2"):

@@ -149,6 +149,12 @@ class PartSums:
         self.of_parts: list[str] = []
         self._whole = 0
 
+    @classmethod
+    def of(cls, parts: Sequence[Digest]) -> PartSums:
+        sums = cls()
+        sums.of_parts, sums._whole = [crc_in_base64(part.crc32c) for part in parts], Digest.of_all(parts).crc32c
+        return sums
+
     def add(self, part: UploadBuffer) -> str:
         """Add the next part, and return its checksum."""
         self._whole = joined(self._whole, part.crc32c, part.length)

@@ -63,6 +63,7 @@ from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
 from pyalluxio.ufs.s3.handlers import AS_STORED, IS_REPEATED
 from pyalluxio.ufs.s3.listing import PARSED
 from pyalluxio.ufs.s3.multipart import PartLimits, PartSums, S3Writer, copy_object, hash_of_parts
+from pyalluxio.ufs.s3.passed_parts import S3Parts, takes_all_parts
 from pyalluxio.ufs.s3.policy import permission_for
 from pyalluxio.ufs.s3.services import HEADER_OF_SWIFT, SWIFT, Service, service_at
 from pyalluxio.ufs.s3.settings import EXPRESS, S3Settings
@@ -105,6 +106,7 @@ class S3Objects(ObstoreObjects):
         self._stores_crc32c: bool | None = None if settings.type_name == "s3" else False  # Google has its own
         self._listed_etags = ListedEtags(settings.bucket, self.ask)
         self._looked_up_etags = LookedUpEtags()
+        self._parts = S3Parts(self)
         self.kept_keys = KeptKeys(self._head_to_extend)
         if settings.are_etags_md5 is False or settings.expects_kms or settings.bucket.endswith(EXPRESS):
             self._md5_check.disable()
@@ -731,6 +733,13 @@ class S3Objects(ObstoreObjects):
             return await self._writes.write("copy_object", target, condition, find_own, **arguments)
         reply = await self.ask("copy_object", source.key, Key=target, **arguments)
         return await self._writes.confirmed_hash(target, reply, find_own)
+
+    async def passed_parts(self) -> S3Parts | None:
+        await self._store()  # the rules for parts depend on the service
+        is_suitable = takes_all_parts(self._service.limits) and not self._bucket.endswith(
+            EXPRESS
+        )  # those allow no gaps
+        return self._parts if is_suitable else None
 
     def place_of(self, key: str) -> dict[str, str]:
         """Return an object's location as the source of a copy."""

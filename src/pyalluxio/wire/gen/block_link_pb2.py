@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from pyalluxio.wire.gen import block_worker_pb2 as pyalluxio_dot_wire_dot_gen_dot_block__worker__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#pyalluxio/wire/gen/block_link.proto\x12\x0fpyalluxio.block\x1a%pyalluxio/wire/gen/block_worker.proto\"\x87\x01\n\x12StoreBlocksRequest\x12\x38\n\x07\x63ommand\x18\x01 \x01(\x0b\x32\'.alluxio.grpc.block.WriteRequestCommand\x12\x14\n\x08\x62lockIds\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x0e\n\x06length\x18\x03 \x01(\x03\x12\x11\n\theadStart\x18\x04 \x01(\x03\"\xf0\x01\n\x11StoreAheadRequest\x12\x11\n\theadStart\x18\x01 \x01(\x03\x12\x0f\n\x07mountId\x18\x02 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x03 \x01(\t\x12\x14\n\x0creplacesFile\x18\x04 \x01(\x08\x12\x0e\n\x06number\x18\x05 \x01(\x05\x12\x14\n\x08\x62lockIds\x18\x06 \x03(\x03\x42\x02\x10\x01\x12<\n\x05xattr\x18\n \x03(\x0b\x32-.pyalluxio.block.StoreAheadRequest.XattrEntry\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\")\n\x14\x44ropHeadStartRequest\x12\x11\n\theadStart\x18\x01 \x01(\x03\"\x13\n\x11HeadStartResponse\"@\n\x10LinkBlockRequest\x12\n\n\x02id\x18\x01 \x01(\x03\x12\x10\n\x08sourceId\x18\x02 \x01(\x03\x12\x0e\n\x06length\x18\x03 \x01(\x03\"\x13\n\x11LinkBlockResponse\"\x83\x01\n\x13\x45xtendBlocksRequest\x12\x0e\n\x06\x66ileId\x18\x01 \x01(\x03\x12\x14\n\x0csourceFileId\x18\x02 \x01(\x03\x12\x14\n\x0csourceLength\x18\x03 \x01(\x03\x12\x12\n\nblockBytes\x18\x04 \x01(\x03\x12\x0c\n\x04\x64\x61ta\x18\x05 \x01(\x0c\x12\x0e\n\x06\x63rc32c\x18\x06 \x01(\x07\"\x16\n\x14\x45xtendBlocksResponse2\xcc\x03\n\x10\x42lockLinkService\x12R\n\tLinkBlock\x12!.pyalluxio.block.LinkBlockRequest\x1a\".pyalluxio.block.LinkBlockResponse\x12U\n\x0bStoreBlocks\x12#.pyalluxio.block.StoreBlocksRequest\x1a!.alluxio.grpc.block.WriteResponse\x12T\n\nStoreAhead\x12\".pyalluxio.block.StoreAheadRequest\x1a\".pyalluxio.block.HeadStartResponse\x12Z\n\rDropHeadStart\x12%.pyalluxio.block.DropHeadStartRequest\x1a\".pyalluxio.block.HeadStartResponse\x12[\n\x0c\x45xtendBlocks\x12$.pyalluxio.block.ExtendBlocksRequest\x1a%.pyalluxio.block.ExtendBlocksResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#pyalluxio/wire/gen/block_link.proto\x12\x0fpyalluxio.block\x1a%pyalluxio/wire/gen/block_worker.proto\"\xa4\x01\n\x12StoreBlocksRequest\x12\x38\n\x07\x63ommand\x18\x01 \x01(\x0b\x32\'.alluxio.grpc.block.WriteRequestCommand\x12\x14\n\x08\x62lockIds\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x0e\n\x06length\x18\x03 \x01(\x03\x12\x16\n\x0euploadFolderId\x18\x05 \x01(\x03\x12\x10\n\x08receipts\x18\x06 \x03(\tJ\x04\x08\x04\x10\x05\"M\n\x11\x42\x65ginPartsRequest\x12\x16\n\x0euploadFolderId\x18\x01 \x01(\x03\x12\x0f\n\x07mountId\x18\x02 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x03 \x01(\t\"\x14\n\x12\x42\x65ginPartsResponse\"@\n\x10LinkBlockRequest\x12\n\n\x02id\x18\x01 \x01(\x03\x12\x10\n\x08sourceId\x18\x02 \x01(\x03\x12\x0e\n\x06length\x18\x03 \x01(\x03\"\x13\n\x11LinkBlockResponse\"\x83\x01\n\x13\x45xtendBlocksRequest\x12\x0e\n\x06\x66ileId\x18\x01 \x01(\x03\x12\x14\n\x0csourceFileId\x18\x02 \x01(\x03\x12\x14\n\x0csourceLength\x18\x03 \x01(\x03\x12\x12\n\nblockBytes\x18\x04 \x01(\x03\x12\x0c\n\x04\x64\x61ta\x18\x05 \x01(\x0c\x12\x0e\n\x06\x63rc32c\x18\x06 \x01(\x07\"\x16\n\x14\x45xtendBlocksResponse2\xf1\x02\n\x10\x42lockLinkService\x12R\n\tLinkBlock\x12!.pyalluxio.block.LinkBlockRequest\x1a\".pyalluxio.block.LinkBlockResponse\x12U\n\x0bStoreBlocks\x12#.pyalluxio.block.StoreBlocksRequest\x1a!.alluxio.grpc.block.WriteResponse\x12U\n\nBeginParts\x12\".pyalluxio.block.BeginPartsRequest\x1a#.pyalluxio.block.BeginPartsResponse\x12[\n\x0c\x45xtendBlocks\x12$.pyalluxio.block.ExtendBlocksRequest\x1a%.pyalluxio.block.ExtendBlocksResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -25,28 +25,20 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_STOREBLOCKSREQUEST'].fields_by_name['blockIds']._loaded_options = None
   _globals['_STOREBLOCKSREQUEST'].fields_by_name['blockIds']._serialized_options = b'\020\001'
-  _globals['_STOREAHEADREQUEST_XATTRENTRY']._loaded_options = None
-  _globals['_STOREAHEADREQUEST_XATTRENTRY']._serialized_options = b'8\001'
-  _globals['_STOREAHEADREQUEST'].fields_by_name['blockIds']._loaded_options = None
-  _globals['_STOREAHEADREQUEST'].fields_by_name['blockIds']._serialized_options = b'\020\001'
   _globals['_STOREBLOCKSREQUEST']._serialized_start=96
-  _globals['_STOREBLOCKSREQUEST']._serialized_end=231
-  _globals['_STOREAHEADREQUEST']._serialized_start=234
-  _globals['_STOREAHEADREQUEST']._serialized_end=474
-  _globals['_STOREAHEADREQUEST_XATTRENTRY']._serialized_start=430
-  _globals['_STOREAHEADREQUEST_XATTRENTRY']._serialized_end=474
-  _globals['_DROPHEADSTARTREQUEST']._serialized_start=476
-  _globals['_DROPHEADSTARTREQUEST']._serialized_end=517
-  _globals['_HEADSTARTRESPONSE']._serialized_start=519
-  _globals['_HEADSTARTRESPONSE']._serialized_end=538
-  _globals['_LINKBLOCKREQUEST']._serialized_start=540
-  _globals['_LINKBLOCKREQUEST']._serialized_end=604
-  _globals['_LINKBLOCKRESPONSE']._serialized_start=606
-  _globals['_LINKBLOCKRESPONSE']._serialized_end=625
-  _globals['_EXTENDBLOCKSREQUEST']._serialized_start=628
-  _globals['_EXTENDBLOCKSREQUEST']._serialized_end=759
-  _globals['_EXTENDBLOCKSRESPONSE']._serialized_start=761
-  _globals['_EXTENDBLOCKSRESPONSE']._serialized_end=783
-  _globals['_BLOCKLINKSERVICE']._serialized_start=786
-  _globals['_BLOCKLINKSERVICE']._serialized_end=1246
+  _globals['_STOREBLOCKSREQUEST']._serialized_end=260
+  _globals['_BEGINPARTSREQUEST']._serialized_start=262
+  _globals['_BEGINPARTSREQUEST']._serialized_end=339
+  _globals['_BEGINPARTSRESPONSE']._serialized_start=341
+  _globals['_BEGINPARTSRESPONSE']._serialized_end=361
+  _globals['_LINKBLOCKREQUEST']._serialized_start=363
+  _globals['_LINKBLOCKREQUEST']._serialized_end=427
+  _globals['_LINKBLOCKRESPONSE']._serialized_start=429
+  _globals['_LINKBLOCKRESPONSE']._serialized_end=448
+  _globals['_EXTENDBLOCKSREQUEST']._serialized_start=451
+  _globals['_EXTENDBLOCKSREQUEST']._serialized_end=582
+  _globals['_EXTENDBLOCKSRESPONSE']._serialized_start=584
+  _globals['_EXTENDBLOCKSRESPONSE']._serialized_end=606
+  _globals['_BLOCKLINKSERVICE']._serialized_start=609
+  _globals['_BLOCKLINKSERVICE']._serialized_end=978
 # @@protoc_insertion_point(module_scope)

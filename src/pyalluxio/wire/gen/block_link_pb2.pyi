@@ -8,49 +8,30 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class StoreBlocksRequest(_message.Message):
-    __slots__ = ("command", "blockIds", "length", "headStart")
+    __slots__ = ("command", "blockIds", "length", "uploadFolderId", "receipts")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     BLOCKIDS_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
-    HEADSTART_FIELD_NUMBER: _ClassVar[int]
+    UPLOADFOLDERID_FIELD_NUMBER: _ClassVar[int]
+    RECEIPTS_FIELD_NUMBER: _ClassVar[int]
     command: _block_worker_pb2.WriteRequestCommand
     blockIds: _containers.RepeatedScalarFieldContainer[int]
     length: int
-    headStart: int
-    def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., blockIds: _Optional[_Iterable[int]] = ..., length: _Optional[int] = ..., headStart: _Optional[int] = ...) -> None: ...
+    uploadFolderId: int
+    receipts: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., blockIds: _Optional[_Iterable[int]] = ..., length: _Optional[int] = ..., uploadFolderId: _Optional[int] = ..., receipts: _Optional[_Iterable[str]] = ...) -> None: ...
 
-class StoreAheadRequest(_message.Message):
-    __slots__ = ("headStart", "mountId", "ufsPath", "replacesFile", "number", "blockIds", "xattr")
-    class XattrEntry(_message.Message):
-        __slots__ = ("key", "value")
-        KEY_FIELD_NUMBER: _ClassVar[int]
-        VALUE_FIELD_NUMBER: _ClassVar[int]
-        key: str
-        value: bytes
-        def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
-    HEADSTART_FIELD_NUMBER: _ClassVar[int]
+class BeginPartsRequest(_message.Message):
+    __slots__ = ("uploadFolderId", "mountId", "ufsPath")
+    UPLOADFOLDERID_FIELD_NUMBER: _ClassVar[int]
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
-    REPLACESFILE_FIELD_NUMBER: _ClassVar[int]
-    NUMBER_FIELD_NUMBER: _ClassVar[int]
-    BLOCKIDS_FIELD_NUMBER: _ClassVar[int]
-    XATTR_FIELD_NUMBER: _ClassVar[int]
-    headStart: int
+    uploadFolderId: int
     mountId: int
     ufsPath: str
-    replacesFile: bool
-    number: int
-    blockIds: _containers.RepeatedScalarFieldContainer[int]
-    xattr: _containers.ScalarMap[str, bytes]
-    def __init__(self, headStart: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., replacesFile: _Optional[bool] = ..., number: _Optional[int] = ..., blockIds: _Optional[_Iterable[int]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
+    def __init__(self, uploadFolderId: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ...) -> None: ...
 
-class DropHeadStartRequest(_message.Message):
-    __slots__ = ("headStart",)
-    HEADSTART_FIELD_NUMBER: _ClassVar[int]
-    headStart: int
-    def __init__(self, headStart: _Optional[int] = ...) -> None: ...
-
-class HeadStartResponse(_message.Message):
+class BeginPartsResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 

@@ -1,6 +1,7 @@
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
+from collections.abc import Mapping as _Mapping
 from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
@@ -15,7 +16,7 @@ BEGIN: Kind
 END: Kind
 
 class Step(_message.Message):
-    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal", "digest", "overflowedUfsPath", "isCompletedAtOnce", "keepsEncryption")
+    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal", "digest", "overflowedUfsPath", "isCompletedAtOnce", "keepsEncryption", "ofUpload")
     KIND_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -32,6 +33,7 @@ class Step(_message.Message):
     OVERFLOWEDUFSPATH_FIELD_NUMBER: _ClassVar[int]
     ISCOMPLETEDATONCE_FIELD_NUMBER: _ClassVar[int]
     KEEPSENCRYPTION_FIELD_NUMBER: _ClassVar[int]
+    OFUPLOAD_FIELD_NUMBER: _ClassVar[int]
     kind: Kind
     ufsPath: str
     fileId: int
@@ -48,10 +50,27 @@ class Step(_message.Message):
     overflowedUfsPath: str
     isCompletedAtOnce: bool
     keepsEncryption: bool
-    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ..., isCompletedAtOnce: _Optional[bool] = ..., keepsEncryption: _Optional[bool] = ...) -> None: ...
+    ofUpload: Kind
+    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ..., isCompletedAtOnce: _Optional[bool] = ..., keepsEncryption: _Optional[bool] = ..., ofUpload: _Optional[_Union[Kind, str]] = ...) -> None: ...
+
+class BucketUpload(_message.Message):
+    __slots__ = ("mountId", "ufsPath", "key", "id", "secret", "isSummed")
+    MOUNTID_FIELD_NUMBER: _ClassVar[int]
+    UFSPATH_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    ISSUMMED_FIELD_NUMBER: _ClassVar[int]
+    mountId: int
+    ufsPath: str
+    key: str
+    id: str
+    secret: bytes
+    isSummed: bool
+    def __init__(self, mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., key: _Optional[str] = ..., id: _Optional[str] = ..., secret: _Optional[bytes] = ..., isSummed: _Optional[bool] = ...) -> None: ...
 
 class Reply(_message.Message):
-    __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew", "ifHash", "isFence", "knowsTargets", "isEndOptional", "isJournaled")
+    __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew", "ifHash", "isFence", "knowsTargets", "isEndOptional", "isJournaled", "upload")
     FILEID_FIELD_NUMBER: _ClassVar[int]
     UNFINISHEDUFSPATH_FIELD_NUMBER: _ClassVar[int]
     ONLYNEW_FIELD_NUMBER: _ClassVar[int]
@@ -60,6 +79,7 @@ class Reply(_message.Message):
     KNOWSTARGETS_FIELD_NUMBER: _ClassVar[int]
     ISENDOPTIONAL_FIELD_NUMBER: _ClassVar[int]
     ISJOURNALED_FIELD_NUMBER: _ClassVar[int]
+    UPLOAD_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     unfinishedUfsPath: str
     onlyNew: bool
@@ -68,4 +88,5 @@ class Reply(_message.Message):
     knowsTargets: bool
     isEndOptional: bool
     isJournaled: bool
-    def __init__(self, fileId: _Optional[int] = ..., unfinishedUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifHash: _Optional[str] = ..., isFence: _Optional[bool] = ..., knowsTargets: _Optional[bool] = ..., isEndOptional: _Optional[bool] = ..., isJournaled: _Optional[bool] = ...) -> None: ...
+    upload: BucketUpload
+    def __init__(self, fileId: _Optional[int] = ..., unfinishedUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifHash: _Optional[str] = ..., isFence: _Optional[bool] = ..., knowsTargets: _Optional[bool] = ..., isEndOptional: _Optional[bool] = ..., isJournaled: _Optional[bool] = ..., upload: _Optional[_Union[BucketUpload, _Mapping]] = ...) -> None: ...

@@ -113,7 +113,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
         SUPERUSER: "ClearMetrics FreeWorker",
         NODE: "RemoveBlock MoveBlock",
     },
-    "pyalluxio.block.BlockLinkService": {WRITER: "LinkBlock ExtendBlocks StoreBlocks StoreAhead DropHeadStart"},
+    "pyalluxio.block.BlockLinkService": {WRITER: "LinkBlock ExtendBlocks StoreBlocks BeginParts"},
     "pyalluxio.block.FirstReadService": {READER: "AwaitCached"},
     "pyalluxio.block.SmallBlockService": {READER: "GetBlock FetchAhead", WRITER: "PutBlock PutFile"},
     "pyalluxio.copy.CopyService": {NODE: "Copy"},

@@ -26,7 +26,6 @@ from pyalluxio.errors import (
     InvalidArgument,
     InvariantViolated,
     NotFound,
-    PermissionDenied,
     UfsFileChanged,
     Unimplemented,
 )
@@ -64,15 +63,14 @@ class Guard:
         """Return the handlers of a worker's block services with their checks."""
         unary: dict[str, Check] = {
             "AsyncCache": self._cache,
+            "BeginParts": self._begin_parts,
             "Cache": self._cache,
-            "DropHeadStart": self._drop_head_start,
             "ExtendBlocks": self._extend_blocks,
             "FetchAhead": self._fetch_ahead,
             "LinkBlock": self._link_block,
             "Load": _load,
             "PutBlock": self._put_block,
             "PutFile": self._put_file,
-            "StoreAhead": self._store_ahead,
             "StoreBlocks": self._store_blocks,
         }
         wrappers: dict[str, Callable[..., Any]] = {
@@ -210,7 +208,7 @@ class Guard:
         if identity.is_node:
             return
         if command.type == pb.UFS_FILE:
-            await self._check_object(command.create_ufs_file_options, identity)
+            await self._check_object(command, identity)
             return
         grant = await self._block_grant(command.id, identity)
         if command.type == pb.UFS_FALLBACK_BLOCK:
@@ -225,7 +223,11 @@ class Guard:
         check_block_id(block_id, "The request")
         return await self._rights.answer(identity, Question(Kinds.WRITE_BLOCK, block_id))
 
-    async def _check_object(self, options: Any, identity: Identity) -> None:
+    async def _check_object(self, command: Any, identity: Identity) -> None:
+        if command.HasField("uploadFolderId"):  # the place of a part comes from the leader
+            await self._rights.answer(identity, Question(Kinds.USE_UPLOAD, command.uploadFolderId))
+            return
+        options = command.create_ufs_file_options
         place = (options.mount_id, options.ufs_path, options.target_ufs_path)
         grant = await self._rights.answer(identity, Question(Kinds.WRITE_OBJECT, options.file_id, *place))
         options.file_id, options.ufs_path, options.target_ufs_path = grant.fileId, grant.ufsPath, grant.targetUfsPath
@@ -278,7 +280,7 @@ class Guard:
             await self._block_grant(request.id, identity)
 
     async def _put_file(self, request: Any, identity: Identity) -> None:
-        await self._check_object(request.command.create_ufs_file_options, identity)
+        await self._check_object(request.command, identity)
         if request.HasField("block"):
             await self._put_block(request.block, identity)
 
@@ -299,21 +301,14 @@ class Guard:
             raise AccessDenied(f"File {request.fileId} appends {grant.appendedBytes} bytes, not {len(request.data)}.")
 
     async def _store_blocks(self, request: Any, identity: Identity) -> None:
-        await self._check_object(request.command.create_ufs_file_options, identity)
+        await self._check_object(request.command, identity)
         await self._rights.require_all(identity, _parts(request.blockIds))
-        if request.headStart:
-            try:
-                await self._drop_head_start(request, identity)
-            except (NotFound, PermissionDenied):
-                request.headStart = 0  # it only saves time
+        if request.receipts:
+            await self._rights.answer(identity, Question(Kinds.USE_UPLOAD, request.uploadFolderId))
 
-    async def _store_ahead(self, request: Any, identity: Identity) -> None:
-        question = Question(Kinds.USE_UPLOAD, request.headStart, request.mountId, request.ufsPath)
+    async def _begin_parts(self, request: Any, identity: Identity) -> None:
+        question = Question(Kinds.USE_UPLOAD, request.uploadFolderId, request.mountId, request.ufsPath)
         request.ufsPath = (await self._rights.answer(identity, question)).ufsPath
-        await self._rights.require_all(identity, _parts(request.blockIds))
-
-    async def _drop_head_start(self, request: Any, identity: Identity) -> None:
-        await self._rights.answer(identity, Question(Kinds.USE_UPLOAD, request.headStart))
 
 
 async def _load(request: Any, identity: Identity) -> None:

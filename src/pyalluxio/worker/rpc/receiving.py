@@ -16,6 +16,7 @@ Such a file does not need the cache. If a block fails, the stream goes on, and i
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, aclosing
 from typing import Any, Protocol, runtime_checkable
@@ -24,6 +25,7 @@ from google.protobuf.message import DecodeError
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, RemoteProtocolError
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.objects.passed_parts import KnownSums
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.blocks.frames import data_of_write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -55,6 +57,9 @@ class FileTarget(Protocol):
 
     async def copy_stored(self, file_id: int, length_bytes: int) -> None:
         """Begin with as much of the file that this one extends as the storage can copy."""
+
+    def use_sums(self, sums: KnownSums) -> None:
+        """Take the sums that the client has computed of all bytes."""
 
 
 @runtime_checkable
@@ -178,6 +183,8 @@ async def receive_block(
                         require_sent(command.crc32c, checksum.value(), "a WriteBlock stream")
                     if file is not None:
                         await carried.follow(command)
+                        if command.partMd5:
+                            file.use_sums(_sums_in(command))
                         if command.HasField("fromBlock") and not target.position:
                             await file.copy_stored(command.fromBlock.block_id, command.fromBlock.length)
                     if command.flush:
@@ -217,6 +224,12 @@ def parse_request(payload: bytes) -> tuple[Any | None, memoryview]:
     if kind is None:
         raise InvalidArgument("WriteBlock got a message with neither a command nor a chunk.")
     return (request.command, memoryview(b"")) if kind == "command" else (None, memoryview(request.chunk.data))
+
+
+def _sums_in(command: pb.WriteRequestCommand) -> KnownSums:
+    if not re.fullmatch(r"[0-9a-f]{32} ([0-9a-f]{64})?", f"{command.partMd5} {command.partSha256}"):
+        raise InvalidArgument("WriteBlock got an invalid partMd5 or partSha256: send them in lower-case hex.")
+    return KnownSums(command.partMd5, command.partSha256)
 
 
 def _check_same(command: Any, opened_by: Any) -> None:

@@ -39,8 +39,7 @@ class BlockWorkerService:
     link_block: Callable[..., Any]
     extend_blocks: Callable[..., Any]
     store_blocks: Callable[..., Any]
-    store_ahead: Callable[..., Any]
-    drop_head_start: Callable[..., Any]
+    begin_parts: Callable[..., Any]
     open_local_block: Callable[..., Any]
     create_local_block: Callable[..., Any]
     cache: Callable[..., Any]
@@ -71,8 +70,7 @@ class BlockWorkerService:
         self.link_block = writes.link_block
         self.extend_blocks = extending.extend_blocks
         self.store_blocks = writes.store_blocks
-        self.store_ahead = writes.head_starts.store_ahead
-        self.drop_head_start = writes.head_starts.drop_head_start
+        self.begin_parts = writes.begin_parts
         self.open_local_block = short_circuit.open_local_block
         self.create_local_block = short_circuit.create_local_block
         self.cache = cache_requests.cache

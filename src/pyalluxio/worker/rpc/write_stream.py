@@ -10,16 +10,16 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from functools import partial
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, InvalidArgument, OutOfSpace, ResourceExhausted
+from pyalluxio.errors import AlluxioError, InvalidArgument, OutOfSpace, ResourceExhausted, Unimplemented
 from pyalluxio.ids import BlockId, file_id_of_block
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.gen.block_link_pb2 import LinkBlockResponse
+from pyalluxio.wire.gen.block_link_pb2 import BeginPartsRequest, BeginPartsResponse, LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
@@ -30,7 +30,7 @@ from pyalluxio.worker.rpc.read_stream import Commit
 from pyalluxio.worker.rpc.receiving import Target, receive_block
 from pyalluxio.worker.rpc.stream_calls import check_block_id
 from pyalluxio.worker.ufs.publishing import AskMaster, Publisher, target_of
-from pyalluxio.worker.uploads.head_starts import HeadStarts, part_bytes_of
+from pyalluxio.worker.uploads.part_file import PartFile
 from pyalluxio.worker.uploads.transfer import Transfer
 from pyalluxio.worker.uploads.ufs_file import UfsFile
 from pyalluxio.worker.uploads.upload import Uploader
@@ -42,7 +42,7 @@ _COPY_BYTES = 8 << 20
 
 
 class WriteStreams:
-    """Handles WriteBlock, PutBlock, PutFile, LinkBlock and StoreBlocks."""
+    """Handles WriteBlock, PutBlock, PutFile, LinkBlock, BeginParts and StoreBlocks."""
 
     def __init__(
         self,
@@ -69,7 +69,6 @@ class WriteStreams:
         self._commit_in_ufs = commit_in_ufs
         self._metrics = metrics
         self.paused = uploader.blocks.waiting_writers.paused
-        self.head_starts = HeadStarts(uploader, self._publisher)
 
     def write_block(self, requests: AsyncIterator[bytes], call: Any) -> AsyncIterator[Any]:
         """`requests` are serialized WriteRequest messages."""
@@ -124,7 +123,7 @@ class WriteStreams:
 
     async def put_file(self, request: Any, call: Any) -> Any:
         """Write and publish a file of the under storage that has arrived in one message, and cache it meanwhile."""
-        if request.command.type != pb.UFS_FILE:
+        if not _is_whole_file(request.command):
             raise InvalidArgument("PutFile needs the command of a file in the under storage; use PutBlock for a block.")
         data = _intact_data(request, request.command.create_ufs_file_options.ufs_path)
         async with self.opened(request.command) as target:
@@ -160,21 +159,46 @@ class WriteStreams:
         return LinkBlockResponse()
 
     async def store_blocks(self, request: Any, call: Any) -> Any:
-        """Write and publish a file of the under storage that consists of blocks of this worker."""
-        if request.command.type != pb.UFS_FILE:
+        """Write and publish a file of the under storage that consists of blocks here, or of parts there."""
+        if not _is_whole_file(request.command):
             raise InvalidArgument("StoreBlocks needs the command of a file in the under storage.")
         async with self.opened_with(request.command, None) as target:
             assert isinstance(target, UfsFile)
             target.length_bytes = request.length
-            target.part_bytes = part_bytes_of(self._blocks, request.blockIds)
-            stored_count = await self.head_starts.hand_over(request.headStart, request.blockIds, target)
-            for block_id in request.blockIds[stored_count:]:
-                await (await target.upload()).append_block(block_id)
+            if request.receipts:
+                await target.assemble(await self._leader.upload_of(request.uploadFolderId), request.receipts)
+            else:
+                await self._append_blocks(target, request.blockIds)
             if target.position != request.length:
                 raise InvalidArgument(f"StoreBlocks names {request.length} bytes; its blocks have {target.position}.")
-            return pb.WriteResponse(offset=target.position, contentHash=await target.commit())
+            response = pb.WriteResponse(offset=target.position, contentHash=await target.commit())
+        if request.receipts:
+            await self._leader.end_upload(request.uploadFolderId)
+        return response
 
-    async def _open(self, command: Any, transfer: Transfer | None) -> NewBlock | UfsFile:
+    async def _append_blocks(self, target: UfsFile, block_ids: Sequence[int]) -> None:
+        # With the client's size of parts, a bucket gives the object the ETag that the S3 endpoint has given it.
+        first = self._blocks.store.committed(BlockId(block_ids[0])) if block_ids else None
+        target.part_bytes = None if first is None else first.length_bytes
+        for block_id in block_ids:
+            await (await target.upload()).append_block(block_id)
+
+    async def begin_parts(self, request: BeginPartsRequest, call: Any) -> BeginPartsResponse:
+        """Pass the call on to the leader, now that the caller's right to the object is checked."""
+        path = (await self._mounts.get(request.mountId)).path_below(request.ufsPath)
+        await self._leader.begin_upload(request.uploadFolderId, request.mountId, path)
+        return BeginPartsResponse()
+
+    @property
+    def _leader(self) -> Publisher:
+        if self._publisher is None:
+            raise Unimplemented("This worker has no master that keeps uploads in buckets.")
+        return self._publisher
+
+    async def _open(self, command: Any, transfer: Transfer | None) -> NewBlock | UfsFile | PartFile:
+        if command.type == pb.UFS_FILE and command.HasField("uploadFolderId"):
+            record = await self._leader.upload_of(command.uploadFolderId)
+            return await PartFile.open(self._uploader, record, command.partNumber, transfer)
         if command.type == pb.UFS_FILE:
             options = command.create_ufs_file_options
             mount = await self._mounts.get(options.mount_id)
@@ -258,6 +282,10 @@ class WriteStreams:
             is_private=self._blocks.files.is_private,
             announce=announce,
         )
+
+
+def _is_whole_file(command: pb.WriteRequestCommand) -> bool:
+    return command.type == pb.UFS_FILE and not command.HasField("uploadFolderId")
 
 
 def _intact_data(request: Any, what: str) -> memoryview:

@@ -15,6 +15,7 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.objects.passed_parts import KnownSums
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -359,6 +360,9 @@ class _StoredFile:
         self._uncounted_bytes += len(data)
         if self._uncounted_bytes >= COUNTED_BYTES:
             await self.flush()
+
+    def use_sums(self, sums: KnownSums) -> None:
+        self._transfer.use_sums(sums)
 
     async def copy_stored(self, file_id: int, length_bytes: int) -> None:
         await _reply_to(self._exchange, messages.COPY, 0, file_id, length_bytes)

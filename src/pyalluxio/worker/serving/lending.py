@@ -30,6 +30,7 @@ from pyalluxio.worker.serving.messages import LentFile, Progress, packed, unpack
 from pyalluxio.worker.serving.ranges import RangeHosts
 from pyalluxio.worker.serving.transfers import TransferHosts
 from pyalluxio.worker.ufs.late_objects import LateObject
+from pyalluxio.worker.uploads.part_file import PartFile
 from pyalluxio.worker.uploads.ufs_file import UfsFile
 
 _OF_USERS = (messages.READ, messages.PART, messages.PATH, messages.WRITE, messages.STORE, messages.MEND, messages.RIGHT)
@@ -184,8 +185,8 @@ class Lender:
         transfer = hosts.at(pid)
         try:
             async with self._writes.opened_with(command, transfer) as file:
-                assert isinstance(file, UfsFile), "a block is lent"
-                await file.upload()
+                assert isinstance(file, UfsFile | PartFile), "a block is lent"
+                await file.flush()  # which opens it
                 exchange.post(packed((transfer.number,)))
                 verb = ""
                 while verb != messages.COMMIT:

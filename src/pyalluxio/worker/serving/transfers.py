@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.obs.request_id import count_for, current_user
-from pyalluxio.ufs import Condition, CreateOptions
+from pyalluxio.ufs import Condition
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.auth.sasl import ANONYMOUS
@@ -157,9 +157,9 @@ class RemoteTransfer(Transfer):
         self._result: asyncio.Future[Any] | None = None
         of_process[number] = self
 
-    async def open(self, destination: Destination) -> bool:
+    async def open(self, destination: Destination) -> None:
         self.destination = destination
-        return bool(await self._call("open", destination))
+        await self._call("open", destination)
 
     async def write(self, data: bytes | memoryview) -> None:
         await self._call("write", bytes(data))
@@ -177,9 +177,6 @@ class RemoteTransfer(Transfer):
 
     async def rewind(self) -> None:
         await self._call("rewind")
-
-    async def redirect(self, path: str, options: CreateOptions) -> bool:
-        return bool(await self._call("redirect", path, options))
 
     async def expected_hash(self) -> str | None:
         return await self._call("expected_hash") or None

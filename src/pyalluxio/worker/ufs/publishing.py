@@ -18,7 +18,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from pyalluxio.errors import AlluxioError, AlreadyExists, DeadlineExceeded
+from pyalluxio.errors import AlluxioError, AlreadyExists, DeadlineExceeded, Unimplemented
 from pyalluxio.retry import now_s
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.digest import Digest
@@ -203,10 +203,28 @@ class Publisher:
         target = target if found.knowsTargets else None
         return Publication(self._ask_master, mount_id, ufs_path, found.fileId, found.unfinishedUfsPath, target)
 
-    async def unfinished_path(self, mount_id: int, inode_id: int) -> str:
-        """Return a path for content that has no file yet; the leader removes what is left there after the inode."""
-        found = await _send(self._ask_master, mount_id, publication_pb2.Step(kind=publication_pb2.ASK, fileId=inode_id))
-        return "" if found is None else str(found.unfinishedUfsPath)
+    async def begin_upload(self, folder_id: int, mount_id: int, ufs_path: str) -> None:
+        """Let the leader begin the upload in a bucket for the folder of a multipart upload. Raises like `upload_of`."""
+        await self._about_upload(folder_id, publication_pb2.BEGIN, mount_id, ufs_path)
+
+    async def upload_of(self, folder_id: int) -> publication_pb2.BucketUpload:
+        """Return that upload. Raises NotFound: the folder is gone.  Unimplemented: it has none that can be used."""
+        return await self._about_upload(folder_id, publication_pb2.ASK)
+
+    async def end_upload(self, folder_id: int) -> None:
+        """Report that it is completed, which saves the leader an abort."""
+        step = publication_pb2.Step(kind=publication_pb2.ASK, fileId=folder_id, ofUpload=publication_pb2.END)
+        with contextlib.suppress(AlluxioError):
+            await _send(self._ask_master, 0, step)
+
+    async def _about_upload(
+        self, folder_id: int, kind: publication_pb2.Kind, mount_id: int = 0, ufs_path: str = ""
+    ) -> publication_pb2.BucketUpload:
+        step = publication_pb2.Step(kind=publication_pb2.ASK, fileId=folder_id, ofUpload=kind, ufsPath=ufs_path)
+        reply: publication_pb2.Reply | None = await _send(self._ask_master, mount_id, step)
+        if reply is None or not reply.HasField("upload"):
+            raise Unimplemented("The leading master keeps no uploads in buckets: that needs release 0.6 or newer.")
+        return reply.upload
 
     async def announce_overflowed(
         self, mount_id: int, file_id: int, path: str, length_bytes: int, digest: Digest

@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from abc import abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.ufs import Condition, CreateOptions, Ufs, UfsWriter
+from pyalluxio.ufs.attributes import of_xattr
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.passed_parts import Assembly, BucketUpload, KnownSums, PartWriter, StoredPart
 from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
@@ -26,6 +29,14 @@ READ_BYTES = 1 << 20
 CountSent = Callable[[int, str], None]
 
 
+class Parts(NamedTuple):
+    """An open upload in a bucket: the file either is its part `new_number`, or consists of its parts `stored`."""
+
+    upload: BucketUpload
+    new_number: int = 0
+    stored: Sequence[StoredPart] = ()
+
+
 class Destination(NamedTuple):
     """Where a file goes; `part_bytes` is the size of its client's parts, if it has sent any."""
 
@@ -33,6 +44,7 @@ class Destination(NamedTuple):
     path: str
     options: CreateOptions
     part_bytes: int | None = None
+    parts: Parts | None = None
 
 
 class Transfer(UfsWriter):
@@ -48,8 +60,11 @@ class Transfer(UfsWriter):
     digest: Digest | None = None
 
     @abstractmethod
-    async def open(self, destination: Destination) -> bool:
-        """Create the unpublished file; return whether it `is_beside` its final place."""
+    async def open(self, destination: Destination) -> None:
+        """Create the unpublished file."""
+
+    def use_sums(self, sums: KnownSums) -> None:
+        """Spare a part the computation of these. Only the process that writes its bytes learns them."""
 
     @abstractmethod
     async def append_file(self, file: ReadFile, block_id: int, begin: int, end: int) -> None:
@@ -87,16 +102,22 @@ class LocalTransfer(Transfer):
         self._is_open = False
         self._copied_bytes = 0
 
-    async def open(self, destination: Destination) -> bool:
+    async def open(self, destination: Destination) -> None:
         mount = await self._mounts.get(destination.mount_id)
-        self._writer = await mount.ufs.create(destination.path, destination.options)
+        self._writer = await _writer_for(mount.ufs, destination)
         self._ufs, self._uri, self._is_open = mount.ufs, mount.uri, True
         self.digest = Digest() if mount.ufs.is_object_store else None
         if self._on_parts is not None:
             self._writer.watch_parts(self._on_parts)
         if destination.part_bytes is not None:
             self._writer.use_parts(destination.part_bytes)
-        return self._writer.is_beside
+        if destination.parts is not None:
+            self.digest = Digest.of_all(part.digest for part in destination.parts.stored)
+            self.position = self.digest.end
+
+    def use_sums(self, sums: KnownSums) -> None:
+        if isinstance(self._writer, PartWriter):
+            self._writer.sums = sums
 
     async def write(self, data: bytes | memoryview) -> None:
         if self.digest is not None:
@@ -136,9 +157,6 @@ class LocalTransfer(Transfer):
     async def rewind(self) -> None:
         self.position, self.digest = 0, self.digest and Digest()
 
-    async def redirect(self, path: str, options: CreateOptions) -> bool:
-        return await self._writer.redirect(path, options)
-
     async def expected_hash(self) -> str | None:
         return await self._writer.expected_hash()
 
@@ -155,3 +173,12 @@ class LocalTransfer(Transfer):
         finally:
             if peers is not None:
                 await peers.close()
+
+
+async def _writer_for(ufs: Ufs, destination: Destination) -> UfsWriter:
+    if (parts := destination.parts) is None:
+        return await ufs.create(destination.path, destination.options)
+    assert isinstance(ufs, ObjectUfs), "the leader begins uploads only in buckets"
+    if parts.stored:
+        return Assembly(await ufs.passed_parts(), parts.upload, parts.stored, of_xattr(destination.options.xattr))
+    return PartWriter(await ufs.passed_parts(), parts.upload, parts.new_number)

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
-from pyalluxio.errors import AlreadyExists
+from pyalluxio.errors import AlreadyExists, Unimplemented
 from pyalluxio.ufs import ConditionFailed, CreateOptions
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.parted_writer import WHOLE_BYTES_MAX
+from pyalluxio.ufs.objects.passed_parts import KnownSums
+from pyalluxio.wire.gen.publication_pb2 import BucketUpload
 from pyalluxio.worker.ufs.publishing import Publication
 from pyalluxio.worker.ufs.ufs_mounts import Mount, is_same_path
+from pyalluxio.worker.uploads.part_file import parts_of
 from pyalluxio.worker.uploads.transfer import Destination, Transfer
 from pyalluxio.worker.uploads.upload import Upload, Uploader
 
@@ -78,16 +82,15 @@ class UfsFile:
             extended_hash=options.extended_hash if options.HasField("extended_hash") else None,
         )
 
-    async def continue_from(self, upload: Upload) -> bool:
-        """Take over an upload that has the first bytes of this file; return whether that is possible."""
-        if upload.destination.mount_id != self._options.mount_id:
-            return False
-        # The key of an upload is fixed when it begins, and an object has no owner.
-        is_ready = self._mount.ufs.is_object_store and is_same_path(upload.destination.path, self._path)
-        if not (is_ready or await upload.transfer.redirect(self._path, self._wanted())):
-            return False
-        self._upload = upload
-        return True
+    async def assemble(self, record: BucketUpload, receipts: Sequence[str]) -> None:
+        """Take parts of an upload in the bucket as the whole content. Raises Unimplemented: it is for another key."""
+        if record.mountId != self._options.mount_id or not is_same_path(record.ufsPath, self._path):
+            raise Unimplemented(f"{self._path} cannot be made of parts that were uploaded for another key.")
+        destination = Destination(record.mountId, self._path, self._wanted(), parts=parts_of(record, receipts))
+        self._upload = await self._uploader.open(destination, self._uploader.local_transfer())
+
+    def use_sums(self, sums: KnownSums) -> None:
+        """Ignore them: this file is cut into other parts."""
 
     async def flush(self) -> None:
         """Open the file if no byte has done that yet, so that a client learns of EMFILE before it sends any.

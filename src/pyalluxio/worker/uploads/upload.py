@@ -61,7 +61,7 @@ class Uploader:
             transfer = self._elsewhere()
         upload = Upload(self.blocks, destination, transfer or self.local_transfer())
         try:
-            upload.is_beside = await upload.transfer.open(destination)
+            await upload.transfer.open(destination)
         except BaseException:
             await upload.discard()
             raise
@@ -69,12 +69,11 @@ class Uploader:
 
 
 class Upload:
-    """An unpublished file; `is_beside` as in `UfsWriter`."""
+    """An unpublished file."""
 
     def __init__(self, blocks: LocalBlocks, destination: Destination, transfer: Transfer) -> None:
         self.destination = destination
         self.transfer = transfer
-        self.is_beside = False
         self._blocks = blocks
 
     async def append_block(self, block_id: int) -> None:

@@ -11,6 +11,7 @@ from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.mounted_folder import MountedFolder
 from pyalluxio.master.ops import append, get_status, live_writers
+from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.persist.persistence import Order, Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
 from pyalluxio.master.persist.publications import Publications
@@ -82,7 +83,7 @@ class FileSystemMasterWorkerService:
                     inode = context.tx.get(INODES, file_id)
                     if inode is None and self._master.reserved.protects(file_id):
                         answer.unfinishedFileIds.append(file_id)
-                    elif inode is None or inode.persistence_state == PERSISTED:
+                    elif inode is None or inode.persistence_state == PERSISTED or is_passed_part(inode.xattr):
                         answer.evictableFileIds.append(file_id)
                     elif not inode.completed:
                         answer.unfinishedFileIds.append(file_id)

@@ -5,6 +5,7 @@ Rule 1: a reader needs READ on the file. It learns the file's place in the under
 Rule 2: blocks and objects are only written for a file that is incomplete or reserved, by a user who may write it.
 Rule 3: the parts of an upload belong to the proxy, which makes a file of them while it acts for a user. So for those
         the right of the connection user counts, too; it could read them over a connection of its own anyway.
+        A user with a token has no such connection, so the proxy names that user at the upload's folder.
 Rule 4: a refusal names no path, because the caller has only named an id.
 Rule 5: the cached blocks of a deleted file may be read by the users who hold it (`master/blocks/holds.py`).
 """
@@ -21,7 +22,7 @@ from pyalluxio.ids import file_id_of_block, sequence_number
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.blocks.holds import Holds
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import checks, live_writers, older_version, write_through
+from pyalluxio.master.ops import checks, key_folders, live_writers, older_version, write_through
 from pyalluxio.master.ops.append import Extends
 from pyalluxio.master.ops.context import ReadContext, require
 from pyalluxio.master.state.acl import READ, WRITE
@@ -200,9 +201,24 @@ def _check_either(context: ReadContext, of_proxy: ReadContext | None, inode_id: 
     try:
         checks.check_file(context, inode_id, bits)
     except AccessDenied:
+        if _is_uploader(context, _inode(context, inode_id)):
+            return
         if of_proxy is None:
             raise
         checks.check_file(of_proxy, inode_id, bits)
+
+
+def _is_uploader(context: ReadContext, inode: Inode) -> bool:
+    """Return whether this is the folder or a part of an upload that a proxy has begun for the user."""
+    if not inode.is_directory and not key_folders.is_passed_part(inode.xattr):
+        return False
+    folder = inode if inode.is_directory else _inode(context, inode.parent_id)
+    return (
+        (folder.xattr or {}).get(key_folders.UPLOADER) == context.user.encode()
+        and folder.owner == inode.owner
+        and path_of(context.tx, folder).startswith(f"/{key_folders.BOOKKEEPING}/")
+        and checks.credential_permits(context, key_folders.object_path(folder.xattr), READ | WRITE)
+    )
 
 
 def _to_write_object(context: ReadContext, question: Any) -> Any:

@@ -1,0 +1,130 @@
+"""The uploads in buckets for which the multipart uploads of the S3 endpoint stand.
+
+Any worker may get a part or the completion, so the bucket's id for an upload is journaled, as a hidden attribute of the
+upload's folder. Clients only name that folder. They never learn or choose the id, so they cannot reach the upload of
+another user or program. When the folder is deleted, by an abort, by its TTL or by hand, the leader aborts the upload.
+"""
+
+from __future__ import annotations
+
+import logging
+import secrets
+from collections import deque
+
+import msgspec
+
+from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, Unimplemented
+from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.ops import key_folders, write_through
+from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.state.features import Feature, is_on, why_off
+from pyalluxio.master.state.intents import BUCKET_UPLOAD
+from pyalluxio.master.state.tx import INODES
+from pyalluxio.ufs import attributes
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.passed_parts import BucketUpload
+from pyalluxio.wire.gen import publication_pb2 as pb
+
+log = logging.getLogger(__name__)
+
+COMPLETED_MAX = 1000
+SECRET_BYTES = 16
+
+
+class _Record(msgspec.Struct, frozen=True):
+    """An upload for the object at `path`; workers sign the receipts of its parts with `secret`."""
+
+    path: str
+    ufs_path: str
+    upload: BucketUpload
+    secret: bytes
+
+
+class BucketUploads:
+    """Begins, names and aborts them on the leader."""
+
+    def __init__(self, master: FileSystemMaster) -> None:
+        self._master = master
+        self._completed: deque[int] = deque(maxlen=COMPLETED_MAX)  # ids of folders; this only saves their aborts
+
+    async def answer(self, mount_id: int, step: pb.Step) -> pb.Reply:
+        """Handle a step with `ofUpload`.
+
+        Raises:   FileDoesNotExist: the folder.  AccessDenied.  Unimplemented: the bucket cannot get these parts.
+        """
+        if step.ofUpload == pb.END:
+            self._completed.append(step.fileId)
+            return pb.Reply()
+        if step.ofUpload == pb.BEGIN:
+            await self._begin(step.fileId, mount_id, step.ufsPath)
+        with self._master.view() as context:
+            if (stored := _xattr_of(context, step.fileId).get(BUCKET_UPLOAD)) is None:
+                raise Unimplemented(f"Folder {step.fileId} has no upload in a bucket.")
+            record = msgspec.json.decode(stored, type=_Record)
+            write_through.check_writable(context, mount_id := _mount_id_of(context, record))
+        key, upload_id, is_summed = record.upload
+        upload = pb.BucketUpload(
+            mountId=mount_id, ufsPath=record.ufs_path, key=key, id=upload_id, isSummed=is_summed, secret=record.secret
+        )
+        return pb.Reply(upload=upload)
+
+    async def _begin(self, folder_id: int, mount_id: int, ufs_path: str) -> None:
+        with self._master.view() as context:
+            if not is_on(context.tx, Feature.PASSED_PARTS):
+                raise Unimplemented(why_off(Feature.PASSED_PARTS))
+            xattr, path = _xattr_of(context, folder_id), write_through.path_at(context, mount_id, ufs_path)
+            if key_folders.object_path(xattr) != path:
+                raise AccessDenied(f'Folder {folder_id} is not that of an upload to "{path}".')
+            ufs_path, mount = context.mounts.resolve(path)
+            write_through.check_writable(context, mount.mount_id)
+        if BUCKET_UPLOAD in xattr:
+            return
+        upload = await self._bucket(mount.mount_id).begin_parts(
+            ufs_path, attributes.of_xattr(xattr), is_gapless=key_folders.GAPLESS in xattr
+        )
+        stored = msgspec.json.encode(_Record(path, ufs_path, upload, secrets.token_bytes(SECRET_BYTES)))
+
+        def record(context: OpContext) -> bool:
+            folder = context.tx.get(INODES, folder_id)
+            if folder is None or BUCKET_UPLOAD in (folder.xattr or ()):
+                return False
+            new = {BUCKET_UPLOAD: stored, key_folders.PASSES_PARTS: b"1"}
+            context.emit(UpdateInodeEntry(id=folder_id, xattr=new, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
+            return True
+
+        if not await self._master.write(None, record):
+            await self._abort(stored)
+
+    def folder_deleted(self, folder_id: int, stored: bytes) -> None:
+        """Abort an upload in the background; `stored` is the attribute that its folder had."""
+        if folder_id not in self._completed:
+            self._master.run_in_background(self._abort(stored), f"abort-upload-{folder_id}")
+
+    async def _abort(self, stored: bytes) -> None:
+        record = msgspec.json.decode(stored, type=_Record)
+        try:
+            with self._master.view() as context:
+                mount_id = _mount_id_of(context, record)
+            await self._bucket(mount_id).drop_parts(record.ufs_path, record.upload.id)
+        except AlluxioError as error:
+            log.warning("Parts of %s stay in its bucket until a rule removes them: %s", record.path, error)
+
+    def _bucket(self, mount_id: int) -> ObjectUfs:
+        if not isinstance(ufs := self._master.under_storages.of_mount(mount_id), ObjectUfs):
+            raise Unimplemented(f"Mount {mount_id} is not a bucket, and takes no parts.")
+        return ufs
+
+
+def _xattr_of(context: ReadContext, folder_id: int) -> dict[str, bytes]:
+    if (folder := context.tx.get(INODES, folder_id)) is None or not folder.is_directory:
+        raise FileDoesNotExist(f"The upload with folder {folder_id} was completed or aborted.")
+    return folder.xattr or {}
+
+
+def _mount_id_of(context: ReadContext, record: _Record) -> int:
+    """Return the current id of an upload's mount, which changes with its options."""
+    ufs_path, mount = context.mounts.resolve(record.path)
+    if ufs_path != record.ufs_path:
+        raise Unimplemented(f'"{record.path}" is no longer in the bucket in which its upload began.')
+    return mount.mount_id

@@ -1,0 +1,112 @@
+"""Writes a part of a multipart upload: it is passed on to the upload's bucket, or else staged in the cluster."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Any
+
+from pyalluxio.client.copy.file_copy import Source
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.client.write.passed_parts import Content, PartWrite, Sums, Write
+from pyalluxio.errors import AlreadyExists, NotFound, ResourceExhausted, Unimplemented
+from pyalluxio.proxy.payload import Payload
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import writing
+from pyalluxio.proxy.s3.attributes import ETAG
+from pyalluxio.proxy.s3.uploads import RECEIPT, Upload, Uploads
+
+
+class NewPart:
+    """A part to be written; afterwards it has its `etag`.
+
+    is_repeatable  `content` can be called again, if a worker fails
+    """
+
+    def __init__(self, number: int, length: int | None, content: Content, *, is_repeatable: bool) -> None:
+        self.etag = ""
+        self._number = number
+        self._length = length
+        self._content = content
+        self._is_repeatable = is_repeatable
+        self._is_used_up = False
+
+    @classmethod
+    async def of_body(cls, number: int, payload: Payload) -> NewPart:
+        write_body, is_repeatable = await writing.body_writer(payload)
+
+        async def content(write: Write) -> Sums:
+            await write_body(write)
+            return Sums(payload.md5, payload.sha256)
+
+        return cls(number, payload.length, content, is_repeatable=is_repeatable)
+
+    @classmethod
+    def of_copy(cls, number: int, source: Source) -> NewPart:
+        async def content(write: Write) -> Sums:
+            md5 = hashlib.md5(usedforsecurity=False)
+
+            async def write_and_sum(piece: bytes) -> None:
+                await write(piece)
+                md5.update(piece)
+
+            try:
+                await source.copy_to(write_and_sum)
+            except NotFound as error:
+                raise Refusal("ServiceUnavailable", f"A file was deleted during the copy: try again. {error}") from None
+            return Sums(md5.hexdigest())
+
+        return cls(number, source.size_bytes, content, is_repeatable=True)
+
+    async def write(self, store: Uploads, upload: Upload) -> None:
+        """Add it to an upload, in place of an earlier part with its number. Raises Refusal."""
+        try:
+            if upload.passes_parts and self._length is not None:
+                try:
+                    await self.pass_on(store, upload)
+                    return
+                except Unimplemented as error:
+                    if self._is_used_up:
+                        raise Refusal("NoSuchUpload", str(error)) from None
+            await self._stage(store, upload)
+        except (NotFound, AlreadyExists) as error:
+            await store.get(upload.id, upload.address, upload.user)
+            raise Refusal(
+                "ServiceUnavailable", f"Part {self._number} was sent twice at a time: send it again. {error}"
+            ) from None
+
+    async def pass_on(self, store: Uploads, upload: Upload, staged: FileInfo | None = None) -> None:
+        """Send it to the bucket, in place of the file `staged` if it is a copy of that. Raises Unimplemented."""
+        assert self._length is not None, "the lengths of its blocks are journaled before they are written"
+        is_cached = await store.has_room(upload, self._number, self._length)
+        options = store.passed_part_options(upload, self._length) | {"if_file_id": staged and staged.file_id}
+
+        async def fill(writer: AsyncFileWriter) -> None:
+            sent = await writer.fill_by(
+                lambda attempt: PartWrite(attempt, upload.folder_id, self._number, self._send, is_cached=is_cached)
+            )
+            writer.set_xattr({ETAG: self.etag.encode(), RECEIPT: sent.receipt.encode()})
+
+        await self._write_file(store, upload, fill, options)
+
+    async def _stage(self, store: Uploads, upload: Upload) -> None:
+        async def fill(writer: AsyncFileWriter) -> None:
+            await self._send(writer.write)
+            writer.set_xattr({ETAG: self.etag.encode()})
+
+        try:
+            await self._write_file(store, upload, fill, await store.part_options(upload, self._number, self._length))
+        except ResourceExhausted:
+            if not upload.is_uncached:
+                await store.stop_caching(upload)  # clients repeat a request after SlowDown
+            raise
+
+    async def _send(self, write: Write) -> Sums:
+        self._is_used_up = not self._is_repeatable
+        sums = await self._content(write)
+        self.etag = sums.md5
+        return sums
+
+    async def _write_file(self, store: Uploads, upload: Upload, fill: writing.Fill, options: dict[str, Any]) -> None:
+        writer = await store.fs.create_file(upload.path_of(self._number), **options)
+        await writing.complete_file(store.fs, writer, fill, options, is_repeatable=self._is_repeatable)

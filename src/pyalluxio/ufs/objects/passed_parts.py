@@ -1,0 +1,127 @@
+"""An upload in parts that belongs to no process: one begins it, others send a part each, and any of them completes it.
+
+`PartedWriter` cuts a file into parts itself, and keeps their list in memory. Here the client of the S3 endpoint has cut
+them, so each is passed on as it is, and the caller keeps the list.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import NamedTuple, Protocol
+
+from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.ufs.attributes import Attributes
+from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.interface import Condition, UfsWriter
+from pyalluxio.ufs.objects.object_errors import code_of
+from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
+
+_OF_UNUSABLE_PARTS = ("NoSuchUpload", "InvalidPart", "InvalidPartOrder", "EntityTooSmall")
+
+
+class BucketUpload(NamedTuple):
+    """An open upload; with `is_summed`, each part has to carry its CRC32C."""
+
+    key: str
+    id: str
+    is_summed: bool = False
+
+
+class StoredPart(NamedTuple):
+    """A part that the bucket has; `tag` is the bucket's ETag for it."""
+
+    number: int
+    tag: str
+    digest: Digest
+
+
+class KnownSums(NamedTuple):
+    """Sums of a part that its sender has computed anyway, in hex; "" if it has not."""
+
+    md5: str = ""
+    sha256: str = ""
+
+
+class PassedParts(Protocol):
+    """The requests of a service that takes all parts which Amazon S3 takes."""
+
+    async def begin(self, key: str, attributes: Attributes, *, is_gapless: bool) -> BucketUpload:
+        """Begin an upload; with `is_gapless`, its parts will be numbered from 1 without a gap."""
+
+    async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, sums: KnownSums) -> str:
+        """Store a part, and return its ETag. Raises Unimplemented: the bucket has ended the upload."""
+
+    def expected_hash(self, parts: Sequence[StoredPart]) -> str | None:
+        """See `UfsWriter.expected_hash`."""
+
+    async def complete(
+        self, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes, condition: Condition | None
+    ) -> str | None:
+        """Make the object, and return its content hash.
+
+        Raises:   ConditionFailed.  Unimplemented: the bucket will never make an object of these parts.
+        """
+
+
+@contextmanager
+def ending_if_refused(upload: BucketUpload, *final: type[AlluxioError]) -> Iterator[None]:
+    """Raise Unimplemented for the errors after which an upload is of no use; `final` are a service's further ones."""
+    try:
+        yield
+    except AlluxioError as error:
+        if isinstance(error, final) or code_of(error) in _OF_UNUSABLE_PARTS:
+            raise Unimplemented(f"The bucket does not continue the upload of {upload.key}: {error}") from error
+        raise
+
+
+def object_is_gone(upload: BucketUpload) -> Unimplemented:
+    """Return the error for a confirmed completion without an object: a failed attempt may have made and deleted it."""
+    return Unimplemented(f"The upload of {upload.key} is completed in the bucket, but its object was deleted.")
+
+
+class PartWriter(UfsWriter):
+    """One part; `close` sends it, and returns its ETag."""
+
+    def __init__(self, service: PassedParts, upload: BucketUpload, number: int) -> None:
+        self.sums = KnownSums()
+        self._service = service
+        self._upload = upload
+        self._number = number
+        self._buffer = UploadBuffer()
+
+    async def write(self, data: bytes | memoryview) -> None:
+        await self._buffer.write(memoryview(data))
+
+    async def close(self, *, condition: Condition | None = None) -> str:
+        async with self._buffer.being_read():
+            tag = await self._service.put(self._upload, self._number, self._buffer, self.sums)
+        self._buffer.discard()
+        return tag
+
+    async def abort(self) -> None:
+        self._buffer.discard()
+
+
+class Assembly(UfsWriter):
+    """An object whose whole content is in the bucket already; `close` completes its upload."""
+
+    def __init__(
+        self, service: PassedParts, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes
+    ) -> None:
+        self._service = service
+        self._upload = upload
+        self._parts = parts
+        self._attributes = attributes
+
+    async def write(self, data: bytes | memoryview) -> None:
+        raise AssertionError("an assembled object takes no further bytes")
+
+    async def expected_hash(self) -> str | None:
+        return self._service.expected_hash(self._parts)
+
+    async def close(self, *, condition: Condition | None = None) -> str | None:
+        return await self._service.complete(self._upload, self._parts, self._attributes, condition)
+
+    async def abort(self) -> None:
+        """Keep the parts, so that the client can repeat its completion."""

@@ -1,0 +1,36 @@
+"""Signs a part without reading it. botocore would compute its SHA-256, which the endpoint has verified already.
+
+Source:   https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+# An argument of `upload_part`: the SHA-256 of its body in hex, or UNSIGNED.
+KNOWN_HASH = "KnownHash"
+# It only counts over HTTPS. The signature then covers the body through the header with its checksum.
+UNSIGNED = "UNSIGNED-PAYLOAD"
+_SIGNER = "s3v4-known-hash"
+
+
+def register(events: Any) -> None:
+    """Let a client take the argument."""
+    from botocore import auth
+
+    class Signer(auth.S3SigV4Auth):  # type: ignore[misc]
+        def payload(self, request: Any) -> str:
+            known = request.context[KNOWN_HASH]
+            return str(known if known != UNSIGNED or request.url.startswith("https:") else super().payload(request))
+
+    auth.AUTH_TYPE_MAPS.setdefault(_SIGNER, Signer)
+    events.register("provide-client-params.s3.UploadPart", _take_argument)
+    events.register_first("choose-signer.s3.UploadPart", _choose_signer)
+
+
+def _take_argument(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
+    context[KNOWN_HASH] = params.pop(KNOWN_HASH, "")
+
+
+def _choose_signer(context: dict[str, Any], signature_version: object, **_: Any) -> str | None:
+    return _SIGNER if context.get(KNOWN_HASH) and signature_version in ("v4", "s3v4") else None

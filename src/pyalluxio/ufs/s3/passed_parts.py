@@ -1,0 +1,79 @@
+"""`PassedParts` for S3 and compatible services.
+
+An object keeps its CRC32C only if each part carries one, and Amazon then demands part numbers without gaps. So unless
+the client has promised those, the parts carry the MD5 that the endpoint has computed for their ETags.
+
+Source:   https://docs.aws.amazon.com/AmazonS3/latest/API/API_CompletedPart.html
+"""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Sequence
+from typing import Any
+
+from pyalluxio.errors import UfsAccessDenied
+from pyalluxio.ufs.attributes import Attributes
+from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.interface import Condition
+from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, StoredPart, ending_if_refused, object_is_gone
+from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
+from pyalluxio.ufs.s3.known_hash import KNOWN_HASH, UNSIGNED
+from pyalluxio.ufs.s3.multipart import PartLimits, PartSums, S3Requests, UploadConflict, crc_in_base64, hash_of_parts
+
+
+def takes_all_parts(limits: PartLimits) -> bool:
+    """Return whether a service takes as many parts as Amazon, and of different sizes."""
+    return limits.parts_max >= PartLimits().parts_max and limits.streamed.grows_after > 0
+
+
+class S3Parts:
+    """The passed parts of one bucket."""
+
+    def __init__(self, objects: S3Requests) -> None:
+        self._objects = objects
+        self._takes_unsigned = True  # a bucket's policy can demand the SHA-256 of each body
+
+    async def begin(self, key: str, attributes: Attributes, *, is_gapless: bool) -> BucketUpload:
+        if is_gapless and (upload_id := await self._objects.begin_summed_upload(key, attributes)) is not None:
+            return BucketUpload(key, upload_id, is_summed=True)
+        return BucketUpload(key, await self._objects.begin_upload(key, attributes))
+
+    async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, sums: KnownSums) -> str:
+        arguments: dict[str, Any] = {"Key": upload.key, "UploadId": upload.id, "PartNumber": number}
+        if upload.is_summed:
+            arguments["ChecksumCRC32C"] = crc_in_base64(content.crc32c)
+        elif sums.md5:
+            arguments["ContentMD5"] = base64.b64encode(bytes.fromhex(sums.md5)).decode()
+
+        async def send(known_hash: str) -> str:
+            body = {"Body": content.rewound(), KNOWN_HASH: known_hash}
+            with ending_if_refused(upload):
+                return str((await self._objects.ask("upload_part", upload.key, **arguments, **body))["ETag"])
+
+        if sums.sha256 or not self._takes_unsigned:
+            return await send(sums.sha256)
+        try:
+            return await send(UNSIGNED)
+        except UfsAccessDenied:
+            tag = await send("")
+        self._takes_unsigned = False
+        return tag
+
+    def expected_hash(self, parts: Sequence[StoredPart]) -> str | None:
+        return hash_of_parts([part.tag for part in parts])
+
+    async def complete(
+        self, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes, condition: Condition | None
+    ) -> str | None:
+        whole = Digest.of_all(part.digest for part in parts)
+        sums = PartSums.of([part.digest for part in parts]) if upload.is_summed else None
+        tags, numbers = [part.tag for part in parts], [part.number for part in parts]
+        with ending_if_refused(upload, UploadConflict):
+            content_hash = await self._objects.complete_upload(
+                upload.key, upload.id, tags, condition, sums, whole, numbers
+            )
+        if await self._objects.head(upload.key) is None:
+            raise object_is_gone(upload)
+        await self._objects.tag_upload(upload.key, attributes)
+        return content_hash

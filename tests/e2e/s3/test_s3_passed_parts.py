@@ -1,0 +1,253 @@
+"""The parts of an upload that is written through to a bucket are that bucket's parts, and need no room in the cache."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import stat
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from pyalluxio import FileSystem
+from pyalluxio.proxy.s3.uploads import FOLDER
+from tests.support.e2e import cluster, older_program, proxy
+from tests.support.e2e.cluster import Cluster
+from tests.support.e2e.proxy import MB, Proxy, content, refused
+from tests.support.e2e.uploads import data_of, upload
+from tests.support.storage.odd_buckets import options
+from tests.support.storage.odd_service import OddService, Request, odd_service, s3_error
+from tests.support.storage.s3_server import S3Server, s3_server
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.e2e
+
+CACHE_MB = 32
+PARTS = {number: data_of(5 * MB if number < 3 else MB, number) for number in (2, 1, 3)}
+WHOLE = b"".join(PARTS[number] for number in sorted(PARTS))
+ALWAYS_ASKS = {"alluxio.user.worker.list.refresh.interval": "1ms"}
+WITH_HEAD_STARTS = "612c462d"
+
+
+@dataclass
+class Site:
+    servers: Cluster
+    fs: FileSystem
+    endpoint: Proxy
+    s3: Any
+    service: S3Server
+    odd: OddService
+    bucket: str = ""
+
+    def check_object(self, expected: bytes) -> None:
+        assert content(self.service.client, self.bucket, "k") == content(self.s3, self.bucket, "k") == expected
+        self.until_no_upload()
+
+    def until_no_upload(self) -> None:
+        wait_until(lambda: not self.service.unfinished_uploads(self.bucket), 60, "the end of the bucket's upload")
+
+
+def of_upload(method: str) -> Callable[[Request], bool]:
+    return lambda request: request.method == method and "uploadId" in request.query
+
+
+def names(named: dict[str, Any]) -> dict[str, Any]:
+    return {name: named[name] for name in ("Bucket", "Key", "UploadId")}
+
+
+def add_part(s3: Any, named: dict[str, Any], number: int) -> None:
+    etag = s3.upload_part(**names(named), PartNumber=number, Body=PARTS[number])["ETag"]
+    named["MultipartUpload"]["Parts"].append({"PartNumber": number, "ETag": etag})
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    master = {"alluxio.master.ttl.checker.interval": "200ms"}
+    worker = {"alluxio.worker.ramdisk.size": f"{CACHE_MB}MB", cluster.PROCESSES: "2"}
+    with (
+        s3_server() as service,
+        odd_service(service.endpoint) as odd,
+        cluster.running(tmp_path_factory.mktemp("cluster"), master=master, worker=worker) as servers,
+        servers.file_system() as fs,
+        proxy.running(servers.folder / "proxy", servers.client, properties=ALWAYS_ASKS) as endpoint,
+    ):
+        yield Site(servers, fs, endpoint, endpoint.s3(), service, odd)
+
+
+@pytest.fixture
+def site(shared: Site) -> Iterator[Site]:
+    bucket = shared.service.new_bucket()
+    shared.fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=options(shared.service, shared.odd))
+    shared.odd.requests.clear()
+    yield replace(shared, bucket=bucket)
+    shared.fs.unmount(f"/{bucket}")
+
+
+def test_each_part_is_sent_once_before_its_answer_and_stays_cached(site: Site) -> None:
+    named = upload(site.s3, site.bucket, "k", PARTS, ContentType="a/b", Metadata={"m": "1"}, Tagging="t=2")
+    sent = site.odd.seen(of_upload("PUT"))
+    assert [(int(each.query["partNumber"]), each.body) for each in sent] == list(PARTS.items())
+    assert site.service.keys(site.bucket) == []
+
+    etag = site.s3.complete_multipart_upload(**named)["ETag"]
+
+    assert site.fs.get_status(f"/{site.bucket}/k").in_alluxio_percentage == 100
+    site.check_object(WHOLE)
+    head = site.service.client.head_object(Bucket=site.bucket, Key="k")
+    assert (head["ETag"], head["ContentType"], head["Metadata"]) == (etag, "a/b", {"m": "1"})
+    assert site.service.client.get_object_tagging(Bucket=site.bucket, Key="k")["TagSet"] == [{"Key": "t", "Value": "2"}]
+    assert site.s3.complete_multipart_upload(**named)["ETag"] == etag
+    assert [len(site.odd.seen(of_upload(method))) for method in ("PUT", "POST", "DELETE")] == [3, 1, 0]
+
+
+def test_an_upload_may_be_twice_as_large_as_the_cache(site: Site) -> None:
+    """Its parts went to the storage of `/`, which under `alluxio up` is the disk of the cache and the journal."""
+    parts = {number: data_of(8 * MB, number) for number in range(1, 2 * CACHE_MB // 8 + 1)}
+    named = upload(site.s3, site.bucket, "k", parts)
+    assert not list(site.servers.ufs.rglob("0000?"))
+    assert [part["Size"] for part in site.s3.list_parts(**names(named))["Parts"]] == [8 * MB] * len(parts)
+    site.s3.complete_multipart_upload(**named)
+    site.check_object(b"".join(parts.values()))
+
+
+def test_open_uploads_do_not_hold_on_to_the_cache(site: Site) -> None:
+    named = upload(site.s3, site.bucket, "k", PARTS)
+    site.fs.write_bytes(f"/{site.bucket}/other", bytes((CACHE_MB - 4) * MB), write_type="MUST_CACHE")
+    site.s3.complete_multipart_upload(**named)
+    site.check_object(WHOLE)
+
+
+def test_parts_may_be_uneven_replaced_left_out_copied_and_empty(site: Site) -> None:
+    site.s3.put_object(Bucket=site.bucket, Key="k", Body=WHOLE)
+    named = upload(site.s3, site.bucket, "k", {2: b"replaced", 5: b"left out", 10_000: b""})
+    last = named["MultipartUpload"]["Parts"][-1]
+    named["MultipartUpload"]["Parts"] = []
+    add_part(site.s3, named, 2)
+    copied = site.s3.upload_part_copy(**names(named), PartNumber=7, CopySource=f"{site.bucket}/k")["CopyPartResult"]
+    named["MultipartUpload"]["Parts"] += [{"PartNumber": 7, "ETag": copied["ETag"]}, last]
+    site.s3.complete_multipart_upload(**named)
+    site.check_object(PARTS[2] + WHOLE)
+
+
+def test_a_damaged_part_does_not_replace_the_good_one(site: Site) -> None:
+    named = upload(site.s3, site.bucket, "k", {1: PARTS[1]})
+    md5 = base64.b64encode(hashlib.md5(PARTS[1]).digest()).decode()
+    with refused("BadDigest"):
+        site.s3.upload_part(**names(named), PartNumber=1, Body=PARTS[2], ContentMD5=md5)
+    site.s3.complete_multipart_upload(**named)
+    site.check_object(PARTS[1])
+    assert len(site.odd.seen(of_upload("PUT"))) == 1
+
+
+def test_conditions_count_at_the_completion_and_a_refusal_keeps_the_parts(site: Site) -> None:
+    named = upload(site.s3, site.bucket, "k", {1: b"mine"})
+    site.service.put(site.bucket, "k", b"of another program")
+    with refused("PreconditionFailed"):
+        site.s3.complete_multipart_upload(**named, IfNoneMatch="*")
+    etag = site.service.client.head_object(Bucket=site.bucket, Key="k")["ETag"]
+    site.s3.complete_multipart_upload(**named, IfMatch=etag)
+    site.check_object(b"mine")
+    assert len(site.odd.seen(of_upload("PUT"))) == 1
+
+
+def test_the_client_gets_md5s_from_a_bucket_with_other_etags(site: Site) -> None:
+    """So it is with KMS."""
+    md5, opaque = hashlib.md5(b"secret").hexdigest(), "f" * 32
+    site.odd.change(of_upload("PUT"), lambda _, answer: replace(answer, headers={"ETag": f'"{opaque}"'}), times=1)
+    site.odd.serve(
+        of_upload("POST"),
+        lambda request: site.odd.forwarded(replace(request, body=request.body.replace(opaque.encode(), md5.encode()))),
+        times=1,
+    )
+    named = upload(site.s3, site.bucket, "k", {1: b"secret"})
+    assert named["MultipartUpload"]["Parts"][0]["ETag"] == f'"{md5}"'
+    site.s3.complete_multipart_upload(**named)
+    assert [opaque.encode() in each.body for each in site.odd.seen(of_upload("POST"))] == [True]
+    site.check_object(b"secret")
+
+
+@pytest.mark.parametrize("end", ["abort", "abort in an outage", "ttl"])
+def test_an_upload_that_ends_leaves_nothing_in_the_bucket(site: Site, end: str) -> None:
+    named, is_away = upload(site.s3, site.bucket, "k", {1: b"x"}), end == "abort in an outage"
+    assert site.service.unfinished_uploads(site.bucket) == ["k"]
+    site.odd.answer(lambda _: is_away, s3_error(503, "ServiceUnavailable"))
+    if end == "ttl":
+        site.fs.set_attribute(f"{FOLDER}/{named['UploadId']}", ttl_ms=1, ttl_action="DELETE")
+    else:
+        site.s3.abort_multipart_upload(**names(named))
+    wait_until(lambda: site.odd.seen(of_upload("DELETE")), 60)
+    is_away = False
+    site.until_no_upload()
+    with refused("NoSuchUpload"):
+        add_part(site.s3, named, 3)
+    assert site.service.keys(site.bucket) == []
+
+
+@pytest.mark.parametrize(("status", "code"), [(409, "ConditionalRequestConflict"), (404, "NoSuchUpload")])
+def test_cached_parts_outlive_the_upload_in_the_bucket(site: Site, status: int, code: str) -> None:
+    """A lifecycle rule or a conflict may end it. A part with a high number is not cached."""
+    site.odd.answer(of_upload("POST"), s3_error(status, code), times=2)
+    uncached = upload(site.s3, site.bucket, "k", {100: PARTS[3]})
+    with refused("InvalidPart", "begin a new upload"):
+        site.s3.complete_multipart_upload(**uncached)
+    site.s3.abort_multipart_upload(**names(uncached))
+    site.s3.complete_multipart_upload(**upload(site.s3, site.bucket, "k", {1: PARTS[3]}))
+    site.check_object(PARTS[3])
+
+
+@pytest.mark.parametrize("case", ["new", "replaced", "only new", "directory not stored"])
+def test_a_folder_gets_its_file_at_the_completion(shared: Site, case: str) -> None:
+    fs, s3 = shared.fs, shared.s3
+    bucket, key = case.replace(" ", "-"), "k" if case == "directory not stored" else "d/k"
+    fs.create_directory(f"/{bucket}", write_type="MUST_CACHE" if case == "directory not stored" else "THROUGH")
+    if case == "replaced":
+        fs.write_bytes(f"/{bucket}/{key}", b"old", write_type="CACHE_THROUGH", mode=0o640, recursive=True)
+    named, path = upload(s3, bucket, key, PARTS), shared.servers.ufs / bucket / key
+    assert path.read_bytes() == b"old" if case == "replaced" else not path.parent.exists()
+
+    etag = s3.complete_multipart_upload(**named, **({"IfNoneMatch": "*"} if case == "only new" else {}))["ETag"]
+
+    assert stat.S_IMODE(path.stat().st_mode) == (0o640 if case == "replaced" else 0o644)
+    found = fs.get_status(f"/{bucket}/{key}", sync_interval_ms=0)
+    assert found.is_persisted and all(block.locations for block in found.blocks)
+    assert path.read_bytes() == content(s3, bucket, key) == WHOLE
+    assert s3.head_object(Bucket=bucket, Key=key)["ETag"] == etag
+    fs.delete(found.path)
+
+
+def test_a_read_only_bucket_gets_no_upload(shared: Site) -> None:
+    bucket = shared.service.new_bucket()
+    shared.fs.mount("/frozen", f"s3://{bucket}/", properties=shared.service.options, read_only=True)
+    with refused("AccessDenied", "read-only"):
+        upload(shared.s3, "frozen", "k", PARTS)
+    assert shared.service.unfinished_uploads(bucket) == []
+
+
+def test_uploads_continue_between_releases_and_after_all_their_servers_have_died(site: Site, tmp_path: Path) -> None:
+    """It is the last test, since it replaces the worker."""
+    source, servers = older_program.source_of(WITH_HEAD_STARTS, tmp_path / "old"), site.servers
+    with proxy.running(tmp_path / "proxy", servers.client, source=source) as endpoint:
+        for first, second, last in (
+            (endpoint.s3(), site.s3, site.s3),
+            (site.s3, endpoint.s3(), site.s3),
+            (site.s3, site.s3, endpoint.s3()),
+        ):
+            named = upload(first, site.bucket, "k", {1: PARTS[1]})
+            add_part(second, named, 3)
+            last.complete_multipart_upload(**named)
+            site.check_object(PARTS[1] + PARTS[3])
+            site.s3.delete_object(Bucket=site.bucket, Key="k")
+
+    named = upload(site.s3, site.bucket, "k", {1: PARTS[1]})
+    servers.worker.kill()
+    servers.master.kill()
+    servers.master.start()
+    servers.add_worker(source=source)
+    add_part(site.s3, named, 2)
+    servers.add_worker()
+    add_part(site.s3, named, 3)
+    site.s3.complete_multipart_upload(**named)
+    site.check_object(WHOLE)
