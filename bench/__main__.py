@@ -2,6 +2,7 @@
 
 Examples:
   python -m bench jobs
+  python -m bench jobs --scale 0.3 --rounds 1 --set checkout=../older-clone
   python -m bench caches --load epochs --way mount --way rclone
   python -m bench pass-costs --load writes --set workers=3
   python -m bench rates --charts docs/pictures
@@ -50,7 +51,7 @@ def main(words: list[str]) -> int:
     parser.add_argument("name", nargs="?", help="of a benchmark, or `all`")
     parser.add_argument("--load", action="append", default=[], help="only this load; may be repeated")
     parser.add_argument("--way", action="append", default=[], help="only this interface or peer; may be repeated")
-    parser.add_argument("--set", action="append", default=[], metavar="NAME=NUMBER", help="a setting; may be repeated")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting; may be repeated")
     parser.add_argument("--scale", type=float, default=1, help="of data and durations; the manual's figures have 1")
     parser.add_argument("--rounds", type=int, help="instead of the benchmark's own number")
     parser.add_argument("--charts", type=existing_folder, metavar="FOLDER", help="draw the charts of `rates` there")
@@ -82,9 +83,10 @@ def main(words: list[str]) -> int:
     chosen = select("load", options.load, list(benchmark.loads))
     for name, _, value in (each.partition("=") for each in options.set):
         select("setting", [name], list(getattr(benchmark.settings, "_fields", ())))
-        if not value.isdecimal():
+        kind = type(getattr(benchmark.settings, name))
+        if kind is int and not value.isdecimal():
             parser.error(f"--set {name} needs a whole number, not {value!r}.")
-        benchmark = replace(benchmark, settings=benchmark.settings._replace(**{name: int(value)}))
+        benchmark = replace(benchmark, settings=benchmark.settings._replace(**{name: kind(value)}))
     benchmark = replace(benchmark, ways=ways, loads=chosen, rounds=options.rounds or benchmark.rounds)
     run(benchmark, options.scale, options.charts)
     return 0

@@ -14,9 +14,12 @@ import asyncio
 import base64
 import bisect
 import contextlib
+import functools
 import hashlib
 import itertools
 import re
+import socket
+import ssl
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
@@ -27,6 +30,8 @@ from random import Random
 from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 from xml.sax.saxutils import escape, unescape
+
+from tests.support.certificates import Files
 
 from pyalluxio.processes.freed_memory import keep_freed_memory
 from pyalluxio.wire.blocks.checksums import crc32c
@@ -67,6 +72,10 @@ class Bucket:
     def __init__(self, endpoint: str, ask: Callable[[object], Any], pid: int) -> None:
         self.endpoint, self._ask, self.pid = endpoint, ask, pid
         self.options = {"alluxio.underfs.s3.endpoint": endpoint, "s3a.accessKeyId": KEY_ID, "s3a.secretKey": SECRET}
+
+    def add_files(self, folder: Path, prefix: str) -> None:
+        """Create an object for each file below a folder. Further prefixes for the same folder take no memory."""
+        self._ask(("add_files", folder, prefix))
 
     def generate(self, keys: Sequence[str], size_bytes: int) -> None:
         """Create or replace objects. They are views of one random pattern, so they may exceed the memory."""
@@ -111,13 +120,27 @@ class Bucket:
         raise TimeoutError(f"The bucket still gets requests {QUIET_S * SETTLING_STEPS_MAX:.0f} s after the load.")
 
 
-def serve(parent: Connection, folder: Path, keeps_uploads: bool) -> None:
-    """Serve a copy of a folder's files, until the parent ends."""
+def serve(
+    parent: Connection,
+    folder: Path,
+    keeps_uploads: bool,
+    listener: socket.socket | None = None,
+    tls: Files | None = None,
+) -> None:
+    """Serve a copy of a folder's files until the parent ends, by default with plain HTTP on the loopback."""
+    listener, context = listener or socket.create_server(("127.0.0.1", 0)), None
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # asyncio sets it only on sockets of its own making
+    if tls:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(tls.certificate, tls.key)
 
     async def run() -> None:
         service = _Service(folder, keeps_uploads)
-        server = await asyncio.start_server(service.converse, "127.0.0.1", 0, backlog=1024, limit=STEP_BYTES)
-        parent.send(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+        server = await asyncio.start_server(
+            service.converse, sock=listener, ssl=context, backlog=1024, limit=STEP_BYTES
+        )
+        host, port = server.sockets[0].getsockname()
+        parent.send(f"{'https' if tls else 'http'}://{host}:{port}")
         while True:
             name, *arguments = await asyncio.to_thread(parent.recv)
             parent.send(getattr(service, name)(*arguments))
@@ -180,14 +203,17 @@ class _Refusal(Exception):
 class _Service:
     def __init__(self, folder: Path, keeps_uploads: bool) -> None:
         self._keeps_uploads = keeps_uploads
-        files = {str(file.relative_to(folder)): file.read_bytes() for file in folder.rglob("*") if file.is_file()}
-        self._objects = {key: _Object(content, _tag(content), {}) for key, content in files.items()}
-        self._keys = sorted(files)
+        self._objects: dict[str, _Object] = {}
+        self.add_files(folder, "")
         self._uploads: dict[str, tuple[Fields, dict[int, _Object]]] = {}  # metadata, and parts by number
         self._numbers = itertools.count(1)
         self._object_s = self._listing_s = DELAY_S
         self._counts: Counter[str] = Counter()
         self._sending, self._first_read_s = 0, 0.0
+
+    def add_files(self, folder: Path, prefix: str) -> None:
+        self._objects |= {prefix + name: each for name, each in _objects_in(folder).items()}
+        self._keys = sorted(self._objects)
 
     def generate(self, keys: Sequence[str], size_bytes: int) -> None:
         pattern = memoryview(Random(1).randbytes(PATTERN_BYTES) * (size_bytes // PATTERN_BYTES + 2))
@@ -222,7 +248,7 @@ class _Service:
         return counts
 
     async def converse(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with contextlib.suppress(asyncio.IncompleteReadError, ConnectionError), contextlib.closing(writer):
+        with contextlib.suppress(asyncio.IncompleteReadError, OSError), contextlib.closing(writer):
             while head := (await reader.readuntil(b"\r\n\r\n")).decode():
                 method, target, _ = head.split(" ", 2)
                 headers = {name.lower(): value for name, value in re.findall(r"\n([^:\r]+): *([^\r]*)", head)}
@@ -387,6 +413,12 @@ class _Service:
             more["NextContinuationToken"] = keys[index - 1].encode().hex()
         rows = [*objects, *folders]
         return _document("ListBucketResult", *rows, KeyCount=len(rows), IsTruncated=str(index < end).lower(), **more)
+
+
+@functools.cache
+def _objects_in(folder: Path) -> dict[str, _Object]:
+    files = {str(file.relative_to(folder)): file.read_bytes() for file in folder.rglob("*") if file.is_file()}
+    return {name: _Object(content, _tag(content), {}) for name, content in files.items()}
 
 
 async def _drop(reader: asyncio.StreamReader, length_bytes: int) -> _Dropped:

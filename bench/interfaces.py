@@ -8,6 +8,7 @@ from __future__ import annotations
 import functools
 import os
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -183,5 +184,5 @@ def by_folder(folder: Path, pids: Pids) -> Client:
 def drop_pages(paths: Iterable[Path]) -> None:
     """Drop files from the kernel's page cache."""
     for path in filter(Path.is_file, paths):
-        with path.open("rb") as file:
+        with suppress(FileNotFoundError), path.open("rb") as file:  # a cache may evict it meanwhile
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)

@@ -74,7 +74,7 @@ class Benchmark:
     """A function that measures one load through one way, and how to repeat it.
 
     measure   takes a site, a way, and the name of a load if there are `loads`; its docstring states the method
-    settings  a named tuple of numbers, which `--set` changes; `measure` takes it last
+    settings  a named tuple of numbers and texts, which `--set` changes; `measure` takes it last
     warms_up  a round with the number 0 comes first, and does not count
     is_fresh  each call gets a new site, with empty caches; otherwise all calls share one
     is_long   it takes an hour or more, so `all` runs it only at a smaller scale

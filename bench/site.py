@@ -1,4 +1,7 @@
-"""Where a load runs: a temporary folder, the bucket, a cluster before it, and all else that must end with them."""
+"""Where a load runs: a temporary folder, the bucket, a cluster before it, and all else that must end with them.
+
+The cluster here is on the loopback, for benchmarks that vary one part. Whole jobs run on that of `shared_cluster.py`.
+"""
 
 from __future__ import annotations
 

@@ -1,171 +1,174 @@
-"""Four whole jobs, with and without the cache."""
+"""Whole jobs on the standard site, with and without the cache. This makes their data; `job_program.py` runs them."""
 
 from __future__ import annotations
 
-import io
-import os
-import zlib
 from collections.abc import Callable, Iterator
 from functools import partial
+from pathlib import Path
 from random import Random
 from statistics import median
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy
 import pandas
 import safetensors.numpy
-from obstore.store import S3Store
 
-from bench.bucket import BUCKET, KEY_ID, REGION, SECRET, seeded_content
-from bench.interfaces import Client, boto, fsspec, python, start_as_shipped
-from bench.loads.pass_costs import WRITING_THROUGH, require_stored
-from bench.loads.writes import touch_memory, uploader
-from bench.meters import cost_of, in_threads
+from bench import job_program
+from bench.bucket import BUCKET, seeded_content
+from bench.loads.pass_costs import require_stored
+from bench.loads.writes import touch_memory
 from bench.runner import Cell, Tables, Way, benchmark
-from bench.site import Layout, Site
+from bench.shared_cluster import ENDPOINT, JOB, MOUNT_POINT, READ_BYTES, ROLES, WRITTEN_BYTES, SharedCluster, cpu_s_in
+from bench.site import ROOT, Child, Site
 
-PART_BYTES, COLUMNS, QUERIED = 16_000_000, 40, ["group", "c7", "c19", "c33"]
-SHARDS, TENSORS = 4, 32
-OTHER_FILE = "other/file.parquet"
-OTHER_SMALL, OTHER_LARGE = [f"other/{number}" for number in range(32)], ["other/a", "other/b", "other/c"]
-DIRECTLY, FIRST_TIME, CACHED = "directly from the bucket", "first time through the cache", "from the cache"
+MB, PART_BYTES, COLUMNS, SHARDS, TENSORS = 10**6, 16_000_000, 40, 4, 32
+WARM_UP_SCALE = 0.04  # the shards of its model are still large enough to be sent in parts
+TIMES, DETAILS = "job", "CPU time by process, and bytes"
 
 
-class Libraries(NamedTuple):
-    """The library that a program would choose for each kind of file."""
+class Settings(NamedTuple):
+    """How often a job runs on the same data, and the clone whose version the hosts have, relative to this one."""
 
-    small: Callable[[str], bytes]
-    large: Callable[[str], bytes]
-    table: Callable[[str, list[str]], pandas.DataFrame]
-    write: Callable[[str, bytes], object]
+    runs: int = 2
+    checkout: str = "."
 
 
 class Job(NamedTuple):
-    """The small result of `run` depends on what it has read. When it returns, the bucket has the files `written`."""
+    """A function of `job_program`, and the folder with the files that it reads or writes."""
 
     title: str
-    run: Callable[[Libraries], object]
-    written: dict[str, bytes] | None = None
+    work: Callable[..., object]
+    folder: Path
+
+    def files(self, prefix: str) -> dict[str, Path]:
+        return {f"{prefix}{each.relative_to(self.folder)}": each for each in self.folder.rglob("*") if each.is_file()}
+
+
+def random_files(site: Site, sizes_bytes: list[int]) -> Path:
+    folder = site.new_folder()
+    for number, size_bytes in enumerate(sizes_bytes):
+        (parent := folder / f"{number // 100:02}").mkdir(exist_ok=True)
+        (parent / f"{number:06}").write_bytes(seeded_content(number, size_bytes))
+    return folder
 
 
 def epoch(site: Site) -> Job:
-    numbers, chance = numpy.random.default_rng(1), Random(1)
-    names = [f"samples/{number % 20:02}/{number:06}" for number in range(site.scaled(2000))]
-    for name in names:
-        site.new_file(name).write_bytes(numbers.bytes(100_000))
+    sizes = [100_000] * site.scaled(2000)
+    return Job(f"epoch over {len(sizes):,} files of 100 kB", job_program.read_files, random_files(site, sizes))
 
-    def run(read: Libraries) -> object:
-        return sum(in_threads(16, lambda name: zlib.crc32(read.small(name)), chance.sample(names, len(names))))
 
-    return Job(f"epoch over {len(names):,} files of 100 kB", run)
+def medium(site: Site) -> Job:
+    sizes = Random(1).sample(range(MB, 4 * MB), site.scaled(200))
+    return Job(f"epoch over {len(sizes):,} files of 1 to 4 MB", job_program.read_files, random_files(site, sizes))
+
+
+def shards(site: Site) -> Job:
+    sizes = [100 * MB] * site.scaled(10)
+    return Job(f"epoch over {len(sizes):,} shards of 100 MB", job_program.stream_shards, random_files(site, sizes))
 
 
 def query(site: Site) -> Job:
     numbers, parts, rows = numpy.random.default_rng(2), site.scaled(32), PART_BYTES // COLUMNS // 8
+    folder = site.new_folder()
     for part in range(parts):
         table = pandas.DataFrame({f"c{column}": numbers.random(rows) for column in range(1, COLUMNS)})
         table["group"] = numbers.integers(100, size=rows)
-        table.to_parquet(site.new_file(f"table/{part:03}.parquet"), use_dictionary=["group"])
-    title = f"query of {len(QUERIED)} of {COLUMNS} columns in {parts * PART_BYTES / 1e6:,.0f} MB of Parquet"
-    return Job(title, lambda read: read.table("table", QUERIED).groupby("group").sum().to_dict())
+        table.to_parquet(folder / f"{part:03}.parquet", use_dictionary=["group"])
+    title = f"query of {len(job_program.QUERIED)} of {COLUMNS} columns in {parts * PART_BYTES // MB:,} MB of Parquet"
+    return Job(title, job_program.query, folder)
 
 
 def model(site: Site) -> Job:
     numbers, weights = numpy.random.default_rng(3), site.scaled(10**9 // SHARDS // TENSORS // 4)
-    names = [f"model/{shard}.safetensors" for shard in range(SHARDS)]
-    for name in names:
-        tensors = {f"{name}/{number}": numbers.random(weights, numpy.float32) for number in range(TENSORS)}
-        safetensors.numpy.save_file(tensors, site.new_file(name))
-
-    def run(read: Libraries) -> object:
-        shards = [safetensors.numpy.load(read.large(name)) for name in names]
-        return {name: tensor[::1024].sum() for shard in shards for name, tensor in shard.items()}
-
-    return Job(f"loading a model of {site.scale:g} GB", run)
+    folder = site.new_folder()
+    for shard in range(SHARDS):
+        tensors = {f"{shard}/{number}": numbers.random(weights, numpy.float32) for number in range(TENSORS)}
+        safetensors.numpy.save_file(tensors, folder / f"{shard}.safetensors")
+    return Job(f"loading a model of {site.scale:g} GB", job_program.load_model, folder)
 
 
 def save(site: Site) -> Job:
-    site.is_read_only, site.keeps_uploads = False, False
-    shards = {f"other/{shard}.bin": seeded_content(shard, site.scaled(10**9 // SHARDS)) for shard in range(SHARDS)}
-
-    def run(use: Libraries) -> None:
-        for name, content in shards.items():
-            use.write(name, content)
-
-    return Job(f"saving a model of {site.scale:g} GB", run, shards)
+    return Job(f"saving a model of {site.scale:g} GB", job_program.save_model, site.once(model).folder)
 
 
-def read_table(client: Client, name: str, columns: list[str]) -> pandas.DataFrame:
-    return pandas.read_parquet(f"{client.top}/{name}", columns=columns, filesystem=client.library)
+JOBS = {job.__name__: job for job in (epoch, medium, shards, query, model, save)}
+WAYS = {
+    "direct": Way("directly", lambda cluster: cluster.start_job("s3", cluster.bucket.endpoint)),
+    "python": Way("Python", lambda cluster: cluster.start_job("python", f"/{BUCKET}")),
+    "endpoint": Way("endpoint", lambda cluster: cluster.start_job("s3", ENDPOINT)),
+    "mount": Way("mount", lambda cluster: cluster.start_job("folder", MOUNT_POINT)),
+}
 
 
-def direct(site: Site) -> Libraries:
-    url, keys = site.bucket.endpoint, {"access_key_id": KEY_ID, "secret_access_key": SECRET}
-    store, s3 = S3Store(BUCKET, endpoint=url, region=REGION, client_options={"allow_http": True}, **keys), boto(url)
-
-    def download(name: str) -> bytes:
-        s3.download_fileobj(BUCKET, name, buffer := io.BytesIO())
-        return buffer.getvalue()
-
-    client = uploader(site)
-    return Libraries(
-        lambda name: store.get(name).bytes().to_bytes(), download, partial(read_table, client), client.write
-    )
+def prepared(program: Child, work: Callable[..., object], files: object) -> Callable[[], tuple[float, Any]]:
+    """Send the program its next work, and return the call that runs it."""
+    program.ask((work.__name__, files))
+    return partial(program.ask, "begin")
 
 
-def on_disk(site: Site) -> Libraries:
-    """The files are in the page cache, so this is the time of the job's own work."""
-
-    def read(name: str) -> bytes:
-        return (site.data / name).read_bytes()
-
-    def table(name: str, columns: list[str]) -> pandas.DataFrame:
-        return pandas.read_parquet(site.data / name, columns=columns)
-
-    return Libraries(read, read, table, lambda name, content: site.new_file(name).write_bytes(content))
+def files_for(cluster: SharedCluster, job: Job, top: str, run: int) -> list[str] | dict[str, bytes]:
+    """Return the new files that a run writes, or the shuffled keys that it reads, which the bucket then has."""
+    if job.work is job_program.save_model:
+        return {key: file.read_bytes() for key, file in job.files(f"{top}/{run}/").items()}
+    cluster.bucket.add_files(job.folder, f"{top}/")
+    keys = sorted(job.files(f"{top}/"))
+    return Random(run).sample(keys, len(keys))
 
 
-def cached(site: Site) -> Libraries:
-    start_as_shipped(site)
-    client = python(site, WRITING_THROUGH)
-    return Libraries(client.read, client.read, partial(read_table, fsspec(site)), client.write)
+def small_jobs(site: Site) -> list[Job]:
+    small = site.enter_context(Site(min(site.scale, WARM_UP_SCALE), {}))
+    return [small.once(job) for job in (epoch, query, model, save)]
 
 
-def speed_ups(tables: Tables) -> Iterator[Cell]:
-    for job, times_s in tables.values("job").items():
-        if {DIRECTLY, CACHED} <= times_s.keys():
-            yield Cell(job, "times as fast", median(times_s[DIRECTLY]) / median(times_s[CACHED]), "{:.1f}", "job")
+def warm_program(site: Site, cluster: SharedCluster, way: Way) -> Child:
+    """Start a program, and have it and the servers load their libraries and connect, as in a cache that has run."""
+    program = way.start(cluster)
+    for job in site.once(small_jobs):
+        prepared(program, job.work, files_for(cluster, job, f"warm-{way.title}-{job.work.__name__}", 1))()
+    cluster.measure_idle()
+    return program
 
 
-JOBS = {job.__name__: job for job in (epoch, query, model, save)}
-WAYS = {"direct": Way(DIRECTLY, direct), "cache": Way(CACHED, cached), "disk": Way("from a local disk", on_disk)}
+def second_against_first(tables: Tables) -> Iterator[Cell]:
+    for row, cells in tables.values(TIMES).items():
+        if "run 2: CPU" in cells:
+            yield Cell(row, "CPU, 2 / 1", median(cells["run 2: CPU"]) / median(cells["run 1: CPU"]), "{:.2f}", TIMES)
 
 
-@benchmark(WAYS, loads=JOBS, rounds=3, is_fresh=True, derive=speed_ups, settings=Layout())
-def jobs(site: Site, way: Way, load: str, layout: Layout) -> Iterator[Cell]:
-    """What the cache saves an epoch, a query, and the loading of a model, and what it adds to saving one.
+@benchmark(WAYS, loads=JOBS, rounds=3, derive=second_against_first, settings=Settings())
+def jobs(site: Site, way: Way, load: str, settings: Settings) -> Iterator[Cell]:
+    """The wall time and the CPU time of jobs on the README's cluster, the first time and again.
 
-    Each run has a new client. It first uses other files, so that it and the servers have their libraries and
-    connections, as in a cache that has been running.
+    Each way and round has keys of its own, so its first run misses. CPU time is that of all three hosts until they
+    rest, less that of the idle cluster; a direct job counts only its own.
     """
-    site.workers = layout.workers
-    title, run, written = JOBS[load](site)
-    pandas.DataFrame({"id": [1]}).to_parquet(site.new_file(OTHER_FILE))
-    for name in OTHER_SMALL + OTHER_LARGE:
-        site.new_file(name).write_bytes(bytes(site.scaled(2 * PART_BYTES) if name in OTHER_LARGE else 1))
-    for column in (FIRST_TIME, CACHED) if way.start is cached else (way.title,):
-        read = way.start(site)
-        in_threads(16, read.small, OTHER_SMALL)
-        in_threads(1, read.large, OTHER_LARGE)
-        if written:
-            in_threads(1, lambda name, use=read: use.write(f"{name}.new", bytes(2 * PART_BYTES)), OTHER_LARGE)
-        read.table(OTHER_FILE, ["id"])
-        os.sync()
-        if load in ("model", "save"):
-            touch_memory(site, site.scaled(2 * 10**9))
-        cost = cost_of(partial(run, read))
-        site.require_same(load, cost.result)
-        yield Cell(title, column, cost.wall_s, table="job")
-        if written and way.start is not on_disk:
-            require_stored(written, site.bucket.checksums(list(written)))
-            return  # a write has no later, cached run
+    cluster = site.once(SharedCluster, ROOT / settings.checkout)
+    job, program = site.once(JOBS[load]), site.once(warm_program, cluster, way)
+    top, row = f"{load}-{way.title}-{site.round}", f"{job.title}: {way.title}"
+    writes = job.work is job_program.save_model
+    for run in range(1, settings.runs + 1):
+        files = files_for(cluster, job, top, run)
+        if way is WAYS["mount"] and run > 1 and not writes:
+            prepared(program, job_program.drop_mounted_pages, files)()
+            cluster.until_resting()
+        begin = prepared(program, job.work, files)
+        cluster.drop_blocks_from_memory()
+        touch_memory(site, site.scaled(2 * 10**9))
+        cluster.bucket.counts()
+        usage, (wall_s, result) = cluster.usage_of(begin)
+        site.require_same(load, result)
+        if writes:
+            require_stored(files, cluster.bucket.checksums(list(files)))
+
+        yield Cell(row, f"run {run}: wall", wall_s, table=TIMES)
+        if way is WAYS["direct"]:
+            yield Cell(row, f"run {run}: CPU", usage[JOB], table=TIMES)
+            return  # without a cache, all runs are alike
+        yield Cell(row, f"run {run}: CPU", cpu_s_in(usage), table=TIMES)
+        detail = partial(Cell, f"{load}: {way.title}, run {run}", table=DETAILS)
+        yield from (detail(role, usage[role]) for role in ROLES.values())
+        yield detail("from the bucket", cluster.bucket.counts()["bytes"] / MB, "{:,.1f} MB")
+        yield detail("from the disks", usage[READ_BYTES] / MB, "{:,.1f} MB")
+        yield detail("to the disks", usage[WRITTEN_BYTES] / MB, "{:,.1f} MB")
+    cluster.alluxio(f"fs free /{BUCKET}/{top}")
+    cluster.until_resting()

@@ -6,20 +6,23 @@ import os
 import re
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
+
+from tests.support.hosts import network
 
 pytestmark = pytest.mark.e2e
 
 ROOT = Path(__file__).resolve().parents[3]
 
 
-def bench(temporary: Path, words: str = "") -> str:
+def bench(temporary: Path, words: str = "", **more: str) -> str:
     """Return what the command prints on a machine without peers."""
     command = [sys.executable, "-m", "bench", *words.split()]
-    variables = os.environ | dict.fromkeys(("TMPDIR", "PATH", "PYALLUXIO_RCLONE"), str(temporary))
+    variables = os.environ | dict.fromkeys(("TMPDIR", "PATH", "PYALLUXIO_RCLONE"), str(temporary)) | more
     done = subprocess.run(command, cwd=ROOT, env=variables, capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout
@@ -57,6 +60,21 @@ def test_the_cost_of_a_pass_is_split_by_process(tmp_path: Path, load: str) -> No
     assert total == pytest.approx(client + main + serving + leader, abs=3)
     assert figures["plain program: file of 100 kB"][-1] == 1, "requests for a file"
     assert figures["plain program"] == [1, 1]
+
+
+@pytest.mark.full
+def test_second_runs_on_the_standard_site_are_hits_from_the_disk() -> None:
+    """After a change of `up`, the jobs might measure the page cache, or miss the CPU time of some servers."""
+    if why := network.why_impossible():
+        pytest.skip(why)
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as on_disk:
+        figures = rows(bench(Path(on_disk), "jobs --scale 0.02 --rounds 1 --load medium", PATH=os.environ["PATH"]))
+        assert not list(Path(on_disk).iterdir())
+    for way in ("Python", "endpoint", "mount"):
+        *_, workers_s, _, _, size_mb, _, _ = figures[f"medium: {way}, run 1"]
+        *_, fetched_mb, read_mb, _ = figures[f"medium: {way}, run 2"]
+        assert workers_s > 0
+        assert fetched_mb < size_mb / 2 < read_mb  # a pause of the machine may cause a hedged read
 
 
 @pytest.mark.full

@@ -31,6 +31,9 @@ BOOT_TIMEOUT_S = 60.0
 COMMAND_TIMEOUT_S = 120.0
 # No interface has it: what is sent there is lost.
 NOWHERE = "02:00:00:00:00:99"
+_AS_USER = ["-S", str(UID), "-G", str(UID)]
+_LOGIN = {"HOME": HOME, "USER": USER, "LOGNAME": USER, "SHELL": "/bin/bash", "LANG": "C.UTF-8"}
+_LOGIN["PATH"] = f"{HOME}/bin:/usr/local/bin:/usr/bin:/bin"
 
 SSHD = """\
 HostKey /etc/ssh/test_host_key
@@ -115,9 +118,11 @@ class Host:
 
     def run(self, command: str, timeout_s: float = COMMAND_TIMEOUT_S, cwd: str = HOME) -> subprocess.CompletedProcess:
         """Run a line of shell as the ordinary user who is logged in here; standard error is in the output."""
-        environ = {"HOME": HOME, "USER": USER, "LOGNAME": USER, "SHELL": "/bin/bash", "LANG": "C.UTF-8"}
-        environ["PATH"] = f"{HOME}/bin:/usr/local/bin:/usr/bin:/bin"
-        return self._run(["-S", str(UID), "-G", str(UID)], f"cd {cwd} || exit\n{command}", environ, timeout_s)
+        return self._run(_AS_USER, f"cd {cwd} || exit\n{command}", _LOGIN, timeout_s)
+
+    def start(self, command: str, stdin: int) -> subprocess.Popen[bytes]:
+        """Start a line of shell as the ordinary user. It ends with the host at the latest."""
+        return subprocess.Popen(self._shell(_AS_USER, f"cd || exit\n{command}"), env=_LOGIN, stdin=stdin)
 
     def run_as_root(self, command: str, timeout_s: float = COMMAND_TIMEOUT_S) -> str:
         """Run a line of shell as root; return its output. AssertionError: it failed."""
@@ -127,13 +132,16 @@ class Host:
         assert done.returncode == 0, f"{self.name}: {command}: {done.stdout}"
         return done.stdout
 
+    def _shell(self, who: list[str], command: str) -> list[str]:
+        assert self.process is not None, f"{self.name} is off"
+        enter = ["nsenter", "-t", str(self.pid), "-m", "-n", "-u", "-i", "-p", "-r", "-w", *who]
+        return [*enter, "/bin/bash", "-c", command]
+
     def _run(
         self, who: list[str], command: str, environ: dict[str, str], timeout_s: float
     ) -> subprocess.CompletedProcess:
-        assert self.process is not None, f"{self.name} is off"
-        enter = ["nsenter", "-t", str(self.pid), "-m", "-n", "-u", "-i", "-p", "-r", "-w", *who]
         with subprocess.Popen(
-            [*enter, "/bin/bash", "-c", command],
+            self._shell(who, command),
             env=environ,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,

@@ -49,6 +49,7 @@ class Site:
         self.network = network
         self.ports = sorted(ports)
         self.gets: list[str] = []
+        self.profile = _SHELL  # runs before each line of shell
 
     def host(self, name: str) -> Host:
         """Return a host, which is booted and installed at its first use."""
@@ -67,7 +68,7 @@ class Site:
     def run(self, name: str, line: str, code: int = 0) -> str:
         """Return the output of a line of shell, which must have this exit code."""
         began_s = time.monotonic()
-        done = self.host(name).run(_SHELL + line, 300.0)
+        done = self.host(name).run(self.profile + line, 300.0)
         print(f"{time.monotonic() - began_s:5.1f} s  {name}$ {line[:70]!r}")
         assert done.returncode == code, f"{name}$ {line}\n{done.stdout}"
         return str(done.stdout)
@@ -89,17 +90,25 @@ def site_before(endpoint: str, ports: Iterable[int], more: Mapping[str, Path] | 
 
     more  further folders that the hosts can read, by their names below /mnt
     """
-    compileall.compile_dir(SOURCE / "pyalluxio", quiet=2)  # the hosts cannot write there
+    with site_and_listener(ports, more or {}) as (site, listener):
+        threading.Thread(target=_relay, args=(listener, urlsplit(endpoint).port, site.gets), daemon=True).start()
+        yield site
+
+
+@contextlib.contextmanager
+def site_and_listener(ports: Iterable[int], more: Mapping[str, Path]) -> Iterator[tuple[Site, socket.socket]]:
+    """Provide a network without hosts, and a socket that listens in it at `S3_ADDRESS`."""
     exposed = {"python": Path(sys.base_prefix), "source": SOURCE, "libraries": Path(sysconfig.get_path("purelib"))}
-    with Network([], exposed | dict(more or {})) as network:
+    exposed |= more
+    compileall.compile_dir(exposed["source"] / "pyalluxio", quiet=2)  # the hosts cannot write there
+    with Network([], exposed) as network:
         network.ip("link set switch address 02:00:00:00:00:fa")  # or it would change with the hosts
         network.ip(f"address add {S3_ADDRESS[0]}/24 dev switch")
         site = Site(network, ports)
         with ThreadPoolExecutor(1) as own_thread:
             listener = own_thread.submit(_listener_in, network).result()
-        threading.Thread(target=_relay, args=(listener, urlsplit(endpoint).port, site.gets), daemon=True).start()
         try:
-            yield site
+            yield site, listener
         except BaseException:
             site.print_logs()
             raise
