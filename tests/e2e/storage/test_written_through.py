@@ -14,7 +14,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from pyalluxio import FileSystem
-from pyalluxio.errors import Aborted, AlreadyExists
+from pyalluxio.errors import Aborted, AlreadyExists, Unavailable
 from pyalluxio.fsspec import AlluxioFileSystem
 from tests.support.e2e import cluster, mounted, proxy
 from tests.support.e2e.proxy import refused
@@ -203,6 +203,26 @@ def test_a_lost_reply_is_not_a_lost_race(setting: Setting) -> None:
     setting.odd.change(lambda request: request.method == "PUT" and request.path.endswith("/once"), lost, times=1)
     setting.s3.put_object(Bucket=setting.bucket, Key="once", Body=b"1", IfNoneMatch="*")
     assert setting.read("once") == b"1"
+
+
+def test_an_overtaken_write_with_a_lost_reply_is_not_reported_as_refused(setting: Setting) -> None:
+    """It has taken place, and another program has built on it. A plain overwrite is simply sent again."""
+
+    def overtake(request: Request, answer: Answer) -> Answer:
+        setting.service.put(setting.bucket, request.path.rpartition("/")[2], b"2")
+        return s3_error(500, "InternalError")
+
+    for key in ("/lost-new", "/lost-put", "/lost-plain"):
+        setting.odd.change(lambda each, key=key: each.method == "PUT" and each.path.endswith(key), overtake, times=1)
+    with pytest.raises(Unavailable, match="may or may not"):
+        setting.fs.write_bytes(f"/{setting.bucket}/lost-new", b"1")
+    with refused("ServiceUnavailable"):
+        setting.s3.put_object(Bucket=setting.bucket, Key="lost-put", Body=b"1", IfNoneMatch="*")
+    setting.s3.put_object(Bucket=setting.bucket, Key="lost-plain", Body=b"1")
+    stored = [
+        setting.service.client.get_object(Bucket=setting.bucket, Key=f"lost-{key}") for key in ("new", "put", "plain")
+    ]
+    assert [each["Body"].read() for each in stored] == [b"2", b"2", b"1"]
 
 
 def test_a_throttled_writer_takes_no_equal_object_for_its_own(setting: Setting) -> None:

@@ -41,7 +41,7 @@ from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.error_tables import Cause
 from pyalluxio.ufs.objects.http_connections import lazy_requests
 from pyalluxio.ufs.objects.network import ONE_ATTEMPT, READ_TIMEOUT_S, Network
-from pyalluxio.ufs.objects.object_errors import code_of, error_of
+from pyalluxio.ufs.objects.object_errors import code_of, error_of, note_lost_reply
 from pyalluxio.ufs.objects.objects import Page, Permissions, Stored
 from pyalluxio.ufs.objects.obstore_objects import (
     ObstoreObjects,
@@ -247,7 +247,12 @@ class AzureObjects(ObstoreObjects):
             # An interrupted master has begun a copy, perhaps of another version. This one follows in any case.
             with contextlib.suppress(UfsError):
                 await self._end_copy(source, target)
-            if not await self._begin_copy(source.key, target, overwrite, recheck):
+            try:
+                has_begun = await self._begin_copy(source.key, target, overwrite, recheck)
+            except AlreadyExists as refusal:
+                note_lost_reply(refusal)  # the copy that has just ended may be this one's first attempt
+                raise
+            if not has_begun:
                 raise UfsError(f"{self._place.bucket}/{target} is the target of another copy: try again later.")
         await self._end_copy(source, target)
         if tags := await self._tags(source.key):  # a copy has the metadata of its source, but not its tags

@@ -20,6 +20,7 @@ from urllib.parse import quote, urlencode
 from pyalluxio.errors import AlreadyExists, UfsFileDoesNotExist
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.interface import ABSENT, Condition
+from pyalluxio.ufs.objects.lost_replies import failure_after
 from pyalluxio.ufs.objects.object_errors import follows_lost_reply
 from pyalluxio.ufs.objects.parted_writer import PART_BYTES, WHOLE_BYTES_MAX, Cut, PartedWriter
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
@@ -90,7 +91,7 @@ class BlobWriter(PartedWriter):
         query: Mapping[str, str],
         condition: Condition | None = None,
     ) -> Headers:
-        """Send a PUT, and return the headers of its reply. Raises ConditionFailed."""
+        """Send a PUT, and return the headers of its reply. Raises ConditionFailed, OutcomeUnknown."""
         try:
             return await self._put(body, {**headers, **self._encryption}, query)
         except (AlreadyExists, UfsFileDoesNotExist) as refusal:
@@ -101,7 +102,7 @@ class BlobWriter(PartedWriter):
             own_md5 = headers.get("x-ms-blob-content-md5", headers["Content-MD5"])
             if there is not None and there.get("Content-MD5") == own_md5:
                 return there
-            raise condition.failure(self._name) from None
+            raise failure_after(refusal, condition, self._name) from None
 
 
 def _of_body(length_bytes: int, md5: str) -> dict[str, str]:

@@ -19,7 +19,8 @@ from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.gcs.requests import KMS_KEY, GcsRequests
 from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed
 from pyalluxio.ufs.objects import metadata_names
-from pyalluxio.ufs.objects.object_errors import follows_lost_reply
+from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown, failure_after
+from pyalluxio.ufs.objects.object_errors import code_of, follows_lost_reply
 from pyalluxio.ufs.objects.parted_writer import PartedWriter
 from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, StoredPart, ending_if_refused, object_is_gone
 from pyalluxio.ufs.objects.sender import rechecking
@@ -79,8 +80,8 @@ class GcsWriter(PartedWriter):
             self._buffer.discard()
             return content_hash
         tags = dict(enumerate(await self._all_parts(), start=1))
-        upload, content = BucketUpload(self._key, self._upload["uploadId"]), (self._length_bytes, self._crc32c)
-        await _complete(self._bucket, self._requests, upload, tags, content, condition)
+        upload = BucketUpload(self._key, self._upload["uploadId"])
+        await _complete(self._bucket, self._requests, upload, tags, condition)
         self._upload = {}
         return await self._bucket.hash_of_upload(self._key, self._length_bytes, self._crc32c)
 
@@ -97,7 +98,7 @@ class GcsWriter(PartedWriter):
             there = await self._requests.checksums(self._key) if follows_lost_reply(refusal) else None
             if there is not None and await self._buffer.md5() in (there.md5, there.content_hash):
                 return there.content_hash
-            raise condition.failure(self._key) from None
+            raise failure_after(refusal, condition, self._key) from None
 
     async def _generation(self, condition: Condition) -> str:
         """Return the service's form of a condition. It compares generations, which have to be looked up."""
@@ -137,7 +138,7 @@ class GcsParts:
     ) -> str | None:
         whole, tags = Digest.of_all(part.digest for part in parts), {part.number: part.tag for part in parts}
         with ending_if_refused(upload):
-            await _complete(self._bucket, self._requests, upload, tags, (whole.end, whole.crc32c), condition)
+            await _complete(self._bucket, self._requests, upload, tags, condition)
         if (content_hash := await self._bucket.hash_of_upload(upload.key, whole.end, whole.crc32c)) is None:
             raise object_is_gone(upload)
         return content_hash
@@ -154,10 +155,9 @@ async def _complete(
     requests: GcsRequests,
     upload: BucketUpload,
     tags: Mapping[int, str],
-    content: tuple[int, int],
     condition: Condition | None,
 ) -> None:
-    """Make the object of the parts with these numbers and ETags; `content` is its length and CRC32C."""
+    """Make the object of the parts with these numbers and ETags. Raises ConditionFailed, OutcomeUnknown."""
     parts = "".join(
         f"<Part><PartNumber>{number}</PartNumber><ETag>{escape(tag)}</ETag></Part>" for number, tag in tags.items()
     )
@@ -169,9 +169,9 @@ async def _complete(
         with rechecking(compare):
             await requests.complete_upload(upload.key, {"uploadId": upload.id}, body)
     except (ConditionFailed, UfsError) as error:
-        there = await requests.checksums(upload.key) if follows_lost_reply(error) else None
-        if there is None or (there.length_bytes, there.crc32c) != (content[0], f"{content[1]:08x}"):
-            raise
+        if follows_lost_reply(error) and (isinstance(error, ConditionFailed) or code_of(error) == "NoSuchUpload"):
+            raise OutcomeUnknown.at(upload.key) from None  # an equal CRC would prove nothing; see `ufs/digest.py`
+        raise
 
 
 def _headers_of(attributes: Attributes) -> dict[str, str]:

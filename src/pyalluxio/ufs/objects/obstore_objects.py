@@ -33,8 +33,9 @@ from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, warn_of_gap
 from pyalluxio.ufs.objects import hedged_requests, metadata_names
 from pyalluxio.ufs.objects.error_tables import Cause
 from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.lost_replies import failure_after
 from pyalluxio.ufs.objects.md5_check import Md5Check
-from pyalluxio.ufs.objects.object_errors import Place, Verdict, error_of, judged, listed, translated
+from pyalluxio.ufs.objects.object_errors import Place, Verdict, error_of, follows_lost_reply, judged, listed, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Objects, Page, Permissions, Stored, is_unchanged
 from pyalluxio.ufs.objects.packed_objects import PackedReply, is_sign_of_unpacking, is_weak, stored_length
 from pyalluxio.ufs.objects.sender import Sender, rechecking
@@ -270,10 +271,10 @@ class ObstoreObjects(Objects):
             await (compare := functools.partial(self.compare_instead, target, condition))()
         try:
             await self._unusual_keys.copy(source, target, overwrite=not is_decided, recheck=compare)
-        except AlreadyExists:
-            there = await self.head(target)  # a request whose reply was lost is repeated
+        except AlreadyExists as refusal:
+            there = await self.head(target) if follows_lost_reply(refusal) else None
             if there is None or not await self.has_same_bytes(source, there):
-                raise (condition or ABSENT).failure(f"{self._place.bucket}/{target}") from None
+                raise failure_after(refusal, condition or ABSENT, f"{self._place.bucket}/{target}") from None
         return None
 
     async def delete(self, keys: Sequence[str]) -> None:

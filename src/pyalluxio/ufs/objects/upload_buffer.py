@@ -25,6 +25,7 @@ import google_crc32c
 
 from pyalluxio.errors import ResourceExhausted
 from pyalluxio.ufs.interface import ConditionFailed
+from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.ufs.objects.request_threads import stop_if_cancelled
 
 PROPERTY: Final = "alluxio.underfs.object.store.upload.memory.max"
@@ -222,7 +223,7 @@ class UploadBuffer:
                 with self._explained():
                     data = await asyncio.to_thread(self.rewound().read, self.length)
                 yield data
-        except ConditionFailed:
+        except (ConditionFailed, OutcomeUnknown):
             is_kept = True
             raise
         finally:

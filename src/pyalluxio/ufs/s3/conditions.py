@@ -29,6 +29,7 @@ from pyalluxio.errors import AlluxioError, AlreadyExists, UfsAccessDenied, UfsEr
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.shielding import shield
 from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, warn_of_gap
+from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, follows_lost_reply
 from pyalluxio.ufs.objects.objects import Objects
 from pyalluxio.ufs.objects.parted_writer import WHOLE_BYTES_MAX
@@ -96,7 +97,7 @@ class ConditionalWrites:
     ) -> str | None:
         """Send a request that stores the object `key`; return its content hash.
 
-        Raises:   ConditionFailed, and the errors of `reason`.
+        Raises:   ConditionFailed, OutcomeUnknown, and the errors of `reason`.
         """
         variants, compare = ([{}], None) if condition is None else await self._prepared(operation, key, condition)
         headers = variants[0]
@@ -117,13 +118,16 @@ class ConditionalWrites:
                 self._note_reply(operation, reply)
                 return await self.confirmed_hash(key, reply, find_own)
             is_refusal = isinstance(reason, (AlreadyExists, UfsFileDoesNotExist))
-            if operation == "complete_multipart_upload" and code in _CONFLICTS:
-                return await self._after_conflict(key, find_own if was_repeated else None)
-            # A request whose reply was lost is repeated. The repetition then finds its own object, or no upload.
-            # Without a repetition, an equal object is another writer's: think of empty lock files.
-            may_be_own = code == "NoSuchUpload" or (condition is not None and is_refusal and was_repeated)
-            if may_be_own and (own := await find_own()):
-                return own
+            is_completion = operation == "complete_multipart_upload"
+            if is_completion and code in _CONFLICTS:
+                return await self._after_conflict(key, condition, find_own if was_repeated else None)
+            # The repetition of a request that has taken place finds its own object, or no upload.
+            if code == "NoSuchUpload" or (condition is not None and is_refusal and was_repeated):
+                if own := await find_own():
+                    return own
+                # On Ceph 16 every lost race looks like a lost reply. So there, other bytes count as a refusal.
+                if was_repeated and (is_completion or not await self._is_old_ceph(key)):
+                    raise OutcomeUnknown.at(f"{self._bucket}/{key}")
             if condition is None or not headers or isinstance(reason, ConditionFailed):
                 raise reason
             if isinstance(reason, NotOffered):
@@ -148,10 +152,18 @@ class ConditionalWrites:
             was_repeated = was_repeated or code == _LOST_RACE  # other failures have that code, too
             await asyncio.sleep(pause_s)
 
-    async def _after_conflict(self, key: str, find_own: FindOwn | None) -> str:
-        """Return the content hash if an earlier attempt has completed the upload. Raises UploadConflict."""
+    async def _after_conflict(self, key: str, condition: Condition | None, find_own: FindOwn | None) -> str:
+        """Return the content hash if an earlier attempt has completed the upload.
+
+        Raises:   UploadConflict.  OutcomeUnknown: a new upload might fail its condition against that attempt.
+        """
         if find_own is not None and (own := await find_own()):
             return own
+        if find_own is not None and condition is not None:
+            try:
+                await self._objects.compare(key, condition)
+            except ConditionFailed:
+                raise OutcomeUnknown.at(f"{self._bucket}/{key}") from None
         raise UploadConflict(
             f"{self._bucket}/{key} was not stored: the service ended its upload because another request changed that "
             "key meanwhile. Write it again."

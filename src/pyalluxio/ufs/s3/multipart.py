@@ -27,6 +27,7 @@ from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, ConditionFailed
 from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.objects.parted_writer import (
@@ -180,6 +181,7 @@ class S3Requests(Protocol):
     def place_of(self, key: str) -> dict[str, str]: ...
     async def ask(self, operation: str, key: str, **arguments: Any) -> Any: ...
     async def head(self, key: str) -> Stored | None: ...
+    async def has_same_bytes(self, source: Stored, target: Stored) -> bool: ...
     async def put(
         self,
         key: str,
@@ -447,7 +449,7 @@ async def _copy_parts_once(
         if source.content_hash not in (None, hash_of_parts(tags)):
             # Ceph ignores the condition for the source, so the parts may be those of two versions.
             await _require_unchanged(objects, source)
-        content_hash = await objects.complete_upload(target, upload_id, tags, condition)
+        content_hash = await _complete_copy(objects, source, target, upload_id, tags, condition)
     except BaseException:
         await objects.abort_upload(target, upload_id)
         raise
@@ -459,6 +461,19 @@ async def _copy_parts_once(
             there = "nothing" if found is None else f"{found.length_bytes} bytes"
             raise UfsError(f"The copy {target} of {source.key} has {there} instead of {source.length_bytes} bytes.")
     return content_hash
+
+
+async def _complete_copy(
+    objects: S3Requests, source: Stored, target: str, upload_id: str, tags: Sequence[str], condition: Condition | None
+) -> str | None:
+    try:
+        return await objects.complete_upload(target, upload_id, tags, condition)
+    except OutcomeUnknown:
+        there = await objects.head(target)
+        if there is None or not await objects.has_same_bytes(source, there):
+            raise
+        await objects.abort_upload(target, upload_id)  # in case it is still open
+        return there.content_hash
 
 
 async def _copy_part(

@@ -22,6 +22,7 @@ from pyalluxio.errors import AlluxioError, AlreadyExists, DeadlineExceeded, Unim
 from pyalluxio.retry import now_s
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
@@ -132,7 +133,7 @@ class Publication:
         for _ in range(FENCES_MAX):
             try:
                 return await writer.close(condition=condition)
-            except ConditionFailed:
+            except (ConditionFailed, OutcomeUnknown):
                 if not is_fence:
                     raise
             failed = condition

@@ -9,11 +9,14 @@ from __future__ import annotations
 import asyncio
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
+from pyalluxio.errors import AlluxioError
 from pyalluxio.ufs import Condition, CreateOptions, Ufs, UfsWriter
 from pyalluxio.ufs.attributes import of_xattr
-from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.digest import Digest, digest_of
+from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.passed_parts import Assembly, BucketUpload, KnownSums, PartWriter, StoredPart
 from pyalluxio.worker.disk.block_io import ReadFile
@@ -84,6 +87,7 @@ class LocalTransfer(Transfer):
 
     _writer: UfsWriter
     _ufs: Ufs
+    _path: str
 
     def __init__(
         self,
@@ -106,6 +110,7 @@ class LocalTransfer(Transfer):
         mount = await self._mounts.get(destination.mount_id)
         self._writer = await _writer_for(mount.ufs, destination)
         self._ufs, self._uri, self._is_open = mount.ufs, mount.uri, True
+        self._path = destination.path
         self.digest = Digest() if mount.ufs.is_object_store else None
         if self._on_parts is not None:
             self._writer.watch_parts(self._on_parts)
@@ -161,9 +166,24 @@ class LocalTransfer(Transfer):
         return await self._writer.expected_hash()
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
-        content_hash = await self._writer.close(condition=condition)
+        try:
+            content_hash = await self._writer.close(condition=condition)
+        except OutcomeUnknown:
+            if own_hash := await self._hash_if_stored(condition):
+                return own_hash  # `abort` still has to free what the writer holds
+            raise
         self._is_open = False
         return content_hash
+
+    async def _hash_if_stored(self, condition: Condition | None) -> str | None:
+        """Return the content hash of a new object with this file's bytes. It is read, since its hash may be opaque."""
+        with suppress(AlluxioError):  # the outcome then stays unknown
+            found = await self._ufs.status(self._path)
+            if self.digest is not None and found is not None and found.length_bytes == self.position:
+                digest, content_hash = await digest_of(self._ufs, self._path, self.digest.start)
+                if digest == str(self.digest) and Condition(content_hash) != condition:
+                    return content_hash
+        return None
 
     async def abort(self) -> None:
         was_open, self._is_open, peers, self._peers = self._is_open, False, self._peers, None
