@@ -9,8 +9,8 @@ Rule 2: only a read that the bucket refuses for good fails here. After any other
         caller asks the leader.
 Rule 3: no read waits for a worker that has failed here, or for a newer list of workers. Both are asked in the
         background, so that readers of cached files do not notice a fail-over.
-Rule 4: a reader beside a worker gets only small ranges, and only from that worker. Otherwise it opens the file, to read
-        the blocks on its host itself.
+Rule 4: a reader beside a worker asks like any other, and counts what other hosts send it (`local_copies.py`). Only if
+        it can open block files without a request does it take no more than small ranges from its own worker.
 Rule 5: a request names its cluster, since a worker of another one may have taken the address of a listed worker.
 Rule 6: the path's worker may have to ask the leader or the bucket. It says so first; that wait is hedged as cold.
 """
@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo, file_info
+from pyalluxio.client.local_copies import UnreportedReads, allows_another_copy, request_copy
 from pyalluxio.client.ownership import owner, slot_of
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, DeadlineExceeded
@@ -47,6 +48,7 @@ from pyalluxio.wire.blocks.read_frames import (
     PATH,
     REQUEST,
     STORAGE_WAIT_S,
+    WITH_STATUS,
 )
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
@@ -153,11 +155,15 @@ class Hit:
 
 
 class _Route(NamedTuple):
-    """A worker, and the longest range that is requested together with a path."""
+    """A worker, and the longest range that is requested together with a path.
+
+    is_elsewhere  it is on another host, while this one has a worker, too
+    """
 
     address: WorkerAddress
     channel: Channel
     bytes_max: int
+    is_elsewhere: bool
 
 
 class Hits:
@@ -166,6 +172,7 @@ class Hits:
     def __init__(self, context: Context) -> None:
         self.live: dict[WorkerAddress, WorkerInfo] = {}
         self.local: WorkerAddress | None = None  # a worker on this host
+        self.unreported = UnreportedReads()
         self._context = context
         self._workers: list[WorkerInfo] | None = None
         self._listed_until_s = -math.inf
@@ -217,11 +224,14 @@ class Hits:
 
     async def _ask(self, route: _Route, path: str, status: _Status, flags: int, offset: int, length: int) -> Hit | None:
         """status  the one that is kept for the path"""
-        address, channel, bytes_max = route
+        address, channel, bytes_max, is_elsewhere = route
         silent, name = self._context.silent, (self._cluster_id + path).encode()
         if silent.is_suspect(address):
             return None
-        if length > bytes_max:
+        is_counted = is_elsewhere and not flags & NO_CACHE
+        if is_counted and self._context.settings_at(path).copies_at_once:
+            length = 0  # the open file requests its copy
+        elif length > bytes_max:
             length = bytes_max if flags & ONLY_WHOLE else 0
         link = (None if self._failed else channel.idle_link()) or await self._link_to(route, path)
         if link is None:
@@ -248,6 +258,9 @@ class Hits:
             if link.marks & HAS_RANGE:
                 status.has_replicas = bool(link.marks & HAS_REPLICAS)
                 hit.data = await link.whole_frame()
+                if is_counted and (read_bytes := self.unreported.add(path, len(hit.data))):
+                    report = partial(self._report, path, address, offset, read_bytes)
+                    self._context.loop.call_soon_threadsafe(lambda: self._start(report()))
             return hit
         except FINAL_IN_STORAGE:
             raise
@@ -258,6 +271,16 @@ class Hits:
             return None
         finally:
             link.release()
+
+    async def _report(self, path: str, source: WorkerAddress, offset: int, read_bytes: int) -> None:
+        """Report the bytes of a path as those of the block that was read last, which is right on average."""
+        hit = await self.look_up(path, WITH_STATUS) if self._context.settings_at(path).passive_cache else None
+        if hit is None or self.local is None or not hit.length:
+            return
+        file = hit.status
+        index = (max(0, file.length + offset) if offset < 0 else offset) // file.block_size_bytes
+        if index < len(file.blocks) and allows_another_copy(file, block := file.blocks[index]):
+            await request_copy(self._context.channel(self.local), source, file, block, read_bytes=read_bytes)
 
     def _keep(self, path: str, status: _Status) -> _Status:
         if len(self._kept) >= KEPT_MAX or self._kept_bytes >= KEPT_BYTES_MAX:
@@ -319,10 +342,10 @@ class Hits:
         context = self._context
         if not context.has_called(address):
             await on_loop(context.loop)
-        bytes_max = DATA_BYTES_MAX
-        if self.local is not None:
-            bytes_max = SMALL_BLOCK_BYTES_MAX if context.settings.locality.is_local(address) else 0
-        return _Route(address, context.channel(address), bytes_max)
+        channel, is_local = context.channel(address), context.settings.locality.is_local(address)
+        opens_files = is_local and context.settings.short_circuit and channel.options.tls is None
+        bytes_max = SMALL_BLOCK_BYTES_MAX if opens_files else DATA_BYTES_MAX
+        return _Route(address, channel, bytes_max, self.local is not None and not is_local)
 
     async def _holder_of(self, status: _Status, offset: int) -> _Route | None:
         """Return one of the nearest workers that have the block at an offset, and the same one next time."""

@@ -19,6 +19,7 @@ from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
 
+PASSIVE_CACHE = "alluxio.user.file.passive.cache.enabled"
 BLOCK_READ_DURATION = "alluxio.user.block.read.retry.max.duration"
 # Longer than a fail-over and the registration of the workers at the new leader take together.
 NO_COPY_WAIT_MS = 20_000
@@ -44,6 +45,7 @@ class Settings:
     short_circuit: bool = True
     short_circuit_preferred: bool = False
     passive_cache: bool = True
+    copies_at_once: bool = False  # the user has asked for a local copy of every block that is read
     write_policy: Policy = field(default_factory=LocalFirst)
     ufs_read_policy: Policy = field(default_factory=Owner)
     reader_chunk_bytes: int = 1 << 20
@@ -95,7 +97,8 @@ class Settings:
             # Workers run on Linux. On other systems, a worker at localhost has its files in a virtual machine.
             short_circuit=IS_LINUX and conf.boolean("alluxio.user.short.circuit.enabled"),
             short_circuit_preferred=conf.boolean("alluxio.user.short.circuit.preferred"),
-            passive_cache=conf.boolean("alluxio.user.file.passive.cache.enabled"),
+            passive_cache=conf.boolean(PASSIVE_CACHE),
+            copies_at_once=conf.boolean(PASSIVE_CACHE) and conf.is_set_by_user(PASSIVE_CACHE),
             write_policy=policy_of(conf, "alluxio.user.block.write.location.policy.class", chance),
             ufs_read_policy=read_policy,
             reader_chunk_bytes=conf.size_bytes("alluxio.user.streaming.reader.chunk.size.bytes"),

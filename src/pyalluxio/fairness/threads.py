@@ -27,9 +27,9 @@ class Backlog(Generic[T]):
         self._queue: FairQueue[T] = FairQueue()
         self._lock = threading.Lock()
 
-    def add(self, work: T) -> None:
+    def add(self, work: T, user: str = "") -> None:
         with self._lock:
-            self._queue.push(current_name(), work)
+            self._queue.push(user or current_name(), work)
 
     def take(self) -> T:
         """Return the next piece of work. Raises IndexError: there is none."""

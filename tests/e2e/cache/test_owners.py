@@ -108,10 +108,10 @@ def test_a_crowd_of_readers_and_a_load_fetch_each_byte_once(cluster: Cluster, fs
 
 
 def test_a_job_on_a_workers_host_gets_replicas_from_the_owners(cluster: Cluster, fs: FileSystem) -> None:
-    """And it writes to that worker."""
+    """At once, if its user has set that. And it writes to that worker."""
     data, before = stored(cluster, "/near", 12), fetched_bytes(cluster)
     near = int(cluster.worker.properties["alluxio.worker.rpc.port"])
-    with cluster.file_system(user_hostname="node0") as job:
+    with cluster.file_system(user_hostname="node0", user_file_passive_cache_enabled="true") as job:
         assert job.read_bytes("/near") == data
         job.write_bytes("/written", data, write_type="MUST_CACHE")
     wait_for_holders(fs, "/near", [ports | {near} for ports in first_ranks(fs, "/near")])
@@ -131,6 +131,30 @@ def test_a_job_on_a_workers_host_gets_replicas_from_the_owners(cluster: Cluster,
                 asyncio.run(evict(block_id))
         assert opened.read() == data
     assert fetched_bytes(cluster) - before == len(data)
+
+
+def test_only_what_a_host_reads_again_and_again_is_copied_to_it(tmp_path: Path) -> None:
+    """Each load of a model is a new process. A copy of every sample made an epoch ten times as dear."""
+    with running(tmp_path, workers=0) as site:
+        for node in ("near", "far"):
+            site.add_worker({"alluxio.locality.node": node, "alluxio.worker.block.hot.read.rate": "0"})
+
+        def read(paths: list[str], **settings: str) -> None:
+            with site.file_system(user_hostname="near", **settings) as job:
+                assert all(job.read_bytes(path) == files[path] for path in paths)
+
+        with site.file_system(user_hostname="far") as far:
+            wait_until(lambda: len(far.workers()) == 2)
+            small = [f"/small{number}" for number in range(6)]  # their paths belong to either worker
+            files = dict.fromkeys(("/model", "/shard"), bytes(16 << 20)) | dict.fromkeys(small, bytes(1 << 20))
+            for path, content in files.items():
+                far.write_bytes(path, content, write_type="MUST_CACHE")
+            read(["/shard", "/model", *small] * 2)
+            read(["/shard"] * 2, user_file_passive_cache_enabled="false")
+            read(["/model"])
+            wait_until(lambda: len(holders(far, "/model")[0]) == 2, what="a copy of the model")
+            assert [path for path in files if len(holders(far, path)[0]) == 2] == ["/model"]
+            wait_until(lambda: read(small * 35) or all(len(holders(far, path)[0]) == 2 for path in small), 120)
 
 
 def test_a_hot_block_gets_a_replica_from_its_holder(cluster: Cluster, fs: FileSystem) -> None:

@@ -222,12 +222,12 @@ class SimThreads:
         self._is_single = size_max == 1
         self._last_s = 0.0
 
-    def put(self, call: Any) -> None:
+    def put(self, run: Any, user: str = "") -> None:
         process = current()
         now_s = process.cluster.now_s
         begin_s = max(now_s, self._last_s + 1e-6) if self._is_single else now_s
         self._last_s = begin_s + process.thread_delay_s()
-        process.later(self._last_s - now_s, call.run)
+        process.later(self._last_s - now_s, run)
 
     def close(self) -> None:
         pass

@@ -25,6 +25,7 @@ from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.hits.misses import Misses
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import LeaseTable
+from pyalluxio.worker.masters.peer_channels import PeerChannels
 from pyalluxio.worker.metrics import BYTES_WRITTEN_PER_UFS, WorkerMetrics
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
 from pyalluxio.worker.rpc.extending import Extending
@@ -197,7 +198,7 @@ async def running_worker(
         reads.fetches,
         mounts,
         own_hosts=own_hosts,
-        channel_options=ChannelOptions(user="worker"),
+        channels=(channels := PeerChannels(ChannelOptions(user="worker"))),
         tasks_max=TASKS_MAX,
         queue_max=cache_queue_max,
     )
@@ -255,6 +256,7 @@ async def running_worker(
     finally:
         await channel.close()
         await caching.close()
+        await channels.close()
         await server.stop(0.2)
         await reads.fetches.close()
         if is_lent:

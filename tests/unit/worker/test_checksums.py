@@ -40,7 +40,7 @@ from pyalluxio.wire.blocks import frames
 from pyalluxio.wire.blocks.buffers import HUGE_PAGES_FROM_BYTES, blank
 from pyalluxio.wire.blocks.checksums import ATTRIBUTE, FOLDER, PIECE_BYTES, SPAN_BYTES, Checksums, Mismatch
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
-from pyalluxio.wire.client.channel import ChannelOptions, Stream
+from pyalluxio.wire.client.channel import Stream
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockRequest
@@ -94,7 +94,7 @@ class Workers:
             UfsBlocks(worker.caching._mounts, KnownFiles(worker.files)),
             file_info,
             worker.metrics,
-            ChannelOptions(user="worker"),
+            worker.caching._channels,
             lambda place: place.workerId == number,
         ).mend
         if has_block:

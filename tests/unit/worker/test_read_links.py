@@ -35,7 +35,7 @@ from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.disk.disk import Disk
-from pyalluxio.worker.hits import hit_log, replies
+from pyalluxio.worker.hits import disk_hits, hit_log, replies
 from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks
 from pyalluxio.worker.leases.table import Leased
 from pyalluxio.worker.serving.link import Link
@@ -353,20 +353,43 @@ async def test_a_hit_takes_few_calls_and_nothing_else(
             assert 0 < len(calls) <= calls_max, " ".join(calls)
 
 
+def drop_from_memory(site: Site, block: int) -> None:
+    if site.blocks.disk(site.blocks.store.locations[0]).is_in_memory:
+        pytest.skip("the temporary folder is not on a disk")
+    with (site.worker.folder / str(block)).open("rb") as file:
+        os.fsync(file.fileno())
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+@pytest.mark.parametrize("has_checksums", [True, False], ids=["read", "opened and read"])
+async def test_a_hit_from_the_disk_takes_one_request_and_one_step_of_a_thread(
+    start: Start, monkeypatch: pytest.MonkeyPatch, has_checksums: bool
+) -> None:
+    """It took a second request and a task, in every data set that is larger than memory."""
+    monkeypatch.setattr(disk_hits, "DISK_WAIT_S", 60)
+    site, steps, transfer = await start(on_disk=True, leases=Files()), [], Disk.transfer_then
+    await site.blocks.put(A, SMALL)
+    with monkeypatch.context() as patch:
+        patch.delattr(read_port.ReadLink, "_begin_task")
+        patch.setattr(Disk, "transfer_then", lambda *arguments: steps.append(transfer(*arguments)))
+        for hit in (site.link.path(b"/small", 5, 30_000), site.link.block(A, 5, 30_000, CACHED_ONLY)):
+            drop_from_memory(site, A)
+            if not has_checksums:
+                site.worker.hits.replies._cached.forget(A)
+            assert (await hit).data == SMALL[5:30_005]
+    assert len(steps) == 2 and site.worker.metrics.value(counters.BYTES_READ_CACHE) == 60_000
+
+
 async def test_a_hanging_disk_delays_no_other_reader(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
     site = await start(on_disk=True, leases=Files())
     for block in (A, B):
         await site.blocks.put(block, SMALL)
         await site.link.read(block, 0, 1)
-    with (site.worker.folder / str(A)).open("rb") as file:
-        os.fsync(file.fileno())
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        if site.blocks.disk(site.blocks.store.locations[0]).is_in_memory:
-            pytest.skip("the temporary folder is not on a disk")
+    drop_from_memory(site, A)
     hangs, answers, pread = threading.Event(), threading.Event(), os.pread
 
     def hanging(descriptor: int, length: int, offset: int) -> bytes:
-        if not hangs.is_set():
+        if Path(f"/proc/self/fd/{descriptor}").readlink().name == str(A):
             hangs.set()
             assert answers.wait(20)
         return pread(descriptor, length, offset)

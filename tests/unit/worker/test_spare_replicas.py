@@ -12,6 +12,7 @@ from typing import Any, cast
 import pytest
 
 from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
+from pyalluxio.client.local_copies import UnreportedReads
 from pyalluxio.client.read.block_reader import RemoteBlockReader
 from pyalluxio.errors import Unavailable
 from pyalluxio.ids import BlockId, block_id
@@ -24,6 +25,7 @@ from pyalluxio.worker.rpc import cache_requests
 from pyalluxio.worker.rpc.owner_relay import OwnerRelay, Target
 from pyalluxio.worker.store import Role, heat
 from pyalluxio.worker.store.heat import Heat
+from pyalluxio.worker.store.remote_reads import RemoteReads
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader
 from tests.support.waiting import until
 from tests.support.worker.harness import WorkerUnderTest, running_worker
@@ -176,3 +178,25 @@ def test_what_is_hot(block_bytes: int, sent_bytes: int, count: int, is_hot: bool
     assert counted.end_period() == ({1: block_bytes} if is_hot else {})
     counted.note(1, block_bytes, sent_bytes)
     assert not counted.end_period()
+
+
+async def test_copies_share_one_login(holder: WorkerUnderTest, worker: WorkerUnderTest) -> None:
+    """Each opened a channel of its own, with a handshake of TLS."""
+    logins = []
+    for block in (A, B):
+        await request_spare(worker, holder, block)
+        logins += [channel._channel_id for channel in worker.caching._channels._channels.values()]
+    assert spares(worker) == {A: True, B: True} and logins[0] and logins == logins[:1] * 2
+
+
+def test_a_model_is_copied_at_its_third_load_and_no_sample_in_many_epochs() -> None:
+    decisions = RemoteReads()
+
+    def is_copied(client: UnreportedReads, block: int, length: int) -> bool:
+        reports = [client.add(block, min(MB, length - at)) for at in range(0, length, MB)]
+        return any(decisions.pay_for_copy(block, length, count) for count in reports if count)
+
+    assert [is_copied(UnreportedReads(), A, 64 * MB) for _ in range(3)] == [False, False, True]
+    job = UnreportedReads()
+    assert not any(is_copied(job, sample, 4 * MB) for _ in range(20) for sample in range(2_000))
+    assert any(is_copied(job, B, 100_000) for _ in range(400)), "a small file that is read all the time"

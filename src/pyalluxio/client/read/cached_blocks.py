@@ -162,8 +162,6 @@ class CachedBlocks:
             self._holders.clear()
         subject = sources.request_for(block, 0, block.length).message().SerializeToString()
         holder = self._holders[block.offset] = _Holder(place, channel, subject)
-        if place.kind is SourceKind.REMOTE and context.hits.local is not None and sources.is_caching:
-            context.loop.call_soon_threadsafe(sources.request_cache, block, place, range(block.length))
         return holder
 
     async def _from_file(self, block: BlockInfo, offset: int, view: memoryview) -> int:
@@ -196,6 +194,8 @@ class CachedBlocks:
                 done += count
                 read.offset += count
                 context.silent.hit_count += 1
+            if done and context.hits.local is not None:
+                sources.note_received(block, holder.place, done)
             if done < size:
                 self._holders[block.offset], self._asks_for_pages = None, False
             elif position + done < end and not sources.is_closed:

@@ -16,6 +16,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, TypeGuard
 
+from pyalluxio.client.local_copies import allows_another_copy, request_copy
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.options import get_status
 from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
@@ -52,11 +53,8 @@ from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.blocks.small_blocks import (
     LOOKED_UP_BYTES_MAX,
     SMALL_BLOCK_BYTES_MAX,
-    WORKER,
 )
 from pyalluxio.wire.bucket_waits import is_in_bucket
-from pyalluxio.wire.gen import block_worker_pb2
-from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -68,7 +66,6 @@ _RETRYABLE = TRANSIENT | RESTARTING
 _RETRYABLE_WITHOUT_UFS = _RETRYABLE | {Status.NOT_FOUND}
 
 LOST_BELIEVED_S = 5.0
-CACHE_REQUEST_TIMEOUT_S = 30.0
 # After so many bytes from the storage a detour ends, and the read returns to its worker if that is fast again.
 DETOUR_BYTES_MAX = 8 << 20
 
@@ -253,7 +250,7 @@ class FileSources(Sources):
             return None
         place = self._best_place(block, list(hits.live.values()), may_open_file=False)
         wants_replica = hits.local is not None and not self._settings.locality.is_local(place.address)
-        return None if wants_replica and self._settings.passive_cache else place
+        return None if wants_replica and self._settings.copies_at_once else place
 
     def hit_has_failed(self, worker: WorkerAddress, error: AlluxioError) -> None:
         """Note an error of `cached_blocks.py`, so that the read which follows does not wait for that worker again."""
@@ -537,44 +534,41 @@ class FileSources(Sources):
             await source.close()
         if source.is_detour:
             return
-        if self.read_type != "NO_CACHE" and source.place.kind is not SourceKind.LOCAL:
-            self.request_cache(self.block_at(read.block.offset), source.place, range(source.what.offset, read.offset))
+        self.note_received(self.block_at(read.block.offset), source.place, read.offset - source.what.offset)
 
-    def request_cache(self, block: BlockInfo, place: Source, received: range) -> None:
-        """Ask a worker to keep a block of which a range came from elsewhere, once per block.
+    def note_received(self, block: BlockInfo, place: Source, count: int) -> None:
+        """Count bytes of a block that a worker has sent, and have it cached where it is wanted; from any thread.
 
-        The worker on this host is asked for a spare replica, as soon as the other worker has the whole block. Official
-        and older workers keep nothing of a block that is read in parts, so they are asked to fetch all of it.
+        The worker on this host may make a spare replica (`local_copies.py`). Official and older workers keep nothing
+        of a block that is read in parts, so they are asked to fetch all of it.
         """
-        if block.block_id in self._cache_requested:
+        if not self.is_caching or place.kind is SourceKind.LOCAL or block.block_id in self._cache_requested:
             return
-        is_local, workers = self._settings.locality.is_local, self._context.workers_known
-        local = None
-        may_add = not 0 < self.status.replication_max <= max(1, len(block.locations))
-        if may_add and self._settings.passive_cache and not is_local(place.address):
-            local = next((one.address for one in workers if is_local(one.address)), None)
-        target, ufs = local, None
-        if place.kind is SourceKind.UFS and len(received) < block.length:
-            if not any(one.caches_pages and one.address == place.address for one in workers):
-                target, ufs = local or place.address, self._ufs_block(block)
-            elif local is not None:
-                count = self._received_bytes[block.block_id] = self._received_bytes.get(block.block_id, 0) + len(
-                    received
-                )
-                target = local if count >= block.length else None
-        if target is not None:
-            self._cache_requested.add(block.block_id)
-            self._context.in_background(self._cache(target, place.address, block, ufs))
+        settings, workers, local = self._settings, self._context.workers_known, None
+        is_local, is_part_of_fetch = settings.locality.is_local, place.kind is SourceKind.UFS and count < block.length
+        if settings.passive_cache and allows_another_copy(self.status, block) and not is_local(place.address):
+            local = self._context.hits.local or next((one.address for one in workers if is_local(one.address)), None)
+        if is_part_of_fetch and not any(one.caches_pages and one.address == place.address for one in workers):
+            self._request_copy(local or place.address, place, block, self._ufs_block(block), None)
+        elif local is not None and settings.copies_at_once:
+            total = self._received_bytes[block.block_id] = self._received_bytes.get(block.block_id, 0) + count
+            if not is_part_of_fetch or total >= block.length:  # the other worker has the whole block
+                self._request_copy(local, place, block, None, None)
+        elif local is not None and (read_bytes := self._context.hits.unreported.add(block.block_id, count)):
+            self._request_copy(local, place, block, None, read_bytes)
 
-    async def _cache(
-        self, target: WorkerAddress, source: WorkerAddress, block: BlockInfo, ufs: UfsBlock | None
+    def _request_copy(
+        self, target: WorkerAddress, source: Source, block: BlockInfo, ufs: UfsBlock | None, read_bytes: int | None
     ) -> None:
-        request = block_worker_pb2.CacheRequest(
-            block_id=block.block_id, length=block.length, grant=self.status.grant or None
-        )
-        request.source_host = source.container_host or source.host
-        request.source_port = source.data_port
-        setattr(request, "async", True)
-        if ufs is not None:
-            request.open_ufs_block_options.CopyFrom(ufs.message())
-        await self._context.channel(target).unary(method(WORKER, "Cache"), request, CACHE_REQUEST_TIMEOUT_S)
+        context = self._context
+
+        def send() -> None:
+            channel = context.channel(target)
+            context.in_background(request_copy(channel, source.address, self.status, block, ufs, read_bytes))
+
+        if read_bytes is None:
+            self._cache_requested.add(block.block_id)
+        if asyncio._get_running_loop() is context.loop:
+            send()
+        else:
+            context.loop.call_soon_threadsafe(send)

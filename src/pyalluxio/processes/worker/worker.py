@@ -467,7 +467,7 @@ def _service(
         ufs_blocks,
         link.file_info,
         metrics,
-        channel_options(conf, streaming=True),
+        peers.channels,
         lambda place: place.workerId == reporting.worker_id,
     ).mend
     chunk_bytes_max = conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes")
@@ -487,7 +487,7 @@ def _service(
         mounts,
         own_hosts=_own_hosts(conf),
         own_port=lambda: address.rpcPort,
-        channel_options=channel_options(conf, streaming=True),
+        channels=peers.channels,
         report_changes=report_changes,
         tasks_max=conf.integer("alluxio.worker.network.async.cache.manager.threads.max"),
         queue_max=conf.integer("alluxio.worker.network.async.cache.manager.queue.max"),

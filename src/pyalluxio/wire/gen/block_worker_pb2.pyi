@@ -170,7 +170,7 @@ class AsyncCacheRequest(_message.Message):
     def __init__(self, block_id: _Optional[int] = ..., source_host: _Optional[str] = ..., source_port: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., length: _Optional[int] = ...) -> None: ...
 
 class CacheRequest(_message.Message):
-    __slots__ = ("block_id", "source_host", "source_port", "open_ufs_block_options", "length", "isHot", "isForOwner", "grant")
+    __slots__ = ("block_id", "source_host", "source_port", "open_ufs_block_options", "length", "isHot", "isForOwner", "readBytes", "grant")
     BLOCK_ID_FIELD_NUMBER: _ClassVar[int]
     SOURCE_HOST_FIELD_NUMBER: _ClassVar[int]
     SOURCE_PORT_FIELD_NUMBER: _ClassVar[int]
@@ -179,6 +179,7 @@ class CacheRequest(_message.Message):
     ASYNC_FIELD_NUMBER: _ClassVar[int]
     ISHOT_FIELD_NUMBER: _ClassVar[int]
     ISFOROWNER_FIELD_NUMBER: _ClassVar[int]
+    READBYTES_FIELD_NUMBER: _ClassVar[int]
     GRANT_FIELD_NUMBER: _ClassVar[int]
     block_id: int
     source_host: str
@@ -187,8 +188,9 @@ class CacheRequest(_message.Message):
     length: int
     isHot: bool
     isForOwner: bool
+    readBytes: int
     grant: bytes
-    def __init__(self, block_id: _Optional[int] = ..., source_host: _Optional[str] = ..., source_port: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., length: _Optional[int] = ..., isHot: _Optional[bool] = ..., isForOwner: _Optional[bool] = ..., grant: _Optional[bytes] = ..., **kwargs) -> None: ...
+    def __init__(self, block_id: _Optional[int] = ..., source_host: _Optional[str] = ..., source_port: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., length: _Optional[int] = ..., isHot: _Optional[bool] = ..., isForOwner: _Optional[bool] = ..., readBytes: _Optional[int] = ..., grant: _Optional[bytes] = ..., **kwargs) -> None: ...
 
 class LoadRequest(_message.Message):
     __slots__ = ("blocks", "options", "blockIdsToVerify", "blockIdsToSum", "wantsMd5", "blocksToCompare")

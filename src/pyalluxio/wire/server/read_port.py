@@ -75,7 +75,7 @@ _NOTHING: Final = memoryview(b"")
 
 Rest = Coroutine[Any, Any, None]
 # Gets a link, and the kind, flags, number, offset, length and subject of a request. It sends the reply, or returns the
-# rest of that work for a task. An error of either ends the reply.
+# rest of that work for a task. An error of either ends the reply. It may also `postpone` the reply.
 Answer = Callable[["ReadLink", int, int, int, int, int, bytes], Rest | None]
 
 
@@ -156,7 +156,7 @@ class ReadPort:
 class ReadLink:
     """One connection; it is also the `Caller` of its calls.
 
-    is_busy     a request waits for its turn, or its reply has a task
+    is_busy     a request waits for its turn, or its reply is postponed or has a task
     is_stopped  the client wants no further frames of this reply
     may_rest    returns whether the client of this reply may still pause
     call        of the reply that has a task
@@ -310,7 +310,9 @@ class ReadLink:
             except Exception as failure:
                 rest = _raise(failure)
             took_s = now_s() - began_s
-            if rest is None and not self._unsent:
+            if self.is_busy:
+                self._postponed = kind, data[_PREFIX_BYTES:subject_at]
+            elif rest is None and not self._unsent:
                 self._port.times[kind].observe(took_s)
             else:
                 self._begin_task(kind, data[_PREFIX_BYTES:subject_at], rest or self.until_room())
@@ -354,6 +356,34 @@ class ReadLink:
             self.drop("its login has ended")
 
     # --- replies that wait ------------------------------------------------------------------------------------------
+
+    def postpone(self) -> Rest | None:
+        """Leave the current request unanswered until `resume`, and return like `Answer`.
+
+        That costs much less than a task. A reply that has one already waits in it.
+        """
+        self.is_busy = True
+        self._resumed = None if self._task is None else self._port.loop.create_future()
+        return None if self._resumed is None else _when_resumed(self._resumed)
+
+    def resume(self, answer: Callable[[], Rest | None]) -> None:
+        """Answer the postponed request, unless the link has ended."""
+        if self._descriptor < 0:
+            return
+        if self._resumed is not None:
+            if not self._resumed.done():
+                self._resumed.set_result(answer)
+            return
+        kind, name = self._postponed
+        try:
+            rest = answer()
+        except Exception as failure:
+            rest = _raise(failure)
+        if rest is None and not self._unsent:
+            self._port.times[kind].observe(now_s() - self.used_s)
+            self._go_on(has_turn=False)
+        else:
+            self._begin_task(kind, name, rest or self.until_room())
 
     def _begin_task(self, kind: int, name: bytes, rest: Rest) -> None:
         self.call = Call(self.identity, self.channel_id, ((HEADER, name.decode(errors="replace")),), self)
@@ -519,6 +549,11 @@ class ReadLink:
 
 def _links_max() -> int:
     return min(LINKS_MAX, open_files.share(DESCRIPTORS_SHARE))
+
+
+async def _when_resumed(resumed: asyncio.Future[Callable[[], Rest | None]]) -> None:
+    if rest := (await resumed)():
+        await rest
 
 
 async def _raise(error: Exception) -> None:

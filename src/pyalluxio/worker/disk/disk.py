@@ -14,6 +14,7 @@ exit.
 from __future__ import annotations
 
 import asyncio
+import logging
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -25,6 +26,8 @@ from pyalluxio.errors import Unavailable
 from pyalluxio.fairness.threads import Backlog
 from pyalluxio.fairness.turns import current_name
 from pyalluxio.shielding import shield
+
+log = logging.getLogger(__name__)
 
 TRANSFERS_MAX = 16
 CLOSE_TIMEOUT_S = 5.0
@@ -46,6 +49,7 @@ class Disk:
         self._transfers = _Threads(f"transfers of {path}", TRANSFERS_MAX, Backlog())
         self._waiting: set[_Call[Any]] = set()
         self._changes_waiting = 0
+        self.unawaited_count = 0  # calls of `transfer_then` that have not ended
         self.why_given_up = ""
 
     async def change(self, function: Callable[..., _T], *args: object, unclaimed: Callable[[_T], None] = _drop) -> _T:
@@ -83,6 +87,28 @@ class Disk:
             return function(*args)
         return await self._claimed(self._begin(self._transfers, function, args, unclaimed))
 
+    def transfer_then(self, function: Callable[[], None], then: Callable[[], None], user: str) -> None:
+        """Like `transfer`, without a task: `then` runs on the event loop once `function` has ended or failed.
+
+        That may be never, so the caller needs a deadline of its own.
+        """
+        loop = asyncio.get_running_loop()
+
+        def run() -> None:
+            try:
+                function()
+            except Exception as error:
+                log.debug("A transfer of %s has failed: %r", self.path, error)
+            with suppress(RuntimeError):  # the loop is closed, and the process is about to exit
+                loop.call_soon_threadsafe(end)
+
+        def end() -> None:
+            self.unawaited_count -= 1
+            then()
+
+        self.unawaited_count += 1
+        self._transfers.put(run, user)
+
     async def probe(self, function: Callable[..., _T], *args: object, timeout_s: float | None = None) -> _T:
         """Run `function` in its own thread, and return its result. Raises TimeoutError: it takes longer."""
         call = _Call(asyncio.get_running_loop(), function, args, _drop)
@@ -105,7 +131,7 @@ class Disk:
         call = _Call(asyncio.get_running_loop(), function, (), _drop)
         self._waiting.add(call)
         call.done.add_done_callback(partial(self._end, call))
-        self._changes.put(call)
+        self._changes.put(call.run)
         return await call.done
 
     def resume(self) -> None:
@@ -147,7 +173,7 @@ class Disk:
             call.done.add_done_callback(partial(self._end_change, call))
         else:
             call.done.add_done_callback(partial(self._end, call))
-        threads.put(call)
+        threads.put(call.run, current_name())
         return call
 
     def _end(self, call: _Call[Any], done: asyncio.Future[Any]) -> None:
@@ -235,7 +261,7 @@ class _Threads:
     backlog  decides the order of the calls; without one they keep theirs
     """
 
-    def __init__(self, name: str, size_max: int, backlog: Backlog[_Call[Any]] | None) -> None:
+    def __init__(self, name: str, size_max: int, backlog: Backlog[Callable[[], None]] | None) -> None:
         self._backlog = backlog
         self._name = name
         self._size_max = size_max
@@ -243,11 +269,11 @@ class _Threads:
         self._queue: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._idle = threading.Semaphore(0)
 
-    def put(self, call: _Call[Any]) -> None:
-        if self._backlog is None or not current_name():
-            self._queue.put(call.run)
+    def put(self, run: Callable[[], None], user: str = "") -> None:
+        if self._backlog is None or not user:
+            self._queue.put(run)
         else:
-            self._backlog.add(call)
+            self._backlog.add(run, user)
             self._queue.put(self._run_next)
         if len(self._threads) < self._size_max and not self._idle.acquire(blocking=False):
             thread = threading.Thread(target=self._work, name=self._name, daemon=True)
@@ -264,7 +290,7 @@ class _Threads:
 
     def _run_next(self) -> None:
         assert self._backlog is not None
-        self._backlog.take().run()
+        self._backlog.take()()
 
     def _work(self) -> None:
         while (run := self._queue.get()) is not None:

@@ -162,15 +162,22 @@ class CachedBlocks:
         except NeedsDisk:
             if not (entry := self.index.find(block_id)):
                 return None
-        disk = self._folders[entry & DIRECTORY_MASK].disk
+        disk = self.disk_of(entry)
         try:
             block = await disk.transfer(self.open, block_id, block_bytes, begin, end, entry, unclaimed=self.close)
         except Unavailable:  # the disk was given up, and its blocks with it
             return None
-        if self.index.find(block_id) != entry:
+        return self.opened_in_thread(block)
+
+    def disk_of(self, entry: int) -> Disk:
+        return self._folders[entry & DIRECTORY_MASK].disk
+
+    def opened_in_thread(self, block: CachedBlock | None) -> CachedBlock | None:
+        """Keep the checksums that a thread has loaded. Return its block, or close it if it has left the cache."""
+        if block is None or self.index.find(block_id := block.block_id) != (entry := block.entry):
             self.close(block)
             return None
-        if block is not None and block.checksums and not block.is_partial:
+        if block.checksums and not block.is_partial:
             if block.length_bytes >= REMEMBERED_FROM_BYTES:
                 self._remember(block_id, entry, block.checksums)
             if block.folder.is_local and not self.index.checksums(block_id, entry):

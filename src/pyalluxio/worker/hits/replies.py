@@ -1,7 +1,7 @@
 """The replies to reads, in any process of a worker: those of read links, and cached blocks for gRPC's ReadBlock.
 
 Rule 1: cached bytes go from their file to the link unread, with their stored checksums; the reader verifies them. If
-        they are one frame, and in memory, that takes no task. A path gets its range only then.
+        they are one frame, that takes no task, also from a disk (`disk_hits.py`). A path gets its range only then.
 Rule 2: everything else comes from the main process (`rpc/read_stream.py`), which fetches, verifies and mends.
         It names the file in which the bytes of a large miss have arrived, and they are then sent by rule 1.
 Rule 3: a reply that has to wait locks its block, so it is finished even if the file is deleted. Pages cannot be locked:
@@ -17,10 +17,10 @@ import math
 import os
 import time
 from collections import OrderedDict
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from functools import lru_cache, partial
-from typing import Any, Final, Literal, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from google.protobuf.message import DecodeError
 
@@ -38,6 +38,7 @@ from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.read_port import ReadLink, Rest
 from pyalluxio.worker.disk.block_io import FetchedSource, ReadFile, response_with
 from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks, NeedsDisk
+from pyalluxio.worker.hits.disk_hits import BlockRange, DiskHit, Runs
 from pyalluxio.worker.hits.hit_log import HIT, SENT, HitLog
 from pyalluxio.worker.hits.misses import Answer, Keeper, Misses, Wish
 from pyalluxio.worker.leases.table import Leased, LeaseTable
@@ -143,13 +144,18 @@ class Replies:
             return None
         block_bytes, may_cache, _, is_plain = _terms_in(subject)
         is_usual = is_plain and not flags & CHECKED and number >= 0 and offset >= 0 and 0 < length <= DATA_BYTES_MAX
-        if is_usual and (not self._is_secure or self._has_right(link.identity, number)):
-            sent = self._send_at_once(link, number, block_bytes, offset, offset + length, may_cache, _OF_BLOCK)
-            if sent is not False:
-                return sent
-            if flags & CACHED_ONLY and not self._cached.index.find(number):
-                link.send(_MISS)
-                return None
+        otherwise = partial(self._send_in_task, link, flags, number, offset, length, subject)
+        if not is_usual or (self._is_secure and not self._has_right(link.identity, number)):
+            return otherwise(is_allowed=False)
+        return self._send_frame(link, number, block_bytes, offset, offset + length, may_cache, _OF_BLOCK, otherwise)
+
+    def _send_in_task(
+        self, link: ReadLink, flags: int, number: int, offset: int, length: int, subject: bytes, is_allowed: bool = True
+    ) -> Rest | None:
+        """is_allowed  the request is valid, and its reader may learn whether the block is here"""
+        if is_allowed and flags & CACHED_ONLY and not self._cached.index.find(number):
+            link.send(_MISS)
+            return None
         request = pb.ReadRequest.FromString(subject)
         request.block_id, request.offset, request.length = number, offset, length
         return self._answer_block(link, flags, request)
@@ -171,29 +177,38 @@ class Replies:
             if end - (start := index * block_size) <= block_size and index < len(file.block_ids):
                 block_id, block_bytes = file.block_ids[index], min(block_size, file_bytes - start)
                 read = block_id, block_bytes, begin - start, end - start, not flags & frames.NO_CACHE
-                if end - begin <= DATA_BYTES_MAX and (sent := self._send_at_once(link, *read, about)) is not False:
-                    return sent
-        link.send(frames.head(LAST, 0, 0, (), status, file_bytes, file.stamp))
+                if end - begin <= DATA_BYTES_MAX:
+                    return self._send_frame(link, *read, about, partial(_send_status, link, file, status))
+        _send_status(link, file, status)
         return None
 
-    def _send_at_once(
-        self, link: ReadLink, block_id: int, block_bytes: int, begin: int, end: int, may_cache: bool, about: About
-    ) -> Rest | Literal[False] | None:
-        """Send a cached range as one frame, and return like `answer`; False if it cannot begin now."""
+    def _send_frame(
+        self,
+        link: ReadLink,
+        block_id: int,
+        block_bytes: int,
+        begin: int,
+        end: int,
+        may_cache: bool,
+        about: About,
+        otherwise: Callable[[], Rest | None],
+    ) -> Rest | None:
+        """Send a cached range as one frame, or else reply by `otherwise`; return like `answer`."""
         try:
             if (block := self._cached.open(block_id, block_bytes, begin, end)) is None:
-                return False
+                return otherwise()
         except NeedsDisk:
-            return False
+            wanted = BlockRange(block_id, block_bytes, begin, end)
+            return self._send_from_disk(link, wanted, None, may_cache, about, otherwise)
         descriptor, checksums = block.descriptor, block.checksums
         try:
-            if not (
-                checksums
-                and end <= block.length_bytes
-                and (block.folder.disk.is_in_memory or block.is_warm(begin, end))
-                and self._log.add((HIT, link.identity.user, block_id, block.length_bytes, begin, end, may_cache))
-            ):
-                return False
+            if not checksums or end > block.length_bytes:
+                return otherwise()
+            if not (block.folder.disk.is_in_memory or block.is_warm(begin, end)):
+                descriptor, wanted = -1, BlockRange(block_id, block_bytes, begin, end)
+                return self._send_from_disk(link, wanted, block, may_cache, about, otherwise)
+            if not self._log.add((HIT, link.identity.user, block_id, block.length_bytes, begin, end, may_cache)):
+                return otherwise()
             marks, status, file_bytes, stamp = about
             first_run_bytes, sums = checksums.of_runs(descriptor, begin, end)
             head = frames.head(marks | LAST, end - begin, first_run_bytes, sums, status, file_bytes, stamp)
@@ -206,6 +221,23 @@ class Replies:
                 self._cached.release(block)
 
     # --- cached bytes that have to wait -----------------------------------------------------------------------------
+
+    def _send_from_disk(
+        self,
+        link: ReadLink,
+        wanted: BlockRange,
+        opened: CachedBlock | None,
+        may_cache: bool,
+        about: About,
+        otherwise: Callable[[], Rest | None],
+    ) -> Rest | None:
+        def send(block: CachedBlock, data: bytes, runs: Runs) -> bool:
+            hit = HIT, link.identity.user, block.block_id, block.length_bytes, wanted.begin, wanted.end, may_cache
+            if is_counted := self._log.add(hit):
+                link.send(frames.head(about[0] | LAST, len(data), *runs, *about[1:]), data)
+            return is_counted
+
+        return DiskHit(self._cached, link, wanted, opened, send, otherwise).begin()
 
     async def _answer_block(self, link: ReadLink, flags: int, request: Any) -> None:
         check_request(request)
@@ -443,6 +475,10 @@ class Replies:
             await self._require_right(call, block_id, grant)
             return self._next_check_s()
         return math.inf  # the reader of a deleted file finishes its block
+
+
+def _send_status(link: ReadLink, file: Leased, status: bytes) -> None:
+    link.send(frames.head(LAST, 0, 0, (), status, file.length, file.stamp))
 
 
 def _suffices(block: CachedBlock, request: Any, terms: _Terms) -> bool:

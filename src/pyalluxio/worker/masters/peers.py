@@ -22,6 +22,7 @@ from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.masters.master_link import BLOCK_CLIENTS, CONFIGURATION, FILES
+from pyalluxio.worker.masters.peer_channels import PeerChannels
 
 if TYPE_CHECKING:
     from pyalluxio.worker.masters.master_link import MasterLink
@@ -52,7 +53,6 @@ class Peers:
     def __init__(self, link: MasterLink, own_id: Callable[[], int], options: ChannelOptions) -> None:
         self._link = link
         self._own_id = own_id
-        self._options = options
         self.workers: list[WorkerInfo] = []
         self.is_hash_default = False
         self._hashes: Any = None  # of the configuration for which `is_hash_default` holds
@@ -61,20 +61,17 @@ class Peers:
         self._list = WorkerList(
             lambda request: link.once(method(BLOCK_CLIENTS, "GetWorkerInfoList"), request, CALL_TIMEOUT_S)
         )
-        self._channels: dict[str, Channel] = {}
+        self.channels = PeerChannels(options)
 
     async def close(self) -> None:
-        await self._close_channels(list(self._channels))
+        await self.channels.close()
 
     def is_own(self, worker: WorkerInfo) -> bool:
         return worker.worker_id == self._own_id()
 
     def channel(self, address: WorkerAddress) -> Channel:
         """Return the channel to a worker; it is closed when that worker is no longer live."""
-        channel = self._channels.get(address.target)
-        if channel is None:
-            channel = self._channels[address.target] = Channel(address.target, self._options)
-        return channel
+        return self.channels.of(address.target)
 
     async def has(self, name: str) -> bool:
         """Return whether a `host:port` is that of a live worker, which may have joined a moment ago."""
@@ -95,7 +92,7 @@ class Peers:
             except (AlluxioError, TimeoutError) as error:
                 log.info("Keeping the previous list of %d workers: %r", len(self.workers), error)
             self._asked_s = time.monotonic()
-            await self._close_channels(list(self._channels.keys() - {one.address.target for one in self.workers}))
+            await self.channels.keep_only({one.address.target for one in self.workers})
 
     async def _ask(self) -> None:
         self.workers = await self._list.current()
@@ -105,9 +102,6 @@ class Peers:
             rpc = method(CONFIGURATION, "GetConfiguration")
             reply = await self._link.once(rpc, rpc.request_class(), CALL_TIMEOUT_S, authenticated=False)
             self.is_hash_default, self._hashes = _is_hash_default(reply), hashes
-
-    async def _close_channels(self, targets: Sequence[str]) -> None:
-        await asyncio.gather(*(self._channels.pop(target).close() for target in targets), return_exceptions=True)
 
     async def holders(self, block_id: int) -> list[WorkerAddress]:
         """Return the workers that have a block. Raises the master's error, also for a deleted block."""

@@ -8,7 +8,8 @@ and its failure only logged; a synchronous one is answered when the block is her
 While blocks are being reported, the next ones are read already, so that no connection to the source is idle.
 
 An asynchronous request for another worker's block is for a spare replica (`masters/spare_replicas.py`). It only takes
-free space, unless the block is hot, and this worker never fetches it from the under storage.
+free space, unless the block is hot, and this worker never fetches it from the under storage. One that only reports
+reads is counted, until the copy pays (`store/remote_reads.py`).
 """
 
 from __future__ import annotations
@@ -40,17 +41,17 @@ from pyalluxio.obs.request_id import count_for, current_user
 from pyalluxio.shielding import shield, wait_for
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
-from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import new_session
 from pyalluxio.worker.disk.open_blocks import BlockWriter
 from pyalluxio.worker.disk.scrub import scrub, sum_of
+from pyalluxio.worker.masters.peer_channels import PeerChannels
 from pyalluxio.worker.parallel_tasks import ParallelTasks
 from pyalluxio.worker.rpc.owner_relay import OwnerRelay
 from pyalluxio.worker.rpc.stream_calls import check_block_id
 from pyalluxio.worker.store import CommittedBlock, Role
+from pyalluxio.worker.store.remote_reads import RemoteReads
 from pyalluxio.worker.ufs import stored_ranges
 from pyalluxio.worker.ufs.fetches import Fetches
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
@@ -95,7 +96,7 @@ class CacheRequests:
         *,
         own_hosts: Collection[str],
         own_port: Callable[[], int] = lambda: 0,
-        channel_options: ChannelOptions,
+        channels: PeerChannels,
         report_changes: Callable[[], Awaitable[None]] | None = None,
         tasks_max: int = 8,
         queue_max: int = 512,
@@ -110,7 +111,8 @@ class CacheRequests:
         self._metrics = fetches.metrics
         self._own_hosts = frozenset(own_hosts)
         self._own_port = own_port  # 0: no other worker is on these hosts
-        self._channel_options = channel_options
+        self._channels = channels
+        self._remote_reads = RemoteReads()
         self._report_changes = report_changes
         self._reads = asyncio.Semaphore(tasks_max)
         self._replacing = asyncio.Lock()  # held from the removal of a damaged block until it is loaded again
@@ -243,6 +245,9 @@ class CacheRequests:
             raise InvalidArgument(
                 f"{call} requests block {block_id} of {request.length} bytes; the length must be above 0."
             )
+        read_bytes = getattr(request, "readBytes", 0) if is_async else 0
+        if read_bytes > 0 and not self._remote_reads.pay_for_copy(block_id, request.length, read_bytes):
+            return
         self._metrics.add(counters.CACHE_REQUESTS)
         self._metrics.add(counters.CACHE_REQUESTS_ASYNC if is_async else counters.CACHE_REQUESTS_SYNC)
         if self._blocks.store.committed(block_id) is not None:
@@ -483,9 +488,7 @@ class CacheRequests:
         request.wantsChecksum = True
         if source.ufs_options is not None:
             request.open_ufs_block_options.CopyFrom(source.ufs_options)
-        channel = Channel(source.worker, self._channel_options)
-        try:
-            stream = await channel.stream(method("alluxio.grpc.block.BlockWorker", "ReadBlock"), REMOTE_READ_TIMEOUT_S)
+        async with self._channels.reading(source.worker, REMOTE_READ_TIMEOUT_S) as stream:
             position = crc = 0
             await stream.write(request)
             while position < source.block.length_bytes and (response := await stream.read()) is not None:
@@ -501,8 +504,6 @@ class CacheRequests:
                 last = await stream.read()  # official and older workers end without a checksum
             if last is not None and last.HasField("crc32c"):
                 require_sent(last.crc32c, crc, f"block {block_id}")
-        finally:
-            await channel.close()
 
 
 def _stored(block: Any) -> StoredBlock:

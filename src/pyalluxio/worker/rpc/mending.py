@@ -23,14 +23,12 @@ from weakref import WeakValueDictionary
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, DataLoss, Status, Unavailable
 from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
 from pyalluxio.wire.blocks.checksums import NO_GOOD_COPY, PIECE_BYTES, Checksums
-from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import ReadFile, failed, write_all
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.masters.peer_channels import PeerChannels
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.rpc.stream_calls import SERVICE
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 
 log = logging.getLogger(__name__)
@@ -56,7 +54,7 @@ class Mender:
         ufs_blocks: UfsBlocks,
         file_info: Callable[[int], Awaitable[Any]],
         metrics: WorkerMetrics,
-        channel_options: ChannelOptions,
+        channels: PeerChannels,
         is_own: Callable[[Any], bool],
     ) -> None:
         """is_own  returns whether a `BlockLocation` message is for this worker"""
@@ -64,7 +62,7 @@ class Mender:
         self._ufs_blocks = ufs_blocks
         self._file_info = file_info
         self._metrics = metrics
-        self._channel_options = channel_options
+        self._channels = channels
         self._is_own = is_own
         self._turns: WeakValueDictionary[BlockId, asyncio.Lock] = WeakValueDictionary()
         self._deleting: dict[BlockId, asyncio.Task[None]] = {}
@@ -178,9 +176,7 @@ class Mender:
             self._blocks.damaged[block_id] = bits
 
     async def _from_worker(self, block_id: BlockId, worker: str, begin: int, end: int) -> bytes:
-        channel = Channel(worker, self._channel_options)
-        try:
-            stream = await channel.stream(method(SERVICE, "ReadBlock"), REPLICA_TIMEOUT_S)
+        async with self._channels.reading(worker, REPLICA_TIMEOUT_S) as stream:
             await stream.write(pb.ReadRequest(block_id=block_id, offset=begin, length=end - begin, isForMending=True))
             data = bytearray()
             while len(data) < end - begin and (response := await stream.read()) is not None:
@@ -188,8 +184,6 @@ class Mender:
             with suppress(AlluxioError):
                 await stream.done_writing()
             return bytes(data)
-        finally:
-            await channel.close()
 
     async def _from_storage(self, block_id: BlockId, info: Any, begin: int, end: int) -> bytes:
         offset = sequence_number(block_id) * info.blockSizeBytes + begin

@@ -1,0 +1,68 @@
+"""Lets the worker on this host know what its programs keep reading from other hosts.
+
+A copy on the reader's own host saves the network and TLS, but making it costs as much as several reads. It pays for a
+model that the host loads again and again, and not for a sample that it reads once in an epoch. Each load may be another
+process, so only the worker can decide that (`worker/store/remote_reads.py`). A client just counts the bytes of each
+block, and reports them when they are many enough to be worth a call. So an epoch over small files reports nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from typing import TYPE_CHECKING
+
+from pyalluxio.wire.blocks.small_blocks import WORKER
+from pyalluxio.wire.gen import block_worker_pb2
+from pyalluxio.wire.methods import method
+
+if TYPE_CHECKING:
+    from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress
+    from pyalluxio.client.read.block_reader import UfsBlock
+    from pyalluxio.wire.client.channel import Channel
+
+REPORTED_BYTES = 16 << 20
+COUNTS_MAX = 1024
+CACHE_REQUEST_TIMEOUT_S = 30.0
+
+
+class UnreportedReads:
+    """The counts of one client, from any thread. Threads that race may lose a few bytes, which only delays a copy."""
+
+    def __init__(self) -> None:
+        self._bytes: dict[Hashable, int] = {}
+
+    def add(self, key: Hashable, count: int) -> int:
+        """Count bytes of a block or a path; return their sum if it is to be reported now, else 0."""
+        if (total := self._bytes.pop(key, 0) + count) >= REPORTED_BYTES:
+            return total
+        if len(self._bytes) >= COUNTS_MAX:
+            self._bytes = {}
+        self._bytes[key] = total
+        return 0
+
+
+def allows_another_copy(status: FileInfo, block: BlockInfo) -> bool:
+    return not 0 < status.replication_max <= max(1, len(block.locations))
+
+
+async def request_copy(
+    target: Channel,
+    source: WorkerAddress,
+    status: FileInfo,
+    block: BlockInfo,
+    ufs: UfsBlock | None = None,
+    read_bytes: int | None = None,
+) -> None:
+    """Ask a worker to cache a block in the background.
+
+    read_bytes  that this client has read from `source`; the worker then copies the block only once that pays
+    """
+    request = block_worker_pb2.CacheRequest(
+        block_id=block.block_id, length=block.length, grant=status.grant or None, readBytes=read_bytes
+    )
+    request.source_host = source.container_host or source.host
+    request.source_port = source.data_port
+    setattr(request, "async", True)
+    if ufs is not None:
+        request.open_ufs_block_options.CopyFrom(ufs.message())
+    await target.unary(method(WORKER, "Cache"), request, CACHE_REQUEST_TIMEOUT_S)
