@@ -34,6 +34,7 @@ ADDITIONS = {
         "readPort": 10090,
         "callPort": 10091,
         "linkPort": 10092,
+        "localKey": 10093,
         "rpcPort": 10004,
         "canRenew": 10010,
     },

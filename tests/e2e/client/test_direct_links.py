@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -13,6 +14,8 @@ from pyalluxio.wire.auth.tls import CA, CERTIFICATE, KEY, Tls
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import process_pb2
 from pyalluxio.wire.links.direct_link import Connection, DirectLink
+from pyalluxio.wire.links.read_links import ReadLinks
+from tests.support.certificates import Authority
 from tests.support.e2e import cluster, secure
 from tests.support.e2e.cluster import HOST, PROCESSES
 from tests.support.e2e.older_program import LAST, source_of
@@ -56,6 +59,13 @@ asyncio.run(main())
 """
 
 
+@pytest.fixture
+def slow_handshakes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a busy machine, a reader would give up on its link and use gRPC."""
+    for name in ("OPEN_WAIT_S", "OPEN_TIMEOUT_S"):
+        monkeypatch.setattr(f"pyalluxio.wire.links.read_links.{name}", 30)
+
+
 async def connection_of(channel: Channel) -> Connection:
     await channel.connect()
     link = channel._link
@@ -65,11 +75,13 @@ async def connection_of(channel: Channel) -> Connection:
     return link._connection
 
 
+@pytest.mark.usefixtures("slow_handshakes")
 async def test_a_link_ends_with_a_token_that_a_serving_process_has_verified(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The direct port is the main process's, which has never seen the token; and this client ignores its revocation."""
     monkeypatch.setattr(DirectLink, "end", lambda *arguments: None)
+    monkeypatch.setattr(ReadLinks, "end_soon", lambda *arguments: None)
     often = {"alluxio.security.credential.check.interval": "200ms"}
     with secure.running(tmp_path, master=often, worker={PROCESSES: "2", **often}) as site:
         worker, token = site.cluster.worker, site.token("alice")
@@ -81,9 +93,15 @@ async def test_a_link_ends_with_a_token_that_a_serving_process_has_verified(
         with pytest.raises(PermissionDenied, match="alice"):
             await connection.call(LOG_LEVEL, REQUEST, (), 30)
         assert metric(worker, DIRECT_CALLS) == 1
+        local = [await channel.read_link(), await channel.read_link(), await channel._call_links.take()]
+        assert all(link._socket.family == socket.AF_UNIX and not link.has_input for link in local)
         with site.file_system("root") as root:
             root.auth.revoke_token(token.info.id)
         await until(lambda: not connection.is_open, what="the end of the link")
+        await until(lambda: all(link.has_input for link in local), what="the end of the Unix sockets")
+        for link in local:
+            assert link._socket.recv(1) == b""
+            link.close()
         await channel.close()
 
 
@@ -102,7 +120,7 @@ def test_links_work_with_a_release(tmp_path: Path, older: str, release: str) -> 
         assert metric(worker, DIRECT_CALLS) == 1
 
 
-# Prints the ports of a direct link and of a read link.
+# Prints the ports of a direct link and of a read link, and the family of the latter's socket.
 LINK_PORTS = """
 import asyncio, sys
 from pyalluxio.wire.auth.tls import Tls
@@ -113,7 +131,7 @@ async def main(address, *files):
     await channel.connect()
     while channel._link.connection_for(0) is None or (link := await channel.read_link()) is None:
         await asyncio.sleep(0.01)
-    print(channel._link._offer.port, link._socket.getpeername()[1])
+    print(channel._link._offer.port, channel._read_links._port, link._socket.family.name)
     await channel.close(waits=True)
 
 asyncio.run(main(*sys.argv[1:]))
@@ -133,9 +151,24 @@ def test_links_need_only_the_rpc_port(tmp_path: Path, is_secure: bool) -> None:
             steer(worker, process)
             command = [sys.executable, "-P", "-c", LINK_PORTS, f"{HOST}:{port}", *files]
             printed = subprocess.check_output(command, env=cluster.environment({}) | variables, text=True, timeout=60)
-            of_calls, of_reads = printed.split()
+            of_calls, of_reads, family = printed.split()
+            assert (family == "AF_UNIX") is (is_secure and variables is not older)
             assert of_reads == port
             assert (of_calls == port) is not (is_secure and variables is older)
+
+
+@pytest.mark.full
+@pytest.mark.usefixtures("slow_handshakes")
+async def test_a_link_to_a_worker_without_unix_sockets_keeps_its_tls(tmp_path: Path) -> None:
+    """Reads would use gRPC during an upgrade."""
+    node = Authority(tmp_path).issue("node", HOST).properties(mutual=True)
+    with cluster.running(tmp_path / "cluster", master=node, workers=0) as site:
+        worker = site.add_worker(node, source=source_of("612c462d", tmp_path / "older"))
+        channel = Channel(f"{HOST}:{port_of(worker)}", ChannelOptions(tls=Tls.named(node.get)))
+        link = await channel.read_link()
+        assert link._tls is not None
+        link.release()
+        await channel.close()
 
 
 def test_the_doctor_names_a_reader_without_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -39,8 +39,8 @@ class RawLink:
             await link.writer.start_tls(tls, server_hostname="127.0.0.1")
         return link
 
-    async def greet(self, channel_id: str, secret: bytes) -> Reply:
-        greeting = sasl_pb2.SaslMessage(clientId=channel_id, directSecret=secret)
+    async def greet(self, channel_id: str, secret: bytes, local_key: bytes | None = None) -> Reply:
+        greeting = sasl_pb2.SaslMessage(clientId=channel_id, directSecret=secret, localKey=local_key)
         self.writer.write(frames.request(frames.GREETING, subject=greeting.SerializeToString()))
         return await self.reply()
 

@@ -31,15 +31,17 @@ DATA = memoryview(random.Random(1).randbytes(3 * MB + 7))
 ENDLESS = memoryview(bytes(64 * MB))  # more than the worker and both sockets hold
 
 
-@pytest.fixture(params=["main process", "serving process", "TLS"])
+@pytest.fixture(params=["main process", "serving process", "TLS", "Unix socket"])
 async def worker(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[WorkerUnderTest]:
     tls, is_lent = None, request.param == "serving process"
-    if request.param == "TLS":
+    if request.param in ("TLS", "Unix socket"):
         properties = Authority(tmp_path).issue("node", "127.0.0.1").properties(mutual=True)
         tls = Tls.of_server(conf_of(properties, role="worker"), "127.0.0.1")
     options = ServerOptions(tls=tls, is_fair=True, inbound_message_bytes_max=2 * MB)
     async with running_worker(tmp_path, 12 * MB, is_lent=is_lent, has_links=True, options=options) as running:
+        running.channel.options = running.channel.options._replace(local_sockets=request.param != "TLS")
         yield running
+        assert all(link.is_encrypted == (request.param == "TLS") for link in running.server.reads.links)
         await until(lambda: not running.server.reads.calls and not running.server.budget.large_bytes)
 
 

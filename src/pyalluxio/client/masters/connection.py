@@ -79,5 +79,6 @@ def channel_options(configuration: Configuration, *, streaming: bool = False, to
         keepalive_timeout_ms=min(configuration.duration_ms(f"{group}.keepalive.timeout"), INT32_MAX),
         tls=tls,
         direct_calls=configuration.boolean("alluxio.network.direct.calls.enabled"),
+        local_sockets=configuration.boolean("alluxio.user.short.circuit.enabled"),
         extra=(*_RECONNECT, (_CONNECT_TIMEOUT, connect_ms), *(_DATA if streaming else ())),
     )

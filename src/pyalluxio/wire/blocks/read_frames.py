@@ -2,7 +2,8 @@
 
 A *read link* is a TCP connection to the port that a worker offers at a login. Its client sends `PREFACE` and waits for
 the same bytes. Then come the handshake of TLS, if that is on, and a GREETING. A link carries one request at a time, so
-a thread can use it without a lock, and TCP alone paces a long reply.
+a thread can use it without a lock, and TCP alone paces a long reply. Within a host, a Unix socket then takes the
+place of TLS (`wire/links/local_socket.py`).
 
     request   REQUEST | id of the request, for the log | subject
     reply     frames, the last one marked: HEAD | text | data

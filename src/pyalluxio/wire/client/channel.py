@@ -83,6 +83,7 @@ class ChannelOptions(NamedTuple):
     direct_calls   whether the server's direct port may be used
     token          returns the current token or JWT to log in with; it needs `tls`
     on_unlinked    gets the address of a worker whose read links keep failing
+    local_sockets  whether links to a worker on this host may use a Unix socket in place of TLS
     """
 
     user: str = "root"
@@ -99,6 +100,7 @@ class ChannelOptions(NamedTuple):
     direct_calls: bool = True
     token: Callable[[], str] | None = None
     on_unlinked: Callable[[str], None] | None = None
+    local_sockets: bool = True
 
     def plain_message(self) -> bytes:
         """Return the SASL message for a login. Raises ConfigurationError."""
@@ -280,13 +282,12 @@ class Channel:
         if reply.readPort and not IS_WINDOWS:  # which has no `poll`, and whose event loop watches no sockets
             from pyalluxio.wire.links.read_links import ReadLinks
 
-            self._read_links = ReadLinks(
-                self.address, reply.readPort, text, options.tls, on_blocked=options.on_unlinked
-            )
+            links = partial(ReadLinks, self.address, local_sockets=options.local_sockets)
+            self._read_links = links(reply.readPort, text, options.tls, on_blocked=options.on_unlinked)
             self._idle_links = self._read_links.idle
             self._end_with_login(self._read_links.end_soon)
             if reply.callPort:
-                self._call_links = ReadLinks(self.address, reply.callPort, text, options.tls, for_calls=True)
+                self._call_links = links(reply.callPort, text, options.tls, for_calls=True)
                 self._end_with_login(self._call_links.end_soon)
             elif options.tls is None:  # a worker of version 0.4
                 self._call_links = self._read_links

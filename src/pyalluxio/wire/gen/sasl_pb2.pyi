@@ -22,7 +22,7 @@ SIMPLE: ChannelAuthenticationScheme
 CUSTOM: ChannelAuthenticationScheme
 
 class SaslMessage(_message.Message):
-    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef", "directVersion", "directPort", "directSecret", "readPort", "callPort", "linkPort", "rpcPort", "canRenew")
+    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef", "directVersion", "directPort", "directSecret", "readPort", "callPort", "linkPort", "localKey", "rpcPort", "canRenew")
     MESSAGETYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     CLIENTID_FIELD_NUMBER: _ClassVar[int]
@@ -34,6 +34,7 @@ class SaslMessage(_message.Message):
     READPORT_FIELD_NUMBER: _ClassVar[int]
     CALLPORT_FIELD_NUMBER: _ClassVar[int]
     LINKPORT_FIELD_NUMBER: _ClassVar[int]
+    LOCALKEY_FIELD_NUMBER: _ClassVar[int]
     RPCPORT_FIELD_NUMBER: _ClassVar[int]
     CANRENEW_FIELD_NUMBER: _ClassVar[int]
     messageType: SaslMessageType
@@ -47,6 +48,7 @@ class SaslMessage(_message.Message):
     readPort: int
     callPort: int
     linkPort: int
+    localKey: bytes
     rpcPort: int
     canRenew: bool
-    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ..., directVersion: _Optional[int] = ..., directPort: _Optional[int] = ..., directSecret: _Optional[bytes] = ..., readPort: _Optional[int] = ..., callPort: _Optional[int] = ..., linkPort: _Optional[int] = ..., rpcPort: _Optional[int] = ..., canRenew: _Optional[bool] = ...) -> None: ...
+    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ..., directVersion: _Optional[int] = ..., directPort: _Optional[int] = ..., directSecret: _Optional[bytes] = ..., readPort: _Optional[int] = ..., callPort: _Optional[int] = ..., linkPort: _Optional[int] = ..., localKey: _Optional[bytes] = ..., rpcPort: _Optional[int] = ..., canRenew: _Optional[bool] = ...) -> None: ...

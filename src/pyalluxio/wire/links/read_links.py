@@ -8,6 +8,7 @@ Rule 4: a forked child closes its copies, so that it neither uses the links of i
 Rule 5: streaming calls keep their links for long, so they take at most half of them. They fail soon after their login,
         whose keepalive notices a worker that hangs.
 Rule 6: call links are a pool of their own. A call waits for a slow handshake, since gRPC may reach the main process.
+Rule 7: an encrypted link to this host is replaced by a Unix socket (`local_socket.py`).
 """
 
 from __future__ import annotations
@@ -19,13 +20,15 @@ import signal
 import socket
 import weakref
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from contextvars import Context
 from typing import Any
 
 from pyalluxio.portable import at_fork
 from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.blocks.read_frames import CALL_PREFACE, PREFACE
+from pyalluxio.wire.gen import sasl_pb2
+from pyalluxio.wire.links import local_socket
 from pyalluxio.wire.links.direct_link import LAST_CALLS_S
 from pyalluxio.wire.links.read_link import ReadLink, close_all
 from pyalluxio.wire.links.socket_waits import connect
@@ -75,6 +78,7 @@ class ReadLinks:
         tls: Tls | None,
         *,
         for_calls: bool = False,
+        local_sockets: bool = True,
         on_blocked: Callable[[str], None] | None = None,
     ) -> None:
         """on_blocked  gets the address whenever links have failed twice in a row"""
@@ -85,6 +89,7 @@ class ReadLinks:
         self._greeting = greeting
         self._tls = tls
         self._for_calls = for_calls
+        self._may_move = local_sockets and tls is not None
         self._loop = asyncio.get_running_loop()
         self._process_id = os.getpid()
         self._links: weakref.WeakSet[ReadLink] = weakref.WeakSet()
@@ -144,13 +149,17 @@ class ReadLinks:
         host, link = self._address.rpartition(":")[0].strip("[]"), None
         try:
             async with asyncio.timeout(OPEN_TIMEOUT_S):
-                link = ReadLink(self._address, await self._connect(host), self.idle)
-                link.timeout_s = OPEN_TIMEOUT_S
-                _ALL.add(weakref.ref(link, _ALL.discard))
-                self._links.add(link)
+                link = self._new_link(connection := await self._connect(host))
                 context = None if self._tls is None else files_of(self._tls).read().client
                 preface = CALL_PREFACE if self._for_calls else PREFACE
-                await link.greet(preface, self._greeting, context, host.removesuffix("."))
+                with local_socket.invite(connection) if self._may_move else nullcontext() as invitation:
+                    # Serialized messages are merged by joining them.
+                    key = sasl_pb2.SaslMessage(localKey=invitation.key).SerializeToString() if invitation else b""
+                    await link.greet(preface, self._greeting + key, context, host.removesuffix("."))
+                    if invitation and link.text == local_socket.MOVED:
+                        link.close()
+                        link = self._new_link(invitation.accept())
+                        await link.greet(b"", self._greeting, None, "")
             link.release()
             link, self._pause_s, self._open_at_s = None, 0.0, 0.0
             if self._idle_check is None:
@@ -167,6 +176,13 @@ class ReadLinks:
         finally:
             if link is not None:
                 link.close()
+
+    def _new_link(self, connection: socket.socket) -> ReadLink:
+        link = ReadLink(self._address, connection, self.idle)
+        link.timeout_s = OPEN_TIMEOUT_S
+        _ALL.add(weakref.ref(link, _ALL.discard))
+        self._links.add(link)
+        return link
 
     async def _connect(self, host: str) -> socket.socket:
         # Not by the loop: uvloop would start threads whose absence crashes a forked child when it exits.

@@ -12,6 +12,7 @@ Rule 6: with fair queueing, each request and each further frame waits for its us
         its host.
 Rule 7: nothing follows the last frame of a reply, not even an error: it would pass for the reply to the next request.
 Rule 8: a streaming call (`link_call.py`) may pause as long as its login lasts. Such calls get half of the places.
+Rule 9: an encrypted link from this host is replaced by a Unix socket (`local_socket.py`), which has to greet again.
 """
 
 from __future__ import annotations
@@ -44,6 +45,8 @@ from pyalluxio.wire.blocks.read_frames import (
     SUBJECT_BYTES_MAX,
 )
 from pyalluxio.wire.budget import CALL_BYTES, Account, Budget
+from pyalluxio.wire.gen import sasl_pb2
+from pyalluxio.wire.links import local_socket
 from pyalluxio.wire.links.call_frames import parse_head
 from pyalluxio.wire.links.encryption import RECORD_BYTES, TlsSession, accept
 from pyalluxio.wire.server import open_files
@@ -103,17 +106,18 @@ class ReadPort:
         self._idle_s = options.idle_ms / 1000
         self._sweep_timer: asyncio.TimerHandle | None = None
 
-    def adopt(self, descriptor: int, must_move: Callable[[], bool] = lambda: False) -> None:
+    def adopt(self, descriptor: int, must_move: Callable[[], bool] = lambda: False, peer: str = "") -> None:
         """Serve a connection whose preface has been read; it is closed here.
 
         must_move  is asked before each call. If true, the link is closed, and its client opens another
+        peer       for a Unix socket, that of the link which it replaces
         """
         if self.is_stopping or not open_files.has_room_for_connection(descriptor):
             os.close(descriptor)
             return
         if len(self.ungreeted) >= min(UNGREETED_MAX, open_files.share(DESCRIPTORS_SHARE)):
             next(iter(self.ungreeted)).drop("it has not greeted, and its place is needed")
-        ReadLink(self, socket.socket(fileno=descriptor), must_move)
+        ReadLink(self, socket.socket(fileno=descriptor), must_move, peer)
         self._sweep_timer = self._sweep_timer or self.loop.call_later(SWEEP_S, self._sweep)
 
     def admit(self, link: ReadLink) -> None:
@@ -164,7 +168,7 @@ class ReadLink:
 
     call: Call
 
-    def __init__(self, port: ReadPort, connection: socket.socket, must_move: Callable[[], bool]) -> None:
+    def __init__(self, port: ReadPort, connection: socket.socket, must_move: Callable[[], bool], peer: str) -> None:
         self.identity = ANONYMOUS
         self.channel_id = ""  # until the greeting
         self.is_busy = self.is_stopped = False
@@ -174,6 +178,8 @@ class ReadLink:
         self._must_move = must_move
         self._socket = connection
         self._descriptor = connection.fileno()  # -1 once it is dropped
+        is_local = connection.family == socket.AF_UNIX
+        self._contexts = None if is_local else port.contexts
         self._session: TlsSession | None = None
         self._input = b""
         self._unsent = _NOTHING
@@ -182,18 +188,19 @@ class ReadLink:
         self._task: asyncio.Task[None] | None = None
         self._wake = asyncio.Event()
         self._leave_login: Callable[[], None] | None = None
-        self._peer = ""
+        self._peer = peer
         self._account = Account(port.budget)
         self._account.wake = self._wake.set
         self._account.on_evicted = lambda error: self.drop(str(error))
         self._listen()
         try:
             connection.setblocking(False)
-            # That of the direct port would also disconnect a reader that pauses with a full window.
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 0)
-            # The login decides when a suspended host is given up, so TCP must not do that sooner.
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, _PROBES_MAX)
-            self._peer = peer_name(connection.getpeername())
+            if not is_local:
+                # That of the direct port would also disconnect a reader that pauses with a full window.
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 0)
+                # The login decides when a suspended host is given up, so TCP must not do that sooner.
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, _PROBES_MAX)
+                self._peer = peer_name(connection.getpeername())
         except OSError as error:
             self.drop(str(error))
         self._write(read_frames.PREFACE)
@@ -229,7 +236,7 @@ class ReadLink:
 
     def _listen(self) -> None:
         if self._descriptor >= 0:
-            is_paced = not self.channel_id and self._port.contexts is not None and self._port.turns is not None
+            is_paced = not self.channel_id and self._contexts is not None and self._port.turns is not None
             self._port.loop.add_reader(self._descriptor, self._await_turn_of_host if is_paced else self._receive)
 
     def _await_turn_of_host(self) -> None:
@@ -250,8 +257,8 @@ class ReadLink:
             if not (data := self._socket.recv(_RECEIVED_BYTES)):
                 self.drop("its client has left")
                 return
-            if self._port.contexts is not None:
-                self._session = self._session or accept(self._port.contexts, self._port.budget, self.drop)
+            if self._contexts is not None:
+                self._session = self._session or accept(self._contexts, self._port.budget, self.drop)
                 data = bytes(self.decrypt(memoryview(data), memoryview(bytearray(len(data) + RECORD_BYTES))))
         except BlockingIOError:
             return
@@ -340,13 +347,22 @@ class ReadLink:
         port = self._port
         channel_id = channel_of(greeting, port.secret)
         identity = await port.gate.identify_link(channel_id)
-        if self._descriptor >= 0:
+        if self._descriptor >= 0 and not self._move_to_local_socket(greeting):
             port.admit(self)
             self._leave_login = port.gate.registry.when_ended(channel_id, self._login_ended)
             self.identity, self.channel_id = identity, channel_id
             self._account.user = "" if port.turns is None else identity.user
             self._listen()
             self.send(read_frames.head(LAST))
+
+    def _move_to_local_socket(self, greeting: bytes) -> bool:
+        """Return whether a Unix socket replaces this link, which then ends with its greeting."""
+        key = sasl_pb2.SaslMessage.FromString(greeting).localKey
+        if not (key and self.is_encrypted) or (descriptor := local_socket.follow(self._socket, key)) is None:
+            return False
+        self.send(read_frames.head(LAST, text=local_socket.MOVED))
+        self._port.adopt(descriptor, self._must_move, self._peer)
+        return True
 
     def _login_ended(self, error: AlluxioError) -> None:
         # The logins of a stopping worker end with its serving processes, while this reply still has its time.
