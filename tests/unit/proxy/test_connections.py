@@ -26,6 +26,7 @@ from tests.support.waiting import pace, until, wait_until
 
 HOST = "127.0.0.1"
 BUFFER_BYTES = 32 << 10
+PAUSING_PIECES = (bytes(range(250)) * 40, b"x", b"short", b"end")
 
 
 async def application(request: Exchange) -> None:
@@ -38,9 +39,20 @@ async def application(request: Exchange) -> None:
             buffer[:] = bytes([number]) * PIECE_BYTES
             yield buffer
 
+    async def pausing() -> AsyncGenerator[bytes, None]:
+        for piece in PAUSING_PIECES:
+            request.show_progress()
+            request.show_progress()
+            if name == "pausing-fails" and request.has_answered:
+                raise ClientGone
+            yield piece
+
     with suppress(ClientGone):
         if name.isdigit():
             await request.send_all(200, "", pieces(int(name)), int(name) * PIECE_BYTES)
+        elif name.startswith("pausing"):
+            await request.send_all(200, "", pausing(), sum(map(len, PAUSING_PIECES)), may_pause=True)
+            request.keeps_alive = False
         elif name == "echo":
             await request.send_all(200, "", request.body())
         elif name == "headers":
@@ -242,3 +254,21 @@ async def test_downloads_at_30_kb_per_second(served: Served) -> None:
     cases = [(1, "close"), (2, "close"), (2, "keep-alive")]
     arrived = await asyncio.gather(*(served.read_steadily(count, kind, 30_000) for count, kind in cases))
     assert arrived == [count for count, _ in cases]
+
+
+@pytest.mark.parametrize(
+    ("headers", "interim_count"),
+    [("User-Agent: Botocore/1.40", 1), ("User-Agent: okhttp/4", 0), ("User-Agent: Botocore/1.40\r\nVia: 1.1 a", 0)],
+)
+def test_signs_of_progress_leave_the_response_intact(served: Served, headers: str, interim_count: int) -> None:
+    """A slow download would get wrong bytes, or a client would take an interim response for the final one."""
+    reply = served.reply_to(f"GET /pausing HTTP/1.1\r\nHost: h\r\n{headers}\r\n\r\n".encode())
+    *interims, head, body = reply.split(b"\r\n\r\n")
+    assert interims == [b"HTTP/1.1 100 Continue"] * interim_count
+    assert head.startswith(b"HTTP/1.1 200") and body == b"".join(PAUSING_PIECES)
+
+
+def test_a_pausing_body_goes_on_byte_by_byte(served: Served) -> None:
+    """A client's read timeout would end a download whose next piece is on its way."""
+    body = served.reply_to(b"GET /pausing-fails HTTP/1.1\r\nHost: h\r\n\r\n").partition(b"\r\n\r\n")[2]
+    assert body == PAUSING_PIECES[0][: 2 - exchange.RESERVE_BYTES]

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
 import pytest
 
-from pyalluxio.errors import FileDoesNotExist, NotFound
+from pyalluxio.errors import DeadlineExceeded, FileDoesNotExist, NotFound
 from pyalluxio.ufs.reserved_paths import persist_path
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -18,10 +19,12 @@ from pyalluxio.wire.gen import publication_pb2
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.write_stream import WriteStreams
+from pyalluxio.worker.ufs import publishing
 from pyalluxio.worker.ufs.publishing import Publisher
 from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
 from pyalluxio.worker.uploads.transfer import LocalTransfer
 from pyalluxio.worker.uploads.upload import Uploader
+from tests.support.waiting import until
 
 FILE_ID = 33554431
 
@@ -136,3 +139,27 @@ async def test_under_an_official_master_the_worker_publishes_by_itself(tmp_path:
     await write(master)
     assert master.steps == [(publication_pb2.ASK, False)]
     assert files(tmp_path) == ["f"]
+
+
+@pytest.mark.parametrize(
+    ("path", "leader_answers", "waits"), [("s3://b/f", True, True), ("s3://b/f", False, False), ("/f", True, False)]
+)
+async def test_an_upload_waits_for_its_turn_in_a_bucket(
+    path: str, leader_answers: bool, waits: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A file would fail because another upload to its path takes more than a minute."""
+    monkeypatch.setattr(publishing, "RENEW_S", 0.01)
+    steps = []
+
+    async def ask(request: Any) -> Any:
+        steps.append(step := request.options.publication)
+        if len(steps) == 1:
+            await until(lambda: len(steps) > 2, what="renewals")
+        if step is steps[0] or not leader_answers:
+            raise DeadlineExceeded("The call was not answered.")
+        return messages.GetUfsInfoPResponse(publication=publication_pb2.Reply(fileId=FILE_ID))
+
+    with nullcontext() if waits else pytest.raises(DeadlineExceeded):
+        async with publishing.Publication(ask, 1, path, FILE_ID, "").agreed(5, None, None):
+            pass
+    assert sum(step.kind == publication_pb2.BEGIN and not step.isRenewal for step in steps) == 1 + waits
