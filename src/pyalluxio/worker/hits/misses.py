@@ -28,6 +28,7 @@ from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.attributes import as_xattr
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Fetched
+from pyalluxio.ufs.patience import briefly
 from pyalluxio.ufs.stored_etag import ETAG, etag_of
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.blocks import read_frames as frames
@@ -220,7 +221,8 @@ class Misses:
         try:
             mount = await self._mounts.get(ticket.mountId)
             if isinstance(mount.ufs, ObjectUfs) and self._requested_bytes <= REQUESTED_BYTES_MAX:
-                fetched = await mount.ufs.fetch(ticket.ufsPath, ticket.lengthMax, with_attributes=with_attributes)
+                with briefly():  # after an error the reader asks the leader, which knows of outages
+                    fetched = await mount.ufs.fetch(ticket.ufsPath, ticket.lengthMax, with_attributes=with_attributes)
                 return fetched, mount.uri
         finally:
             self._requested_bytes -= ticket.lengthMax
