@@ -337,3 +337,12 @@ def test_hosts_stop_renew_and_leave_without_a_loss(s3: S3Server) -> None:
         assert "was revoked" in site.run("g1", f"! ALLUXIO_CONF_DIR=$PWD/{FOLDER}/conf alluxio fs ls /")
         site.run("g1", f"rm -r {FOLDER} && alluxio join {token_in(printed, 'worker')} --via h2 --mount all")
         assert site.run("g1", "cat all/lake/private/plan") == "secret"
+
+
+@pytest.mark.full
+def test_a_cache_is_shared_in_its_first_second(s3: S3Server) -> None:
+    """Restarted before its first feature level, it would count as upgraded, and have no tokens for ten minutes."""
+    slower = "from pyalluxio.master.cluster import level_rise; level_rise.LOOK_S = 7"
+    with site_before(s3.endpoint, PORTS) as site:
+        site.run("h1", f"mkdir slow; echo '{slower}' > slow/sitecustomize.py")
+        assert token_in(site.run("h1", "PYTHONPATH=$PWD/slow alluxio up s3://lake --share"), "worker")
