@@ -52,6 +52,12 @@ def test_only_an_administrator_reads_a_backup(site: SecureCluster, s3: S3Server,
             with pytest.raises(PermissionDenied):
                 fs.read_bytes(path)
             assert SECRET.encode() in gzip.decompress(root.read_bytes(path))
+        for number in range(10):  # workers fetch small objects that the leader does not know yet
+            for key in (f"cold/{number}", f"cold/alluxio-backup-2020-01-01-{number}.gz"):
+                s3.put(bucket, key, b"cold")
+            assert fs.read_bytes(f"{top}/cold/{number}") == b"cold"
+            with pytest.raises(PermissionDenied):
+                fs.read_bytes(f"{top}/{key}")
         assert name in [info.name for info in fs.list_status(f"{top}/backups")]
         for detour in (
             lambda: fs.open_file(path).read(),

@@ -68,19 +68,24 @@ async def test_a_mark_moves_with_its_folder(restarts: bool) -> None:
         assert await length(master, "/moved/b/c/f") == new
 
 
-@pytest.mark.parametrize("is_trusted", [False, True])
-async def test_a_settled_mark_costs_later_leaders_nothing(is_trusted: bool) -> None:
+@pytest.mark.parametrize("how", ["trusted", "listed", "synced"])
+async def test_a_settled_mark_costs_later_leaders_nothing(how: str) -> None:
     bucket = MemoryBucket(KEYS)
     disk = bucket.disk(**{MAX_AGE: "immutable"})
     async with disk.master() as master:
         await master.status("/a/b/c/f")
         await needs_sync(master, "/a")
-        if is_trusted:
+        if how == "trusted":
             await master.call(
                 "set_attribute", messages.SetAttributePRequest(path="/a", options={"countsAsSynced": True})
             )
-        else:
+        elif how == "listed":
             await master.names("/a", recursive=True)
+        else:
+            await master.call(
+                "sync_metadata", messages.SyncMetadataPRequest(path="/a", options={"loadDescendantType": "ALL"})
+            )
+        if how != "trusted":
             await master.master.metadata.stale.prune()
     async with disk.master() as master:
         bucket.taken()
