@@ -6,6 +6,7 @@ import base64
 import hashlib
 import stat
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -224,6 +225,23 @@ def test_a_read_only_bucket_gets_no_upload(shared: Site) -> None:
     with refused("AccessDenied", "read-only"):
         upload(shared.s3, "frozen", "k", PARTS)
     assert shared.service.unfinished_uploads(bucket) == []
+
+
+@pytest.mark.parametrize("is_replacement", [False, True])
+def test_a_worker_dies_when_the_bucket_has_just_made_the_object(site: Site, is_replacement: bool) -> None:
+    """The parts are used up then, and this one has no cached copy: deleting the object would lose the upload."""
+    if is_replacement:
+        site.s3.put_object(Bucket=site.bucket, Key="k", Body=b"old")
+    named, worker = upload(site.s3, site.bucket, "k", {100: PARTS[3]}), site.servers.worker
+    site.odd.change(of_upload("POST"), lambda _, answer: worker.kill() or answer, times=1)
+    site.odd.answer(lambda each: of_upload("POST")(each) and site.bucket in each.path, s3_error(404, "NoSuchUpload"))
+    with ThreadPoolExecutor(1) as thread:
+        completion = thread.submit(site.endpoint.s3(attempts=5).complete_multipart_upload, **named)
+        wait_until(lambda: not worker.is_running, 60)
+        worker.start()
+        etag = completion.result()["ETag"]
+    site.check_object(PARTS[3])
+    assert site.s3.head_object(Bucket=site.bucket, Key="k")["ETag"] == etag
 
 
 def test_uploads_continue_between_releases_and_after_all_their_servers_have_died(site: Site, tmp_path: Path) -> None:
