@@ -31,6 +31,7 @@ from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 from xml.sax.saxutils import escape, unescape
 
+import uvloop
 from tests.support.certificates import Files
 
 from pyalluxio.processes.freed_memory import keep_freed_memory
@@ -147,7 +148,7 @@ def serve(
 
     keep_freed_memory()
     with contextlib.suppress(EOFError, KeyboardInterrupt):
-        asyncio.run(run())
+        (uvloop if tls else asyncio).run(run())  # asyncio's TLS logs errors for connections that a client drops
 
 
 @dataclass

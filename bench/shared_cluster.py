@@ -32,20 +32,20 @@ HOSTS = FIRST_HOST, SECOND_HOST, JOB_HOST = "h1", "h2", "h3"
 PORTS = 19998, 19200, 19201, 29999
 MOUNT_POINT, ENDPOINT = f"{network.HOME}/lake", "http://127.0.0.1:39999"
 CACHE_FOLDER = ".local/state/pyalluxio/up/worker1/tier"
-# A process has the role of the first of these words that its command line contains.
+# A process has the first role whose pattern is in its command line.
 ROLES = {
-    "job_program": "job",
-    "fuse": "mount",
-    "proxy": "endpoint",
-    "worker": "workers",
-    "master": "masters",
-    "": "other",
+    "job": "job_program",
+    "mount": "fuse",
+    "endpoint": "proxy",
+    "workers": "worker|serving_process",
+    "masters": "master",
+    "other": "",
 }
 JOB, READ_BYTES, WRITTEN_BYTES = "job", "read_bytes", "write_bytes"
 # The cluster rests when it has used at most `RESTING_CORES` more than when idle, for as long as a worker's heartbeat.
 STEP_S, RESTING_STEPS, RESTING_CORES, STEPS_MAX, IDLE_SAMPLES = 0.25, 4, 0.05, 1200, 5
 
-# The CPU seconds of each role, and the bytes that workers have read from their disks and written to them.
+# The CPU seconds of each role, and the bytes that all but the masters have read from the disks and written to them.
 Usage = Counter[str]
 
 
@@ -116,7 +116,7 @@ class SharedCluster:
             before = self._usage()
             time.sleep(1)
             samples.append(self._usage() - before)
-        self._idle_cores = {role: median(each[role] / each["wall"] for each in samples) for role in ROLES.values()}
+        self._idle_cores = {role: median(each[role] / each["wall"] for each in samples) for role in ROLES}
 
     def usage_of(self, work: Callable[[], Any]) -> tuple[Usage, Any]:
         """Return what some work and its consequences in the background have used, and its result."""
@@ -142,7 +142,7 @@ class SharedCluster:
         for pid, role in self._processes():
             with suppress(OSError):
                 self._counters[pid, role] = cpu_s_of(pid)
-                if role == "workers":
+                if role != "masters":  # clients read large blocks of their own host themselves
                     for name, count in re.findall(
                         r"(?m)^(read_bytes|write_bytes): (\d+)", Path(f"/proc/{pid}/io").read_text()
                     ):
@@ -159,8 +159,8 @@ class SharedCluster:
             with suppress(OSError):
                 if (process / "ns/pid").readlink() in namespaces and (line := (process / "cmdline").read_text()):
                     words = " ".join(word for word in line.split("\0") if not word.startswith(("{", "-D", "/")))
-                    yield int(process.name), next(role for word, role in ROLES.items() if word in words)
+                    yield int(process.name), next(role for role, pattern in ROLES.items() if re.search(pattern, words))
 
 
 def cpu_s_in(usage: Usage) -> float:
-    return sum(usage[role] for role in ROLES.values())
+    return sum(usage[role] for role in ROLES)

@@ -129,6 +129,13 @@ def warm_program(site: Site, cluster: SharedCluster, way: Way) -> Child:
     return program
 
 
+def make_room(site: Site, cluster: SharedCluster, round_number: int) -> None:
+    """Free the blocks of earlier rounds, so that the disk needs room for only one."""
+    if round_number > 1:
+        cluster.alluxio(f"fs free /{BUCKET}")
+        cluster.until_resting()
+
+
 def second_against_first(tables: Tables) -> Iterator[Cell]:
     for row, cells in tables.values(TIMES).items():
         if "run 2: CPU" in cells:
@@ -143,6 +150,7 @@ def jobs(site: Site, way: Way, load: str, settings: Settings) -> Iterator[Cell]:
     rest, less that of the idle cluster; a direct job counts only its own.
     """
     cluster = site.once(SharedCluster, ROOT / settings.checkout)
+    site.once(make_room, cluster, site.round)
     job, program = site.once(JOBS[load]), site.once(warm_program, cluster, way)
     top, row = f"{load}-{way.title}-{site.round}", f"{job.title}: {way.title}"
     writes = job.work is job_program.save_model
@@ -166,9 +174,7 @@ def jobs(site: Site, way: Way, load: str, settings: Settings) -> Iterator[Cell]:
             return  # without a cache, all runs are alike
         yield Cell(row, f"run {run}: CPU", cpu_s_in(usage), table=TIMES)
         detail = partial(Cell, f"{load}: {way.title}, run {run}", table=DETAILS)
-        yield from (detail(role, usage[role]) for role in ROLES.values())
+        yield from (detail(role, usage[role]) for role in ROLES)
         yield detail("from the bucket", cluster.bucket.counts()["bytes"] / MB, "{:,.1f} MB")
         yield detail("from the disks", usage[READ_BYTES] / MB, "{:,.1f} MB")
         yield detail("to the disks", usage[WRITTEN_BYTES] / MB, "{:,.1f} MB")
-    cluster.alluxio(f"fs free /{BUCKET}/{top}")
-    cluster.until_resting()
