@@ -9,7 +9,7 @@ block, and reports them when they are many enough to be worth a call. So an epoc
 from __future__ import annotations
 
 from collections.abc import Hashable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.gen import block_worker_pb2
@@ -17,7 +17,6 @@ from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress
-    from pyalluxio.client.read.block_reader import UfsBlock
     from pyalluxio.wire.client.channel import Channel
 
 REPORTED_BYTES = 16 << 20
@@ -50,12 +49,13 @@ async def request_copy(
     source: WorkerAddress,
     status: FileInfo,
     block: BlockInfo,
-    ufs: UfsBlock | None = None,
+    ufs_options: Any = None,
     read_bytes: int | None = None,
 ) -> None:
     """Ask a worker to cache a block in the background.
 
-    read_bytes  that this client has read from `source`; the worker then copies the block only once that pays
+    ufs_options  the OpenUfsBlockOptions, if it may fetch the block from the under storage
+    read_bytes   that this client has read from `source`; the worker then copies the block only once that pays
     """
     request = block_worker_pb2.CacheRequest(
         block_id=block.block_id, length=block.length, grant=status.grant or None, readBytes=read_bytes
@@ -63,6 +63,6 @@ async def request_copy(
     request.source_host = source.container_host or source.host
     request.source_port = source.data_port
     setattr(request, "async", True)
-    if ufs is not None:
-        request.open_ufs_block_options.CopyFrom(ufs.message())
+    if ufs_options is not None:
+        request.open_ufs_block_options.CopyFrom(ufs_options)
     await target.unary(method(WORKER, "Cache"), request, CACHE_REQUEST_TIMEOUT_S)

@@ -563,8 +563,8 @@ class FileSources(Sources):
         context = self._context
 
         def send() -> None:
-            channel = context.channel(target)
-            context.in_background(request_copy(channel, source.address, self.status, block, ufs, read_bytes))
+            channel, options = context.channel(target), ufs and ufs.message()
+            context.in_background(request_copy(channel, source.address, self.status, block, options, read_bytes))
 
         if read_bytes is None:
             self._cache_requested.add(block.block_id)

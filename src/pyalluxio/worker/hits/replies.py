@@ -234,7 +234,8 @@ class Replies:
         def send(block: CachedBlock, data: bytes, runs: Runs) -> bool:
             hit = HIT, link.identity.user, block.block_id, block.length_bytes, wanted.begin, wanted.end, may_cache
             if is_counted := self._log.add(hit):
-                link.send(frames.head(about[0] | LAST, len(data), *runs, *about[1:]), data)
+                marks, status, file_bytes, stamp = about
+                link.send(frames.head(marks | LAST, len(data), *runs, status, file_bytes, stamp), data)
             return is_counted
 
         return DiskHit(self._cached, link, wanted, opened, send, otherwise).begin()
