@@ -106,6 +106,17 @@ async def test_paths_below_a_file_or_a_missing_folder_are_refused_as_usual(site:
     assert not site.bucket.taken()
 
 
+async def test_a_failure_is_not_a_missing_parent(site: Site) -> None:
+    """On a slow line, mkdir told its caller to create a folder that the bucket had."""
+    site.store("a/b/f", "known")
+    await site.master.status("/known")
+    site.bucket.is_away = True
+    with pytest.raises(StorageUnavailable):
+        await site.master.call("rename", messages.RenamePRequest(path="/known", dstPath="/a/b/new"), OWNER)
+    with pytest.raises(StorageUnavailable):
+        await site.master.mkdir("/a/b/new", write_type=messages.CACHE_THROUGH, recursive=False)
+
+
 async def test_a_failure_is_never_absence(site: Site) -> None:
     site.store("f", "g")
     assert (await site.open("/f")).fileInfo.length == 10

@@ -37,7 +37,7 @@ async def rename(
     # A file that is being completed had its name checked when it was created.
     if not (paths.is_temporary(request.path) and metadata.revalidation.has_max_age(request.new_path)):
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
-        await metadata.load_parent(request.new_path)
+        await metadata.load_parent(request.new_path, insists=_is_stored(master, request.path))
         if not paths.is_temporary(request.path) and _is_only_here(master, request.path):
             await metadata.load_object(request.new_path)  # for a stored source, the bucket refuses a name that is taken
     if master.settings.is_secure and _may_be_directory(master, request.path):
@@ -98,6 +98,12 @@ async def _check_ttl(master: FileSystemMaster, metadata: Metadata, user: str, re
         checks.check_removal(context, lookup(context.tx, request.path))
     await metadata.load_children(request.path, Wanted(), recursive=True, always=True)
     await master.read_in_parts(user, lambda context: ttl_rights.check_move(context, request.path, actions))
+
+
+def _is_stored(master: FileSystemMaster, path: str) -> bool:
+    with master.view() as context:
+        inode = lookup(context.tx, path).inode
+    return inode is not None and older_version.is_stored(inode)
 
 
 def _is_only_here(master: FileSystemMaster, path: str) -> bool:

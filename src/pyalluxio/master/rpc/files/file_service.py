@@ -124,8 +124,10 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                 if not get_status.exists(context, path):
                     wanted = replace(wanted, loading=Loading.NEVER)
         await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
-        if not (request.options.recursive and write_type.is_through):  # then the storage reports which parents it has
+        if not write_type.is_through:
             await self._metadata.load_parent(path)
+        elif not request.options.recursive:  # otherwise the storage reports which parents it has
+            await self._metadata.load_parent(path, insists=True)
 
     # --- creating --------------------------------------------------------------------------------------------------
 
