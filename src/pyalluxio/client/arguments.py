@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Protocol, TypedDict
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
     from pyalluxio.client.policy import Policy
+    from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
 
 class _Exporter(Protocol):
@@ -48,6 +49,7 @@ class InternalArguments(TypedDict, total=False):
     renamed: bool
     umask: int
     default_mode: int | None
+    copy_of: CopyOf | None
 
 
 class _CommonArguments(InternalArguments, total=False):

@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.read.file_reader import AsyncFileReader
     from pyalluxio.client.write.file_writer import AsyncFileWriter
     from pyalluxio.conf import Configuration
+    from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
 StrPath = str | os.PathLike[str]
 
@@ -79,6 +80,7 @@ class _InternalOptions(NamedTuple):
     deferred  the caller is `write_whole`, which can start over, so a small file may be created only by `close`
     umask     as for `create_directory`
     default_mode  without `mode`, that of the file to be replaced: masters before 0.4 do not keep it by themselves
+    copy_of   the stored file from which the content is read
     """
 
     avoid: Collection[WorkerAddress] = ()
@@ -88,6 +90,7 @@ class _InternalOptions(NamedTuple):
     renamed: bool = False
     umask: int = 0
     default_mode: int | None = None
+    copy_of: CopyOf | None = None
 
     @classmethod
     def of(cls, keywords: Mapping[str, Any]) -> _InternalOptions:
@@ -781,7 +784,7 @@ class PathCalls:
         from pyalluxio.client.write.attempt import WriteOptions
         from pyalluxio.client.write.file_writer import AsyncFileWriter
 
-        avoid, hidden, linked, deferred, renamed, umask, default_mode = _InternalOptions.of(internal)
+        avoid, hidden, linked, deferred, renamed, umask, default_mode, copy_of = _InternalOptions.of(internal)
         path = self._new_path(path)
         defaults = self._defaults_at(path)
         kind = defaults.write_type if write_type is None else one_of(write_type, WRITE_TYPES, "Write type")
@@ -816,7 +819,7 @@ class PathCalls:
         if linked:
             wanted.withAllBlocks = True
         replicas = max(1, wanted.replicationMin, wanted.replicationDurable if kind == "ASYNC_THROUGH" else 1)
-        writing = WriteOptions(kind, replicas, wait_ms, policy, avoid, renamed)
+        writing = WriteOptions(kind, replicas, wait_ms, policy, avoid, renamed, copy_of)
         async with self._naming_files_on_the_way(path):
             try:
                 writer = await AsyncFileWriter.create(self._context, path, wanted, writing, may_start_over=deferred)

@@ -193,6 +193,13 @@ class UfsReader(ABC):
         await self.close()
 
 
+class Original(Struct, frozen=True):
+    """An object that probably has the content of a new one in the same bucket, from `offset` on."""
+
+    key: str
+    offset: int = 0
+
+
 class UfsWriter(ABC):
     """A file being written; nothing is visible under its name before `close`."""
 
@@ -205,6 +212,9 @@ class UfsWriter(ABC):
 
     def use_parts(self, part_bytes: int) -> None:  # noqa: B027 - most stores have no parts
         """Upload in parts of this size if possible, even a single one: the hash depends on them. Call it first."""
+
+    def use_original(self, original: Original) -> None:  # noqa: B027 - most stores cannot verify a copy
+        """Let the store copy those of the written bytes that it turns out to have. Call it first."""
 
     async def keep_encryption(self, content_hash: str) -> None:  # noqa: B027 - in most stores it is the same for all
         """Encrypt it like the file that it replaces, which probably has this hash. Call it first."""

@@ -104,6 +104,19 @@ def test_each_part_is_sent_once_before_its_answer_and_stays_cached(site: Site) -
     assert [len(site.odd.seen(of_upload(method))) for method in ("PUT", "POST", "DELETE")] == [3, 1, 0]
 
 
+def test_the_bucket_makes_copies_of_its_own_objects(site: Site) -> None:
+    """A rename took as long as an upload."""
+    data, source = data_of(6 * MB, 1), {"CopySource": f"{site.bucket}/old"}
+    site.s3.put_object(Bucket=site.bucket, Key="old", Body=data, Metadata={"m": "1"})
+    site.odd.requests.clear()
+    named = upload(site.s3, site.bucket, "k", {})
+    part = site.s3.upload_part_copy(**names(named), PartNumber=1, CopySourceRange=f"bytes={MB}-{6 * MB - 1}", **source)
+    named["MultipartUpload"]["Parts"] = [{"PartNumber": 1, "ETag": part["CopyPartResult"]["ETag"]}]
+    site.s3.complete_multipart_upload(**named)
+    site.check_object(data[MB:])
+    assert not site.odd.seen(lambda request: request.method == "PUT" and request.body)
+
+
 def test_an_upload_may_be_twice_as_large_as_the_cache(site: Site) -> None:
     """Its parts went to the storage of `/`, which under `alluxio up` is the disk of the cache and the journal."""
     parts = {number: data_of(8 * MB, number) for number in range(1, 2 * CACHE_MB // 8 + 1)}

@@ -48,6 +48,7 @@ from tests.support.e2e import proxy, secure, uploads
 from tests.support.e2e.cluster import HOST, PROCESSES
 from tests.support.e2e.secure import SecureCluster
 from tests.support.e2e.worker_processes import FIRST_SERVING, MAIN, metric, port_of, steer, until_serving
+from tests.support.storage.odd_service import odd_service
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import until_answered, wait_until
 
@@ -685,6 +686,26 @@ def test_an_endpoint_that_is_no_superuser_aborts_the_upload_in_the_bucket(site: 
         wait_until(lambda: service.unfinished_uploads(bucket), 30, "the upload in the bucket")
         s3.abort_multipart_upload(**upload)
         wait_until(lambda: not service.unfinished_uploads(bucket), 30, "the end of the upload in the bucket")
+        fs.unmount(f"/{bucket}")
+
+
+async def test_a_bucket_copies_only_what_the_writer_may_read(site: SecureCluster) -> None:
+    """Otherwise the duration of a write would tell whether a private file has the same content."""
+    data = bytes(300_000)
+    with s3_server() as service, odd_service(service.endpoint) as odd, site.file_system("root") as fs:
+        bucket, through = service.new_bucket(), {"write_type": "CACHE_THROUGH"}
+        properties = service.options | {"alluxio.underfs.s3.endpoint": odd.endpoint}
+        fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=properties, shared=True)
+        fs.set_attribute(f"/{bucket}", mode=0o777)
+        for name, mode in (("private", 0o600), ("public", 0o644)):
+            fs.write_bytes(f"/{bucket}/{name}", data, mode=mode, **through)
+        private, public = (fs.get_status(f"/{bucket}/{name}") for name in ("private", "public"))
+        odd.requests.clear()
+        async with client(site, "bob") as bob:
+            for named in (private, public):
+                copy_of = pb.CopyOf(fileId=named.file_id, mountId=private.mount_id, ufsPath=private.ufs_path)
+                await bob.write_bytes(f"/{bucket}/{named.file_id}", data, copy_of=copy_of, **through)
+        assert {request.path for request in odd.requests} & {private.path, public.path} == {public.path}
         fs.unmount(f"/{bucket}")
 
 

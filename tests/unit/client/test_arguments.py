@@ -13,8 +13,10 @@ from typing import get_type_hints
 from pyalluxio import AsyncFileSystem, FileSystem
 from pyalluxio.client import arguments, file_info, policy
 from pyalluxio.client.path_calls import _InternalOptions
+from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
-NAMES = vars(file_info) | vars(policy) | vars(arguments)  # with those that are imported only for type checkers
+# With those that are imported only for type checkers.
+NAMES = vars(file_info) | vars(policy) | vars(arguments) | {"CopyOf": CopyOf}
 PROGRAM = """
 import array, io
 from typing import assert_type

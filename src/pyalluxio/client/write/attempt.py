@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
     from pyalluxio.client.policy import Policy
+    from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
 LATE_S = 4.0  # before a worker can count as silent
 
@@ -53,6 +54,7 @@ class WriteOptions(NamedTuple):
     policy: Policy | None = None
     avoid: Collection[WorkerAddress] = ()
     is_renamed: bool = False
+    copy_of: CopyOf | None = None
 
     @property
     def is_cached(self) -> bool:
@@ -176,6 +178,8 @@ class Attempt:
             file_id=status.file_id,
             xattr=self.file.options.xattr,
         )
+        if self.options.copy_of is not None:
+            command.copyOf.CopyFrom(self.options.copy_of)
         if self._names_target:
             options, created_with = command.create_ufs_file_options, self.file.options
             options.target_ufs_path = self.file.status().ufs_path

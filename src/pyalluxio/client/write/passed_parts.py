@@ -75,7 +75,11 @@ class PartWrite:
         self._first_block_id = attempt.file.only_block_id if is_cached else None
         # It has no path, so an older worker could not take the part for the whole object.
         self._command = block_worker_pb2.WriteRequestCommand(
-            type=block_worker_pb2.UFS_FILE, id=-1, uploadFolderId=folder_id, partNumber=number
+            type=block_worker_pb2.UFS_FILE,
+            id=-1,
+            uploadFolderId=folder_id,
+            partNumber=number,
+            copyOf=attempt.options.copy_of,
         )
 
     async def fill(self) -> None:

@@ -1,4 +1,7 @@
-"""CopyObject, and the source of a copied part. The bytes pass through the proxy."""
+"""CopyObject, and the source of a copied part.
+
+The bytes pass through the proxy. A bucket that has them already is spared their upload (`ufs/s3/originals.py`).
+"""
 
 from __future__ import annotations
 
@@ -19,6 +22,7 @@ from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.ufs.attributes import OF_OBJECT, as_written
 from pyalluxio.ufs.registry import is_bucket
+from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
 SOURCE = "x-amz-copy-source"
 
@@ -54,7 +58,7 @@ async def copy(request: Request) -> None:
         else:
             # An ETag without a suffix is the MD5, and need not be computed again.
             fill = CopyFill(request, source, 0, length, xattr if "-" in etag else {**xattr, ETAG: etag.encode()})
-            await writing.write_object(request, fill, length, xattr, is_repeatable=True)
+            await writing.write_object(request, fill, length, xattr, is_repeatable=True, copy_of=stored_place(source))
             etag = fill.etag
         return result(etag, await request.status(address.path) or source)
 
@@ -91,6 +95,13 @@ async def source_of(request: Request, *, described: bool = False) -> FileInfo:
     if conditions.verdict(headers, etag, source.last_modification_time_ms, f"{SOURCE}-") is not Verdict.GO_ON:
         raise conditions.failure(etag)
     return source
+
+
+def stored_place(source: FileInfo, offset: int = 0) -> CopyOf | None:
+    """Return where a bucket has the source of a copy; None if none has it."""
+    if source.is_directory or not (source.is_persisted and is_bucket(source.ufs_path)):
+        return None
+    return CopyOf(fileId=source.file_id, mountId=source.mount_id, ufsPath=source.ufs_path, offset=offset)
 
 
 async def _require_no_body(request: Request) -> None:

@@ -98,7 +98,9 @@ async def _copy_part(request: Request, store: Uploads, upload: Upload, number: i
     start, end = conditions.copied_range(header, 0 if source.is_directory else source.length)
 
     async def work() -> str:
-        part = NewPart.of_copy(number, file_content.source(request.fs, source, start, end))
+        part = NewPart.of_copy(
+            number, file_content.source(request.fs, source, start, end), copying.stored_place(source, start)
+        )
         await part.write(store, upload)
         return copying.result(part.etag, await store.fs.get_status(upload.path_of(number)))
 

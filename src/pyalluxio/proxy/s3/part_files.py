@@ -15,6 +15,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import writing
 from pyalluxio.proxy.s3.attributes import ETAG
 from pyalluxio.proxy.s3.uploads import RECEIPT, Upload, Uploads
+from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
 
 class NewPart:
@@ -23,11 +24,14 @@ class NewPart:
     is_repeatable  `content` can be called again, if a worker fails
     """
 
-    def __init__(self, number: int, length: int | None, content: Content, *, is_repeatable: bool) -> None:
+    def __init__(
+        self, number: int, length: int | None, content: Content, *, is_repeatable: bool, copy_of: CopyOf | None = None
+    ) -> None:
         self.etag = ""
         self._number = number
         self._length = length
         self._content = content
+        self._copy_of = copy_of
         self._is_repeatable = is_repeatable
         self._is_used_up = False
 
@@ -42,7 +46,7 @@ class NewPart:
         return cls(number, payload.length, content, is_repeatable=is_repeatable)
 
     @classmethod
-    def of_copy(cls, number: int, source: Source) -> NewPart:
+    def of_copy(cls, number: int, source: Source, copy_of: CopyOf | None = None) -> NewPart:
         async def content(write: Write) -> Sums:
             md5 = hashlib.md5(usedforsecurity=False)
 
@@ -56,7 +60,7 @@ class NewPart:
                 raise Refusal("ServiceUnavailable", f"A file was deleted during the copy: try again. {error}") from None
             return Sums(md5.hexdigest())
 
-        return cls(number, source.size_bytes, content, is_repeatable=True)
+        return cls(number, source.size_bytes, content, is_repeatable=True, copy_of=copy_of)
 
     async def write(self, store: Uploads, upload: Upload) -> None:
         """Add it to an upload, in place of an earlier part with its number. Raises Refusal."""
@@ -80,6 +84,7 @@ class NewPart:
         assert self._length is not None, "the lengths of its blocks are journaled before they are written"
         is_cached = await store.has_room(upload, self._number, self._length)
         options = store.passed_part_options(upload, self._length) | {"if_file_id": staged and staged.file_id}
+        options["copy_of"] = self._copy_of
 
         async def fill(writer: AsyncFileWriter) -> None:
             sent = await writer.fill_by(

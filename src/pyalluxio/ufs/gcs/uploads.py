@@ -17,7 +17,7 @@ from pyalluxio.errors import AlreadyExists, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.gcs.requests import KMS_KEY, GcsRequests
-from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed
+from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, Original
 from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown, failure_after
 from pyalluxio.ufs.objects.object_errors import code_of, follows_lost_reply
@@ -125,7 +125,14 @@ class GcsParts:
     async def begin(self, key: str, attributes: Attributes, *, is_gapless: bool) -> BucketUpload:
         return BucketUpload(key, await _begin(self._requests, key, _headers_of(attributes)))
 
-    async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, sums: KnownSums) -> str:
+    async def put(
+        self,
+        upload: BucketUpload,
+        number: int,
+        content: UploadBuffer,
+        sums: KnownSums,
+        original: Original | None = None,
+    ) -> str:
         content.use_md5(sums.md5)
         with ending_if_refused(upload):
             return await self._requests.put(upload.key, content, {}, {"partNumber": str(number), "uploadId": upload.id})

@@ -13,7 +13,7 @@ from typing import NamedTuple, Protocol
 from pyalluxio.errors import AlluxioError, Unimplemented
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.digest import Digest
-from pyalluxio.ufs.interface import Condition, UfsWriter
+from pyalluxio.ufs.interface import Condition, Original, UfsWriter
 from pyalluxio.ufs.objects.object_errors import code_of
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
@@ -49,7 +49,14 @@ class PassedParts(Protocol):
     async def begin(self, key: str, attributes: Attributes, *, is_gapless: bool) -> BucketUpload:
         """Begin an upload; with `is_gapless`, its parts will be numbered from 1 without a gap."""
 
-    async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, sums: KnownSums) -> str:
+    async def put(
+        self,
+        upload: BucketUpload,
+        number: int,
+        content: UploadBuffer,
+        sums: KnownSums,
+        original: Original | None = None,
+    ) -> str:
         """Store a part, and return its ETag. Raises Unimplemented: the bucket has ended the upload."""
 
     def expected_hash(self, parts: Sequence[StoredPart]) -> str | None:
@@ -89,13 +96,17 @@ class PartWriter(UfsWriter):
         self._upload = upload
         self._number = number
         self._buffer = UploadBuffer()
+        self._original: Original | None = None
+
+    def use_original(self, original: Original) -> None:
+        self._original = original
 
     async def write(self, data: bytes | memoryview) -> None:
         await self._buffer.write(memoryview(data))
 
     async def close(self, *, condition: Condition | None = None) -> str:
         async with self._buffer.being_read():
-            tag = await self._service.put(self._upload, self._number, self._buffer, self.sums)
+            tag = await self._service.put(self._upload, self._number, self._buffer, self.sums, self._original)
         self._buffer.discard()
         return tag
 

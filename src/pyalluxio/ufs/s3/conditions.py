@@ -217,6 +217,11 @@ class ConditionalWrites:
             return False
         return all([(await self._probed("put_object", header, key)).is_decided for header in _FORMATS])
 
+    async def decides(self, operation: str, key: str, condition: Condition) -> bool:
+        """Return whether the service decides this condition of an operation. May raise ConditionFailed if not."""
+        _, compare = await self._prepared(operation, key, condition)
+        return compare is None
+
     async def _is_old_ceph(self, beside: str) -> bool:
         """Return whether the service is a Ceph that does not take the standard form of `If-Match`."""
         return (

@@ -25,7 +25,7 @@ from pyalluxio.crc import joined
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest
-from pyalluxio.ufs.interface import Condition, ConditionFailed
+from pyalluxio.ufs.interface import Condition, ConditionFailed, Original
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.ufs.objects.object_errors import NotOffered
@@ -41,6 +41,7 @@ from pyalluxio.ufs.objects.parted_writer import (
 )
 from pyalluxio.ufs.objects.upload_buffer import SpareParts, UploadBuffer
 from pyalluxio.ufs.s3.encryption import KeptKeys
+from pyalluxio.ufs.s3.originals import CopyRequests, copy_equal_object, copy_equal_part
 
 log = logging.getLogger(__name__)
 
@@ -171,15 +172,13 @@ def crc_in_base64(crc: int) -> str:
     return base64.b64encode(crc.to_bytes(4)).decode()
 
 
-class S3Requests(Protocol):
+class S3Requests(CopyRequests, Protocol):
     """The requests to one bucket that uploads and copies consist of; `s3.py` sends them."""
 
     kept_keys: KeptKeys
 
     @property
     def part_limits(self) -> PartLimits: ...
-    def place_of(self, key: str) -> dict[str, str]: ...
-    async def ask(self, operation: str, key: str, **arguments: Any) -> Any: ...
     async def head(self, key: str) -> Stored | None: ...
     async def has_same_bytes(self, source: Stored, target: Stored) -> bool: ...
     async def put(
@@ -203,9 +202,6 @@ class S3Requests(Protocol):
         sums: PartSums | None = None,
         appended: Digest | None = None,
         numbers: Sequence[int] | None = None,
-    ) -> str | None: ...
-    async def copy_whole(
-        self, source: Stored, target: str, condition: Condition | None, **arguments: Any
     ) -> str | None: ...
     async def tag_upload(self, key: str, attributes: Attributes) -> None: ...
     async def abort_upload(self, key: str, upload_id: str) -> None: ...
@@ -240,6 +236,10 @@ class S3Writer(PartedWriter):
         self._length_bytes = 0
         self._sums: PartSums | None = PartSums()  # None once the service turns out not to store them
         self._appended: Digest | None = None  # of the written bytes, if the object extends another
+        self._original: Original | None = None  # of the next part
+
+    def use_original(self, original: Original) -> None:
+        self._original = original
 
     def use_parts(self, part_bytes: int) -> None:
         if part_bytes <= CHOSEN_PART_BYTES_MAX:
@@ -299,10 +299,16 @@ class S3Writer(PartedWriter):
 
     async def _send_part(self, number: int, part: UploadBuffer) -> str:
         summed = {} if self._sums is None else {"ChecksumCRC32C": self._sums.add(part)}
-        arguments = {"Key": self._key, "UploadId": self._upload_id, "PartNumber": number, "Body": part.rewound()}
-        reply = await self._objects.ask("upload_part", self._key, **arguments, **summed)
+        arguments = {"Key": self._key, "UploadId": self._upload_id, "PartNumber": number, **summed}
+        tag = None
+        if (original := self._original) is not None and self._can_copy_parts:
+            self._original = Original(original.key, original.offset + part.length)
+            tag = await copy_equal_part(self._objects, original, part, arguments)
+        if tag is None:
+            self._original = None
+            tag = str((await self._objects.ask("upload_part", self._key, Body=part.rewound(), **arguments))["ETag"])
         self._spare.keep(number, part)
-        return str(reply["ETag"])
+        return tag
 
     async def expected_hash(self) -> str | None:
         """Return Amazon's ETag for this content; it is wrong in a bucket that encrypts with KMS."""
@@ -317,6 +323,14 @@ class S3Writer(PartedWriter):
     async def _store(self, condition: Condition | None) -> str | None:
         if self._is_whole:
             md5 = await self._buffer.md5()
+            if self._original is not None:
+                copied = await copy_equal_object(
+                    self._objects, self._original, self._key, self._buffer, self._attributes, condition
+                )
+                if copied == md5:
+                    return md5
+                if copied is not None:  # nothing shows that it has the right bytes, so they replace it
+                    condition = Condition(copied)
             async with self._buffer.loaded() as data:
                 return await self._objects.put(
                     self._key, data, condition=condition, attributes=self._attributes, md5=md5
@@ -342,7 +356,7 @@ class S3Writer(PartedWriter):
         log.info("%s is uploaded again, since another request has interfered with its completion.", self._key)
         await self.abort()
         self._spare, self._sums, self._length_bytes = SpareParts(), PartSums(), 0
-        self._appended = self._appended and Digest()
+        self._appended, self._original = self._appended and Digest(), None
         for number in sorted(parts):
             for chunk in parts.pop(number):
                 await self.write(memoryview(chunk))

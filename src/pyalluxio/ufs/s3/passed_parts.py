@@ -15,11 +15,12 @@ from typing import Any
 from pyalluxio.errors import UfsAccessDenied
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.digest import Digest
-from pyalluxio.ufs.interface import Condition
+from pyalluxio.ufs.interface import Condition, Original
 from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, StoredPart, ending_if_refused, object_is_gone
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 from pyalluxio.ufs.s3.known_hash import KNOWN_HASH, UNSIGNED
 from pyalluxio.ufs.s3.multipart import PartLimits, PartSums, S3Requests, UploadConflict, crc_in_base64, hash_of_parts
+from pyalluxio.ufs.s3.originals import copy_equal_part
 
 
 def takes_all_parts(limits: PartLimits) -> bool:
@@ -39,12 +40,21 @@ class S3Parts:
             return BucketUpload(key, upload_id, is_summed=True)
         return BucketUpload(key, await self._objects.begin_upload(key, attributes))
 
-    async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, sums: KnownSums) -> str:
+    async def put(
+        self,
+        upload: BucketUpload,
+        number: int,
+        content: UploadBuffer,
+        sums: KnownSums,
+        original: Original | None = None,
+    ) -> str:
         arguments: dict[str, Any] = {"Key": upload.key, "UploadId": upload.id, "PartNumber": number}
         if upload.is_summed:
             arguments["ChecksumCRC32C"] = crc_in_base64(content.crc32c)
         elif sums.md5:
             arguments["ContentMD5"] = base64.b64encode(bytes.fromhex(sums.md5)).decode()
+        if original is not None and (copied := await copy_equal_part(self._objects, original, content, arguments)):
+            return copied
 
         async def send(known_hash: str) -> str:
             body = {"Body": content.rewound(), KNOWN_HASH: known_hash}

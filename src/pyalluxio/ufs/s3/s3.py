@@ -118,6 +118,9 @@ class S3Objects(ObstoreObjects):
         await self._store()  # the conditions depend on the service
         return await self._writes.are_decided(key, length_bytes)
 
+    async def decides_copy(self, key: str, condition: Condition) -> bool:
+        return await self._writes.decides("copy_object", key, condition)
+
     @property
     def address_for_clients(self) -> str:
         if self.type_name != "s3" or self._settings.requester_pays:

@@ -26,6 +26,7 @@ from pyalluxio.errors import (
     InvalidArgument,
     InvariantViolated,
     NotFound,
+    PermissionDenied,
     UfsFileChanged,
     Unimplemented,
 )
@@ -223,7 +224,17 @@ class Guard:
         check_block_id(block_id, "The request")
         return await self._rights.answer(identity, Question(Kinds.WRITE_BLOCK, block_id))
 
+    async def _check_original(self, copy_of: pb.CopyOf, identity: Identity) -> None:
+        """Forget a file that the writer may not read: a quick write would confirm a guess of its content."""
+        try:
+            grant = await self._rights.to_read(identity, copy_of.fileId)
+            copy_of.mountId, copy_of.ufsPath = grant.mountId, grant.ufsPath
+        except (PermissionDenied, NotFound):
+            copy_of.Clear()
+
     async def _check_object(self, command: Any, identity: Identity) -> None:
+        if command.copyOf.ufsPath:
+            await self._check_original(command.copyOf, identity)
         if command.HasField("uploadFolderId"):  # the place of a part comes from the leader
             await self._rights.answer(identity, Question(Kinds.USE_UPLOAD, command.uploadFolderId))
             return

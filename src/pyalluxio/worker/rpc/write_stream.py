@@ -17,6 +17,8 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, OutOfSpace, ResourceExhausted, Unimplemented
 from pyalluxio.ids import BlockId, file_id_of_block
+from pyalluxio.ufs.interface import Original
+from pyalluxio.ufs.objects.object_store import key_of
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.block_link_pb2 import BeginPartsRequest, BeginPartsResponse, LinkBlockResponse
@@ -198,7 +200,8 @@ class WriteStreams:
     async def _open(self, command: Any, transfer: Transfer | None) -> NewBlock | UfsFile | PartFile:
         if command.type == pb.UFS_FILE and command.HasField("uploadFolderId"):
             record = await self._leader.upload_of(command.uploadFolderId)
-            return await PartFile.open(self._uploader, record, command.partNumber, transfer)
+            original = await self._original(command.copyOf, record.mountId)
+            return await PartFile.open(self._uploader, record, command.partNumber, transfer, original)
         if command.type == pb.UFS_FILE:
             options = command.create_ufs_file_options
             mount = await self._mounts.get(options.mount_id)
@@ -207,7 +210,8 @@ class WriteStreams:
             publication = None
             if self._publisher is not None:
                 publication = await self._publisher.begin(options.mount_id, path, file_id, target_of(options, mount))
-            return UfsFile(self._uploader, mount, path, options, publication, transfer)
+            original = await self._original(command.copyOf, options.mount_id)
+            return UfsFile(self._uploader, mount, path, options, publication, transfer, original)
         if not command.HasField("id"):
             raise InvalidArgument("WriteBlock has no block; set the command's id.")
         check_block_id(command.id, "WriteBlock")
@@ -215,6 +219,15 @@ class WriteStreams:
         if command.uploadsEarly and self._upload_early is not None:
             self._upload_early(command.id)
         return block
+
+    async def _original(self, copy_of: pb.CopyOf, mount_id: int) -> Original | None:
+        """Return the object that a new one is copied from, if both are in one mounted bucket."""
+        if not copy_of.ufsPath or copy_of.mountId != mount_id:
+            return None
+        mount = await self._mounts.get(mount_id)
+        return (
+            Original(key_of(mount.path_below(copy_of.ufsPath)), copy_of.offset) if mount.ufs.is_object_store else None
+        )
 
     async def _open_block(self, command: Any) -> NewBlock:
         commit, may_wait = self._commit_small if command.isCarried else self._commit, not command.isCarried

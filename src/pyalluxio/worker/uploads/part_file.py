@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.ufs import CreateOptions
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.interface import Original
 from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, StoredPart
 from pyalluxio.wire.gen import publication_pb2 as pb
 from pyalluxio.worker.uploads.transfer import Destination, Parts, Transfer
@@ -31,10 +32,15 @@ class PartFile:
 
     @classmethod
     async def open(
-        cls, uploader: Uploader, record: pb.BucketUpload, number: int, transfer: Transfer | None
+        cls,
+        uploader: Uploader,
+        record: pb.BucketUpload,
+        number: int,
+        transfer: Transfer | None,
+        original: Original | None,
     ) -> PartFile:
         parts = Parts(_upload_of(record), new_number=number)
-        destination = Destination(record.mountId, record.ufsPath, CreateOptions(), parts=parts)
+        destination = Destination(record.mountId, record.ufsPath, CreateOptions(), parts=parts, original=original)
         return cls(await uploader.open(destination, transfer), number, record.secret)
 
     @property

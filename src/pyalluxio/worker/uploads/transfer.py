@@ -16,6 +16,7 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.ufs import Condition, CreateOptions, Ufs, UfsWriter
 from pyalluxio.ufs.attributes import of_xattr
 from pyalluxio.ufs.digest import Digest, digest_of
+from pyalluxio.ufs.interface import Original
 from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.passed_parts import Assembly, BucketUpload, KnownSums, PartWriter, StoredPart
@@ -48,6 +49,7 @@ class Destination(NamedTuple):
     options: CreateOptions
     part_bytes: int | None = None
     parts: Parts | None = None
+    original: Original | None = None
 
 
 class Transfer(UfsWriter):
@@ -114,6 +116,8 @@ class LocalTransfer(Transfer):
         self.digest = Digest() if mount.ufs.is_object_store else None
         if self._on_parts is not None:
             self._writer.watch_parts(self._on_parts)
+        if destination.original is not None:
+            self._writer.use_original(destination.original)
         if destination.part_bytes is not None:
             self._writer.use_parts(destination.part_bytes)
         if destination.parts is not None:

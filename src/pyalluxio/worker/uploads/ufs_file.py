@@ -8,6 +8,7 @@ from typing import Any
 from pyalluxio.errors import AlreadyExists, Unimplemented
 from pyalluxio.ufs import ConditionFailed, CreateOptions
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.ufs.interface import Original
 from pyalluxio.ufs.objects.parted_writer import WHOLE_BYTES_MAX
 from pyalluxio.ufs.objects.passed_parts import KnownSums
 from pyalluxio.wire.gen.publication_pb2 import BucketUpload
@@ -29,6 +30,7 @@ class UfsFile:
         options: Any,
         publication: Publication | None,
         transfer: Transfer | None,
+        original: Original | None,
     ) -> None:
         """
         publication  the publication at the master; None if the master leaves it to the worker
@@ -40,6 +42,7 @@ class UfsFile:
         self._options = options
         self._publication = publication
         self._transfer = transfer
+        self._original = original
         self._upload: Upload | None = None
         self.length_bytes: int | None = None  # of the whole file, if that is known before its first byte
         self.part_bytes: int | None = None  # of the client's upload, if the file is made of one
@@ -55,7 +58,9 @@ class UfsFile:
     async def upload(self) -> Upload:
         """Return the upload, which the first call begins."""
         if self._upload is None:
-            destination = Destination(self._options.mount_id, self._path, self._wanted(), self.part_bytes)
+            destination = Destination(
+                self._options.mount_id, self._path, self._wanted(), self.part_bytes, original=self._original
+            )
             self._upload = await self._uploader.open(destination, self._transfer)
         return self._upload
 
