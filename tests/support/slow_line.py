@@ -13,9 +13,10 @@ import socket
 import struct
 import threading
 import time
+from collections import Counter
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
 from tests.support.ports import free_port
@@ -36,18 +37,20 @@ class Direction:
 
     bytes_per_s: float
     carried_bytes: int = 0
+    bytes_by_port: Counter[int] = field(default_factory=Counter)  # the port that the server sees of a connection
     _free_at_s: float = 0.0
 
     @property
     def piece_bytes(self) -> int:
         return int(max(SEGMENT_BYTES, min(self.bytes_per_s * TURN_S, 2 * BUFFER_BYTES)))
 
-    async def send(self, length: int) -> None:
+    async def send(self, length: int, port: int) -> None:
         """Wait until the line has taken these bytes, after those of other connections."""
         now_s = time.monotonic()
         self._free_at_s = max(self._free_at_s, now_s - LATE_S) + length / self.bytes_per_s
         await pace(self._free_at_s - now_s)
         self.carried_bytes += length
+        self.bytes_by_port[port] += length
 
 
 class Line:
@@ -124,21 +127,22 @@ class Line:
             try:
                 await pace(self.round_trip_s)  # the handshake of TCP
                 await self._loop.sock_connect(server, (self._server.hostname, self._server.port))
+                port = server.getsockname()[1]
                 async with asyncio.TaskGroup() as tasks:
                     requests, replies = _InFlight(PIECES_IN_FLIGHT), _InFlight(PIECES_IN_FLIGHT)
-                    tasks.create_task(self._take(client, requests, self.uplink))
-                    tasks.create_task(self._take(server, replies, self.downlink))
+                    tasks.create_task(self._take(client, requests, self.uplink, port))
+                    tasks.create_task(self._take(server, replies, self.downlink, port))
                     tasks.create_task(self._deliver(requests, server, replies))
                     tasks.create_task(self._deliver(replies, client, requests))
             except* (OSError, asyncio.CancelledError):
                 reset_at_close(client)
                 reset_at_close(server)
 
-    async def _take(self, source: socket.socket, pieces: _InFlight, direction: Direction) -> None:
+    async def _take(self, source: socket.socket, pieces: _InFlight, direction: Direction, port: int) -> None:
         try:
             while piece := await self._loop.sock_recv(source, direction.piece_bytes):
                 await self._is_carrying.wait()
-                await direction.send(len(piece))
+                await direction.send(len(piece), port)
                 await pieces.put((time.monotonic(), piece))
             await pieces.put((time.monotonic(), b""))
         except OSError:

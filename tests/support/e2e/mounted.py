@@ -75,6 +75,7 @@ class Host:
     def __init__(self, folder: Path, client: Mapping[str, str], holder_pid: int) -> None:
         self.folder = folder
         self._holder_pid = holder_pid
+        self.entering = ["nsenter", "-m", "-t", str(holder_pid)]  # the words before a command
         self._numbers = count(1)
         self.environment = environment({**client, "alluxio.home": str(folder)}) | {"HOME": str(folder), "LC_ALL": "C"}
 
@@ -82,7 +83,7 @@ class Host:
         """Start a bash script, in which `alluxio` is the program and the first error ends it."""
         prelude = f'alluxio() {{ {PROGRAM} "$@"; }}; cd {shlex.quote(str(self.folder))}'
         return subprocess.Popen(
-            ["nsenter", "-m", "-t", str(self._holder_pid), "bash", "-eo", "pipefail", "-c", f"{prelude}\n{script}"],
+            [*self.entering, "bash", "-eo", "pipefail", "-c", f"{prelude}\n{script}"],
             env=self.environment,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

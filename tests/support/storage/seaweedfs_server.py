@@ -21,6 +21,7 @@ from tests.support.waiting import wait_until
 PROGRAM = Path(__file__).parents[3] / ".peer/seaweedfs/bin/weed"
 WHY_MISSING = "needs SeaweedFS: sh tests/peer/fetch_seaweedfs.sh .peer/seaweedfs"
 START_TIMEOUT_S = 120
+KEY_IDS = (KEY_ID, *(f"{KEY_ID}{number}" for number in range(1, 100)))  # with one secret; for tests that renew keys
 
 _OPTIONS = (
     "-ip=127.0.0.1",
@@ -45,7 +46,8 @@ def is_there() -> bool:
 @contextmanager
 def seaweedfs_server(folder: Path) -> Iterator[S3Server]:
     """Run a new server with its files and its log in an empty folder."""
-    identity = {"name": KEY_ID, "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin"]}
+    credentials = [{"accessKey": key_id, "secretKey": SECRET} for key_id in KEY_IDS]
+    identity = {"name": KEY_ID, "credentials": credentials, "actions": ["Admin"]}
     (folder / "s3.json").write_text(json.dumps({"identities": [identity]}))
     (folder / "master.toml").write_text("[master.volume_growth]\ncopy_1 = 1\n")  # instead of seven for each bucket
     ports = {name: free_port() for name in ("master", "volume", "filer", "s3")}

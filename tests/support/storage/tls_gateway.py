@@ -44,13 +44,14 @@ class Cut(NamedTuple):
 Fault = Refusal | Cut | None
 
 
-@dataclass
+@dataclass(eq=False)
 class Exchange:
     """A request and its outcome. The counts are of bodies, and `is_complete` says that the whole reply was sent."""
 
     method: str
     target: str
     headers: dict[str, str]
+    client_port: int
     began_s: float = field(default_factory=time.monotonic)
     ended_s: float | None = None
     fault: Fault = None
@@ -74,12 +75,12 @@ def tls_gateway(
     context.load_cert_chain(certificate.certificate, certificate.key)
     exchanges: list[Exchange] = []
 
-    def serve(plain: socket.socket) -> None:
+    def serve(plain: socket.socket, port: int) -> None:
         plain.settimeout(TIMEOUT_S)
         with suppress(OSError), context.wrap_socket(plain, server_side=True) as client, client.makefile("rb") as source:
             while True:
                 head = _Head.read(source)
-                exchanges.append(exchange := Exchange(head.words[0], unquote(head.words[1]), head.fields))
+                exchanges.append(exchange := Exchange(head.words[0], unquote(head.words[1]), head.fields, port))
                 exchange.fault = fault_of(exchange)
                 if isinstance(exchange.fault, Cut) and exchange.fault.is_reset:
                     reset_at_close(client)
@@ -94,7 +95,8 @@ def tls_gateway(
     def accept() -> None:
         with suppress(OSError):
             while True:
-                threading.Thread(target=serve, args=(listener.accept()[0],), daemon=True).start()
+                plain, (_, port) = listener.accept()
+                threading.Thread(target=serve, args=(plain, port), daemon=True).start()
 
     with socket.create_server(("127.0.0.1", 0), backlog=512) as listener:
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

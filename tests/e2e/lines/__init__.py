@@ -1,0 +1,1 @@
+"""The cache behind slow, lossy and interrupted lines to its bucket."""
