@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import random
 import re
 import shlex
@@ -50,6 +51,35 @@ with pyalluxio.FileSystem() as fs:
         open("epochs", "a").write(f"{by_grpc.count('ReadBlock')}\\n")
         by_grpc.clear()
         time.sleep(1)
+"""
+FIRST_HOSTS = ["h1", "h2", "h3", "g1"]
+SAMPLE_COUNT = 40
+# Prints the sums of an epoch over the samples; other files have opened its links.
+HITS = f"""
+import collections, json, pyalluxio
+from pyalluxio.wire.client.channel import Channel
+from pyalluxio.wire.links.read_link import ReadLink
+counts = collections.Counter()
+def count(owner, method, name):
+    usual = getattr(owner, method)
+    setattr(owner, method, lambda *more, **named: counts.update([name]) or usual(*more, **named))
+def connections():
+    return int([line.split() for line in open("/proc/net/snmp") if line.startswith("Tcp:")][1][5])
+with pyalluxio.FileSystem() as fs:
+    paths = [f"/lake/samples/{{number * 7 % {2 * SAMPLE_COUNT}}}" for number in range({2 * SAMPLE_COUNT})]
+    list(map(fs.read_bytes, paths[::2]))
+    count(ReadLink, "ask", "requests"), count(Channel, "unary", "calls"), count(Channel, "stream", "calls")
+    before = connections()
+    assert all(fs.read_bytes(path) == bytes(50_000) for path in paths[1::2])
+    print(json.dumps([counts["requests"], connections() - before, counts["calls"]]))
+    assert sum(len(fs.get_status(path).blocks[0].locations) for path in paths) < 1.3 * len(paths), "copies were made"
+"""
+OUT_OF_MEMORY = """
+import os, pathlib
+blocks = [path for path in pathlib.Path(".local").rglob("[0-9]*") if path.name.isdigit() and path.is_file()]
+for block in map(open, blocks):
+    os.fsync(block), os.posix_fadvise(block.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+print(len(blocks))
 """
 GET = "exec 3<>/dev/tcp/127.0.0.1/39999; printf 'GET /lake/images/1 HTTP/1.0\\r\\n\\r\\n' >&3; head -c 12 <&3"
 UPLOAD = """
@@ -124,15 +154,36 @@ def stored(s3: S3Server, key: str) -> bytes:
     return bytes(s3.client.get_object(Bucket="lake", Key=key)["Body"].read())
 
 
-def test_four_commands_make_a_cluster_that_survives_its_first_host(s3: S3Server) -> None:
+def check_costs_of_hits(site: Site) -> None:
+    """On a joined host, a hit is one request, without a new connection or a call, from memory and from the disk."""
+    site.python("g1", HITS)
+
+    def is_cheap(hosts: list[str]) -> bool:
+        assert not hosts or sum(int(site.python(host, OUT_OF_MEMORY)) for host in hosts) > SAMPLE_COUNT
+        requests, connections, calls = costs = json.loads(site.python("g1", HITS))
+        print("requests, connections and calls:", costs)
+        # On a busy machine a few replies are late, and are hedged.
+        return max(abs(requests - SAMPLE_COUNT), connections, calls) <= SAMPLE_COUNT // 5
+
+    wait_until(lambda: is_cheap([]), 120, "cheap hits from memory")
+    wait_until(lambda: is_cheap(FIRST_HOSTS), 120, "cheap hits from the disk")
+
+
+def test_four_commands_make_a_cluster_that_survives_its_first_host(s3: S3Server, tmp_path: Path) -> None:
     """This is how a team gets from one user's cache to the product's purpose."""
-    with ThreadPoolExecutor(1) as background, site_before(s3.endpoint, PORTS) as site:
+    for number in range(2 * SAMPLE_COUNT):
+        s3.put("lake", f"samples/{number}", bytes(50_000))
+    (homes := tmp_path / "homes").mkdir()
+    with ThreadPoolExecutor(1) as background, site_before(s3.endpoint, PORTS, {"homes": homes}) as site:
+        for name in FIRST_HOSTS:
+            site.boot_with_disk(name)
         printed = site.run("h1", START[0].command)
         site.run("h1", "alluxio fs cat '/lake/images/*' >/dev/null")
         assert {f"/lake/{key}" for key in FILES} <= set(site.gets)
         second, third, _ = type_lines(site, START[1:], printed)
         assert "Two masters are less available than one" in second
         assert "survives the failure of 1" in third
+        check_costs_of_hits(site)
 
         def run_epochs(count: int) -> None:
             def done() -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import compileall
 import contextlib
 import ctypes
+import os
 import re
 import shlex
 import socket
@@ -18,7 +19,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pyalluxio
-from tests.support.hosts.network import Host, Network
+from tests.support.hosts.network import HOME, UID, Host, Network
 from tests.support.storage.s3_server import KEY_ID, SECRET
 
 S3_ADDRESS = ("10.77.0.250", 8333)
@@ -59,6 +60,12 @@ class Site:
             self.network.add(name).run_as_root(_INSTALL.format(version=version, packages=packages))
             self.open_only(name, self.ports)
         return self.network[name]
+
+    def boot_with_disk(self, name: str) -> None:
+        """Boot a host whose home is in the exposed folder `homes`; all other folders of test hosts are in memory."""
+        (home := self.network.exposed["homes"] / name).mkdir()
+        os.chown(home, UID, UID)
+        self.host(name).run_as_root(f"mount --bind /mnt/homes/{name} {HOME} && mount -o remount,bind,rw {HOME}")
 
     def open_only(self, name: str, ports: Iterable[int]) -> None:
         rule = f"iifname eth0 tcp flags & (syn|ack) == syn tcp dport != {{ {', '.join(map(str, ports))} }} drop"
