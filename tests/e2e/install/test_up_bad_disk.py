@@ -125,6 +125,7 @@ def test_a_disk_that_is_full_then_read_only_then_deleted(site: Site) -> None:
     host.run(f"alluxio fs rm {site.path('removed')}")
     assert "old/0" not in site.s3.keys(site.bucket)
     (site.disk / "other").unlink()
+    site.until_errors()  # the metastore measures its disk once a second
 
     host.run(f"mount --bind -o ro {site.blocks} {site.blocks}")
     site.check_jobs()
