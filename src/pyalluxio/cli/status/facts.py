@@ -24,7 +24,8 @@ from pyalluxio.client.admin.workers import IN_SERVICE, SILENT_S, WorkerAdministr
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.errors import AlluxioError, Unimplemented
-from pyalluxio.fuse.kernel import mount_table
+from pyalluxio.fuse.kernel import device, mount_table
+from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.passwords import without_passwords
 from pyalluxio.path import has_prefix
 from pyalluxio.proxy.s3.names import BOOKKEEPING
@@ -48,7 +49,9 @@ def of_this_host(cache: HostCache | None) -> Data:
         if cache is not None and mount.folder not in cache.folders:  # it may show another cluster
             continue
         if (state := mount_table.state_of(mount)[0]) != mount_table.FOREIGN:
-            status["mounts"].append({"folder": mount.folder, "path": mount_table.path_of(mount, state), "state": state})
+            row = {"folder": mount.folder, "path": mount_table.path_of(mount, state), "state": state}
+            command = device.read_ahead_command(mount.device, MountOptions().max_readahead)
+            status["mounts"].append({**row, "readAheadCommand": command if state == mount_table.RUNNING else None})
         if state in (mount_table.CRASHED, mount_table.SILENT):
             _add(status, Problem("mount-down", WARNING, f"The mount at {mount.folder}: {state}.", "Mount it again."))
     if cache is not None:

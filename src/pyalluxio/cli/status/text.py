@@ -25,7 +25,7 @@ def lines(status: Data) -> Iterator[str]:
         "survives": [_survives(status["survives"])] if status["survives"] else [],
         "storages": [_storage(each) for each in status["storages"] or ()],
         "endpoint": [each["address"] for each in processes if each["role"] == "endpoint" and each["pid"]],
-        "mounts": [f"{each['folder']} shows {each['path']}" for each in status["mounts"]],
+        "mounts": [_mount(each) for each in status["mounts"]],
         "cached": [f"{size(cache['cachedBytes'])} of {size(cache['capacityBytes'])}"] if cache else [],
         "hits": [_hits(cache)] if cache else [],
         "writes": ["; ".join(filter(None, writes))] if any(writes) else [],
@@ -70,6 +70,11 @@ def _storage(storage: Data) -> str:
     settings += [f"{each} in {folder}" for folder, own in storage["folders"].items() for each in _settings(own)]
     shown = [*settings[:ROWS_MAX], *["..."] * (len(settings) > ROWS_MAX)]
     return f"{storage['uri']} at {storage['path']}: {', '.join(shown)}"
+
+
+def _mount(mount: Data) -> str:
+    row, command = f"{mount['folder']} shows {mount['path']}", mount["readAheadCommand"]
+    return f"{row}; large files load faster after `{command}`" if command else row
 
 
 def _settings(options: Mapping[str, str]) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import errno
-import functools
 import os
 import shutil
 import socket
@@ -18,6 +17,7 @@ from pyalluxio.fuse.kernel.options import KERNEL_FLAGS, TIME_FLAGS, MountOptions
 
 DEVICE = "/dev/fuse"
 FUSERMOUNT_TIMEOUT_S = 30.0
+DEFAULT_READ_AHEAD_BYTES = 128 << 10
 _NOSUID_NODEV = 2 | 4
 _BIND = 4096
 _FORCE, _DETACH, _NO_FOLLOW = 1, 2, 8
@@ -92,16 +92,28 @@ def unmount(folder: str, *, lazily: bool = False, abort: bool = False) -> None:
 def set_read_ahead(mounted: mount_table.Mount, size_bytes: int) -> None:
     """Raise the kernel's read-ahead for a mount from its default of 128 kB, which only root may do."""
     with contextlib.suppress(OSError):
-        Path(f"/sys/class/bdi/{mounted.device}/read_ahead_kb").write_text(str(size_bytes >> 10))
+        _read_ahead_file(mounted.device).write_text(str(size_bytes >> 10))
 
 
-@functools.cache
 def read_ahead_bytes(device: str) -> int:
-    """Return the kernel's read-ahead for a mount, after `set_read_ahead`."""
+    """Return the kernel's read-ahead for a mount, which root may change at any time."""
     try:
-        return int(Path(f"/sys/class/bdi/{device}/read_ahead_kb").read_text()) << 10
+        return int(_read_ahead_file(device).read_bytes()) << 10
     except (OSError, ValueError):
-        return 128 << 10
+        return DEFAULT_READ_AHEAD_BYTES
+
+
+def read_ahead_command(device: str, size_bytes: int) -> str | None:
+    """Return the shell's line for `set_read_ahead`; None if it is not needed, or /sys is read-only or hidden."""
+    file = _read_ahead_file(device)
+    with contextlib.suppress(OSError):
+        if read_ahead_bytes(device) == DEFAULT_READ_AHEAD_BYTES and not os.statvfs(file).f_flag & os.ST_RDONLY:
+            return f"echo {size_bytes >> 10} | sudo tee {file}"
+    return None
+
+
+def _read_ahead_file(device: str) -> Path:
+    return Path(f"/sys/class/bdi/{device}/read_ahead_kb")
 
 
 def _call(function: str, *arguments: object) -> int:
