@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import json
+import mmap
 import os
 import signal
 import sys
@@ -15,7 +16,10 @@ from pathlib import Path
 
 import pytest
 
+from pyalluxio.cli.status import facts
+from pyalluxio.cli.status.text import lines as status_lines
 from pyalluxio.client import FileSystem
+from pyalluxio.fuse.kernel import mount_table
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import counting_mount, mounted
 from tests.support.e2e.cluster import HOST, Cluster
@@ -175,6 +179,63 @@ def test_small_reads_in_order_share_their_requests(mount: Mounted) -> None:
             assert os.pread(file.fileno(), step, offset) == LARGE[offset : offset + step]
         used = counts(mount)
     assert used["workers"] < 60 and used["READ"] > 200
+
+
+@pytest.fixture
+def small_read_ahead(mount: Mounted) -> Iterator[Path]:
+    """The kernel's setting, with the value that it keeps unless root mounts."""
+    setting = Path(f"/sys/class/bdi/0:{os.minor(mount.here.stat().st_dev)}/read_ahead_kb")
+    before = setting.read_text()
+    setting.write_text("128")
+    yield setting
+    setting.write_text(before)
+
+
+@pytest.mark.usefixtures("small_read_ahead")
+def test_threads_fetch_a_mapped_file_without_roots_read_ahead(mount: Mounted) -> None:
+    with (mount.here / "set/large").open("rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as mapped:
+        drop_pages(file.fileno())
+        counts(mount)
+        for offset in range(0, len(LARGE), 4096):
+            assert mapped[offset : offset + 4096] == LARGE[offset : offset + 4096]
+        used = counts(mount)
+    assert used["READ"] >= 128 and used["in threads"] >= 12 and used["workers"] < 50
+
+
+def test_status_names_the_line_that_raises_the_read_ahead(
+    small_read_ahead: Path, monkeypatch: pytest.MonkeyPatch, mount: Mounted
+) -> None:
+    listed = mount_table.Mount("/", str(mount.here), small_read_ahead.parent.name)
+    monkeypatch.setattr(mount_table, "mounts", lambda: [listed])  # it is in another namespace
+    assert f"`echo 4096 | sudo tee {small_read_ahead}`" in "".join(status_lines(facts.of_this_host(None)))
+    small_read_ahead.write_text("4096")
+    assert "sudo" not in "".join(status_lines(facts.of_this_host(None)))
+
+
+def test_two_runs_in_one_descriptor_are_both_read_ahead(mount: Mounted) -> None:
+    """As when threads copy from one memory map. These reads straddle the ends of pieces and of blocks."""
+    step = 60 << 10
+    with (mount.here / "set/large").open("rb", buffering=0) as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_RANDOM)
+        drop_pages(file.fileno())
+        counts(mount)
+        for first in range(0, 8 * MB, step):
+            for offset in (first, first + 8 * MB):
+                assert os.pread(file.fileno(), step, offset) == LARGE[offset : offset + step]
+        used = counts(mount)
+    assert used["workers"] < used["READ"] / 2
+
+
+def test_bytes_that_were_read_ahead_do_not_outlive_a_write(mount: Mounted, fs: FileSystem) -> None:
+    fs.write_bytes("/rewritten/large", LARGE[: 3 * MB], mode=0o666)
+    file, step = mount.here / "rewritten/large", 64 << 10
+    with file.open("rb", buffering=0) as reader:
+        os.posix_fadvise(reader.fileno(), 0, 0, os.POSIX_FADV_RANDOM)
+        for offset in range(0, MB + step, step):
+            assert reader.read(step) == LARGE[offset : offset + step]
+        file.write_bytes(b"n" * 2 * MB)
+        drop_pages(reader.fileno())
+        assert reader.read(step) + reader.read(step) == b"n" * 2 * step
 
 
 @pytest.mark.parametrize(

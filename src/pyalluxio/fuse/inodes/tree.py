@@ -36,6 +36,7 @@ from pyalluxio.fuse.inodes.nodes import Node, Nodes
 from pyalluxio.fuse.inodes.openers import Openers
 from pyalluxio.fuse.inodes.page_cache import PageCache
 from pyalluxio.fuse.inodes.path_gate import PathGate
+from pyalluxio.fuse.kernel.device import read_ahead_bytes
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
@@ -57,6 +58,8 @@ READ_BUFFER_BYTES = 32 << 10
 # that number would mislead programs, since a link is a copy.
 SHARED_INODE_S = 2.0
 _OPENING = OPENS | ONLY_WHOLE | WITH_STATUS
+# Root may raise the kernel's read-ahead while the mount runs.
+READ_AHEAD_VALID_S = 1.0
 
 
 class Tree:
@@ -84,6 +87,7 @@ class Tree:
         self.openers = Openers()
         self.links = Links(lambda: self.fs, root.path)
         self.device: str | None = None  # as in the table of mounts, once it is mounted
+        self._kernel_read_ahead = 0, -math.inf  # in bytes, and until when that is valid
         self.users = owners.users(self.own.name, options.uid)
         self.groups = owners.groups(options.gid)
         # As `Invalidation.drop_pages` and `store`; set by the owner of the connection.
@@ -115,6 +119,12 @@ class Tree:
     def fs(self) -> AsyncFileSystem:
         """The client of that user."""
         return (ACTING.get() or self.own).fs
+
+    def kernel_read_ahead_bytes(self) -> int:
+        """Return how far the kernel reads ahead in a file that is opened now."""
+        if self.device is not None and (now_s := monotonic()) > self._kernel_read_ahead[1]:
+            self._kernel_read_ahead = read_ahead_bytes(self.device), now_s + READ_AHEAD_VALID_S
+        return self._kernel_read_ahead[0]
 
     def note_open(self, opened: FileInfo | Hit) -> None:
         """Note that a program has opened a file for reading."""

@@ -293,16 +293,14 @@ class Files:
         return self.restarts.is_last(_open_of(directory, name, pid), monotonic())
 
     def content_at(self, handle_id: int, offset: int, count: int) -> memoryview | None:
-        """Return what `read` would, if the file's content has come with its open; else None."""
+        """Return what `read` would, if these bytes are in memory already; else None."""
         handle = self._handles.get(handle_id)
-        if handle is None or not handle.reading.has_valid_content:
+        if handle is None or (node := handle.node) in self._drafts:
             return None
-        node, reading = handle.node, handle.reading
-        if node in self._drafts or node.attributes.file_id != reading.opened_file_id:
-            return None
-        node.was_read = True
-        node.read_bytes += count
-        return memoryview(reading.content)[offset : offset + count]
+        if (data := handle.reading.bytes_at(offset, count)) is not None:
+            node.was_read = True
+            node.read_bytes += count
+        return data
 
     async def read(self, request: Request, handle_id: int, offset: int, count: int) -> bytes | memoryview:
         """Return `count` bytes, fewer only at the end of the file; or SENT if the request has got them."""

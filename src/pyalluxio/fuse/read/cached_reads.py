@@ -47,15 +47,31 @@ class CachedReads:
 
     async def answer(self, request_id: int, fill: _Fill, offset: int, count: int) -> bool:
         """Send a range within a file as the reply to a request, from any thread; return False if it is not a hit."""
-        buffer, done = self._take_buffer(), 0
+        buffer = self._take_buffer()
+        if is_hit := await self._fill_all(fill, offset, buffer[:count]):
+            self.send(request_id, buffer[:count])
+            self._buffers.append(buffer)
+        return is_hit
+
+    async def fetch(self, fill: _Fill, offset: int, count: int) -> memoryview | None:
+        """Return a range within a file, which a thread has read; None if it is not a hit. Call `give_back` later."""
+        view = self._take_buffer()[:count]
+        return view if await self.in_thread(self._fill_all(fill, offset, view)) else None
+
+    def give_back(self, view: memoryview) -> None:
+        """Let other reads use the buffer of which this is a part."""
+        self._buffers.append(memoryview(view.obj))
+
+    async def _fill_all(self, fill: _Fill, offset: int, view: memoryview) -> bool:
+        """Return whether all of a view was filled, from any thread. If not, the caller no longer owns its buffer."""
+        done, count = 0, len(view)
         try:
-            while done < count and (filled := await fill(offset + done, buffer[done:count])):
+            while done < count and (filled := await fill(offset + done, view[done:])):
                 done += filled
         except AlluxioError:  # the caller's next attempt reports it, or finds the file elsewhere
             return False
-        if done == count:
-            self.send(request_id, buffer[:count])
-        self._buffers.append(buffer)  # not after an error: a read of a disk may still fill it
+        if done < count:
+            self.give_back(view)  # not after an error: a read of a disk may still fill it
         return done == count
 
     async def answer_miss(self, request_id: int, read: Callable[[memoryview], Awaitable[bytes | memoryview]]) -> None:
@@ -72,7 +88,7 @@ class CachedReads:
             return memoryview(mmap.mmap(-1, TRANSFER_BYTES_MAX, mmap.MAP_PRIVATE))
 
     async def in_thread(self, work: _Work) -> bool:
-        """Return the result of an `answer`, which begins in another thread if one is free."""
+        """Return the result of a read, which begins in another thread if one is free."""
         if not (self._idle or self._start_thread()):
             return await work
         outcome: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()

@@ -12,7 +12,6 @@ however, is repeated by the kernel with a new lookup. So the first read of an un
 from __future__ import annotations
 
 import asyncio
-from functools import partial
 from time import monotonic
 
 from pyalluxio.client.file_info import FileInfo
@@ -34,20 +33,17 @@ from pyalluxio.errors import (
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree, is_cold
-from pyalluxio.fuse.kernel import device
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.read import holds
 from pyalluxio.fuse.read.cached_reads import THREAD_BYTES_MIN, CachedReads
+from pyalluxio.fuse.read.pieces_ahead import PiecesAhead
 from pyalluxio.shielding import shield
 
 # How often one read starts again with a file that was found elsewhere; concurrent reads replace each other's reader.
 FINDS_MAX = 3
 # An open reads one page of a worker. It waits only so long for it: during an outage, other pages may be cached.
 START_BYTES, START_WAIT_S = 128 << 10, 3.0
-# Unless root mounts, the kernel reads only 128 kB ahead, and with `direct_io` not at all. So once small reads have
-# followed each other for so long, their worker streams as much again.
-STREAM_AFTER_BYTES = 1 << 20
 # FileIncomplete is about its next version.
 _PATH_CHANGED = (NotFound, OutOfRange, FileIncomplete, IsDirectory, NotDirectory)
 
@@ -62,7 +58,7 @@ class Reading:
     _blocks: CachedBlocks  # of the version with which that reader was opened; it may move on to another
     _blocks_file_id = 0
     _serves_file_id = 0  # the node's version when the reader was opened, which may have a longer one
-    _run_bytes = _run_end = 0  # of the latest small reads in order
+    _ahead: PiecesAhead | None = None  # of those blocks, from the first small read on
     _start: asyncio.Future[bytes | memoryview] | None = None  # until a read reaches its end
 
     def __init__(
@@ -74,7 +70,7 @@ class Reading:
         self._follows = follows
         self._tree = tree
         self._node = node
-        self._lock = asyncio.Lock()  # of opening and of the stream; it keeps the order of the requests
+        self._lock = asyncio.Lock()  # of opening; it keeps the order of the requests
         self.opened_file_id = node.attributes.file_id
         self.content = (opened.data or b"") if isinstance(opened, Hit) else b""
         self._opened_s = monotonic()
@@ -90,12 +86,21 @@ class Reading:
             return self._file.version
         return self._permit.status if isinstance(self._permit, Hit) else self._permit
 
-    @property
-    def has_valid_content(self) -> bool:
-        """Whether reads may take `content`. In secure mode it expires, like the bytes that a reader keeps."""
-        if not (self.content and isinstance(self._permit, Hit)):
-            return False
-        return monotonic() - self._opened_s < KEPT_S or not self._permit.message.grant
+    def bytes_at(self, offset: int, count: int) -> memoryview | None:
+        """Return a range that has come with the open or was read ahead, to be sent at once; else None.
+
+        In secure mode `content` expires, like the bytes that a reader keeps.
+        """
+        file_id, file = self._node.attributes.file_id, self._file
+        if self.content and isinstance(self._permit, Hit):
+            is_valid = monotonic() - self._opened_s < KEPT_S or not self._permit.message.grant
+            is_current = file_id == self.opened_file_id
+            return memoryview(self.content)[offset : offset + count] if is_valid and is_current else None
+        if self._ahead is None or file is None or file_id != self._blocks_file_id:
+            return None
+        if (data := self._ahead.bytes_at(offset, count)) is not None:
+            file.note_read(offset, count)
+        return data
 
     @property
     def is_unused(self) -> bool:
@@ -129,19 +134,13 @@ class Reading:
             await self._use_permit()
         if (file := self._file) is None or file_id != self._blocks_file_id or file.cached_blocks is not self._blocks:
             return False
-        is_large = count >= THREAD_BYTES_MIN
-        self._run_bytes = self._run_bytes + count if offset == self._run_end and not is_large else 0
-        self._run_end = offset + count
-        # Reads of blocks that are not cached keep their order, by which the client reads ahead.
-        if not ((is_large or self._run_bytes >= STREAM_AFTER_BYTES) and file.cached_bytes_at(offset)):
-            is_sent = await reads.answer(request_id, self._blocks.fill, offset, count)
-        elif is_large:
+        if count < THREAD_BYTES_MIN:
+            self._ahead = self._ahead or PiecesAhead(file, reads)
+            is_sent = await self._ahead.answer(request_id, offset, count)
+        elif file.cached_bytes_at(offset):
             is_sent = await reads.in_thread(reads.answer(request_id, self._blocks.fill, offset, count))
-        else:
-            end = min(offset + self._run_bytes, node.attributes.size_bytes)
-            fill = partial(self._blocks.fill_in_order, end=end, is_streamed=True)
-            async with self._lock:
-                is_sent = file is self._file and await reads.answer(request_id, fill, offset, count)
+        else:  # reads of blocks that are not cached keep their order, by which the client reads ahead
+            is_sent = await reads.answer(request_id, self._blocks.fill, offset, count)
         if is_sent:
             node.was_read = True
             file.note_read(offset, count)
@@ -191,7 +190,13 @@ class Reading:
             await asyncio.wait([start])
         await self._close_file()
 
+    def _end_read_ahead(self) -> None:
+        if self._ahead is not None:
+            self._ahead.clear()
+            self._ahead = None
+
     async def _close_file(self) -> None:
+        self._end_read_ahead()
         file, self._file = self._file, None
         if file is not None:
             if file.has_failed_over:
@@ -262,11 +267,12 @@ class Reading:
             return True
 
     def _adopt(self, file: AsyncFileReader) -> None:
+        self._end_read_ahead()
         tree, self._file = self._tree, file
         self._blocks, self._blocks_file_id = file.cached_blocks, file.version.file_id
         if tree.device is not None and not tree.options.direct_io:
             # It requests its next window when the program enters the current one.
-            file.allow_for(2 * device.read_ahead_bytes(tree.device))
+            file.allow_for(2 * tree.kernel_read_ahead_bytes())
 
     def _replaced(self) -> Refused:
         return stale(f'"{self._node.name}" was replaced, renamed or deleted while it was open. Open it again.')
