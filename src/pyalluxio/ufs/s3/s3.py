@@ -15,7 +15,6 @@ import os
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import closing, suppress
-from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import Any, TypeVar
 
@@ -65,6 +64,14 @@ from pyalluxio.ufs.s3.listing import PARSED
 from pyalluxio.ufs.s3.multipart import PartLimits, PartSums, S3Writer, copy_object, hash_of_parts
 from pyalluxio.ufs.s3.passed_parts import S3Parts, takes_all_parts
 from pyalluxio.ufs.s3.policy import permission_for
+from pyalluxio.ufs.s3.replies import (
+    crc32c_of,
+    headed_object,
+    headers_of,
+    inherited_permissions,
+    key_at_google,
+    listed_object,
+)
 from pyalluxio.ufs.s3.services import HEADER_OF_SWIFT, SWIFT, Service, service_at
 from pyalluxio.ufs.s3.settings import EXPRESS, S3Settings
 
@@ -78,10 +85,7 @@ COMPARED_AT_ONCE = 100  # before they are deleted together
 _NOT_IN_XML = re.compile(r"[\x00-\x1f\ufffe\uffff]")
 # The service replies to these after all data is copied.
 _SLOW = frozenset({"copy_object", "upload_part_copy", "complete_multipart_upload"})
-# Four bytes in base64. A checksum of the checksums of parts ends with a dash and their number.
-_CRC32C = re.compile(r"[A-Za-z0-9+/]{6}==")
 _WHOLE_CRC32C = {"ChecksumAlgorithm": "CRC32C", "ChecksumType": "FULL_OBJECT"}
-_ALL_USERS = ("/global/AllUsers", "/global/AuthenticatedUsers")
 
 _T = TypeVar("_T")
 
@@ -184,15 +188,15 @@ class S3Objects(ObstoreObjects):
     async def _send_accepting_gzip(self, method: str, key: str, byte_range: str) -> tuple[Mapping[str, str], Any]:
         arguments = {"Key": key, AS_STORED: True, **({"Range": byte_range} if byte_range else {})}
         reply = await self._send(f"{method.lower()}_object", **arguments)
-        return _headers_of(reply), reply.get("Body")
+        return headers_of(reply), reply.get("Body")
 
     async def head_reply(self, key: str, **arguments: Any) -> Any:
         """Return botocore's reply to a HEAD, for the object as it is stored. Raises UfsFileDoesNotExist."""
         try:
             reply = await self._send("head_object", Key=key, **arguments)
-            if stored_length(_headers_of(reply)) is None:
+            if stored_length(headers_of(reply)) is None:
                 packed = await self._send("head_object", Key=key, **arguments, **{AS_STORED: True})
-                reply = reply if stored_length(_headers_of(packed)) is None else packed
+                reply = reply if stored_length(headers_of(packed)) is None else packed
         except Exception as error:
             raise await self._explained(error, key) from None
         return reply
@@ -250,7 +254,7 @@ class S3Objects(ObstoreObjects):
         method = getattr(connection.patient if is_slow else connection.client, operation)
         call = functools.partial(method, Bucket=self._bucket, **arguments, **{IS_REPEATED: is_repeated})
         reply = await in_thread(self._slow_threads if is_slow else self._part_threads if body else self._threads, call)
-        if HEADER_OF_SWIFT in _headers_of(reply) and self._service == Service():
+        if HEADER_OF_SWIFT in headers_of(reply) and self._service == Service():
             self._service = SWIFT
         return reply
 
@@ -302,7 +306,7 @@ class S3Objects(ObstoreObjects):
             return None
 
     def _examined(self, key: str, reply: Any) -> Stored | None:
-        found = _headed(key, reply)
+        found = headed_object(key, reply)
         self._looked_up_etags.note(is_opaque=found.is_hash_opaque)
         if (are_md5 := self._settings.are_etags_md5) is not None:
             found = replace(found, is_hash_opaque=not are_md5)
@@ -408,9 +412,9 @@ class S3Objects(ObstoreObjects):
         def get(connection: Connection) -> tuple[Stored, bytes | None, Any]:
             reply = connection.client.get_object(Bucket=self._bucket, Key=key, Range=f"bytes=0-{length_max - 1}")
             with closing(reply["Body"]) as body:
-                if stored_length(_headers_of(reply)) is None:
+                if stored_length(headers_of(reply)) is None:
                     raise _MaybeUnpacked(f"{key} was not sent as it is stored. Read it again.")
-                found = _headed(key, reply)
+                found = headed_object(key, reply)
                 return found, body.read() if found.length_bytes <= length_max else None, reply
 
         def attempt() -> Awaitable[tuple[Stored, bytes | None, Any]]:
@@ -430,7 +434,7 @@ class S3Objects(ObstoreObjects):
             found = await self.head_reply(key)
         except UfsFileDoesNotExist:
             return None
-        return _headed(key, found)
+        return headed_object(key, found)
 
     def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
         return self._with_markers(prefix, page_max, delimited=delimited, needs_own=not delimited)
@@ -489,8 +493,8 @@ class S3Objects(ObstoreObjects):
             found = await listed(request, self._place)
             if found.keys() <= {"ResponseMetadata"}:  # botocore takes any XML, also a web page, for an empty listing
                 raise foreign_reply(self._place, "a listing with another document")
-            self.walks_folders |= _headers_of(found).get("server", "").startswith("SeaweedFS")
-            objects = found.get(PARSED) or [_listed(item) for item in found.get("Contents", ())]
+            self.walks_folders |= headers_of(found).get("server", "").startswith("SeaweedFS")
+            objects = found.get(PARSED) or [listed_object(item) for item in found.get("Contents", ())]
             prefixes = [item["Prefix"] for item in found.get("CommonPrefixes", ())]
             yield Page(objects, prefixes, is_last=not found.get("IsTruncated"))
             if not found.get("IsTruncated"):
@@ -587,7 +591,7 @@ class S3Objects(ObstoreObjects):
     async def permissions(self) -> Permissions:
         if self._asks_for_owner:
             try:
-                self._permissions = _inherited(await self._ask("get_bucket_acl"), self._settings)
+                self._permissions = inherited_permissions(await self._ask("get_bucket_acl"), self._settings)
                 self._asks_for_owner = False
             except Exception as error:
                 # A refusal is final; a service that does not respond is asked again.
@@ -604,10 +608,10 @@ class S3Objects(ObstoreObjects):
     async def _head_to_extend(self, key: str) -> Any:
         """Like `head_reply`, but refuse a key at Google other than the default: no upload here can name it."""
         reply = await self.head_reply(key)
-        if kms_key := _key_at_google(reply):
+        if kms_key := key_at_google(reply):
             await self.put(probe := probe_key(key), b"")
             try:
-                is_default = _key_at_google(await self.head_reply(probe)) == kms_key
+                is_default = key_at_google(await self.head_reply(probe)) == kms_key
             finally:
                 await self._drop_probe(probe)
             if not is_default:
@@ -633,8 +637,10 @@ class S3Objects(ObstoreObjects):
                 reply = await self.head_reply(key)
         except UfsFileDoesNotExist:
             return None
-        found = _headed(key, reply)
-        return UfsChecksums(found.length_bytes, found.content_hash or "", _crc32c(reply), self._md5_check.md5_of(found))
+        found = headed_object(key, reply)
+        return UfsChecksums(
+            found.length_bytes, found.content_hash or "", crc32c_of(reply), self._md5_check.md5_of(found)
+        )
 
     async def attributes_of(self, key: str, reply: Any, *, with_tags: bool) -> Attributes:
         """Return the attributes in the reply to a HEAD request; without the tags if they may not be read."""
@@ -857,59 +863,6 @@ class _MaybeUnpacked(UfsFileChanged):
     """A reply may have other bytes than those that are stored; see `packed_objects.py`."""
 
 
-def _headers_of(reply: Any) -> Mapping[str, str]:
-    headers: Mapping[str, str] = reply["ResponseMetadata"]["HTTPHeaders"]
-    return headers
-
-
 def _length_of(body: Any) -> int:
     """Return the length of bytes or of a file."""
     return int(body.seek(0, os.SEEK_END)) if hasattr(body, "seek") else len(body)
-
-
-def _listed(item: Any) -> Stored:
-    tag = item.get("ETag")
-    return Stored(
-        key=item["Key"],
-        length_bytes=item["Size"],
-        last_modified_ms=int(item["LastModified"].timestamp() * 1000),
-        content_hash=None if tag is None else tag.strip('"'),
-    )
-
-
-def _headed(key: str, reply: Any) -> Stored:
-    length_bytes = stored_length(_headers_of(reply)) or reply.get("ContentLength")
-    if length_bytes is None:
-        raise UfsError(f"The reply to a HEAD of {key} has no length: check that the endpoint is an S3 service.")
-    # Like obstore, this accepts a reply without a time.
-    item = {"LastModified": datetime.fromtimestamp(0, UTC), **reply, "Key": key, "Size": length_bytes}
-    return replace(_listed(item), is_hash_opaque=has_opaque_etag(reply), copy_arguments=copy_arguments_of(reply))
-
-
-def _key_at_google(reply: Any) -> str:
-    return _headers_of(reply).get("x-goog-encryption-kms-key-name", "").partition("/cryptoKeyVersions/")[0]
-
-
-def _crc32c(reply: Any) -> str:
-    """Return the CRC32C of a whole object in hex, if the reply to a HEAD has one."""
-    of_google = reply.get("ResponseMetadata", {}).get("HTTPHeaders", {}).get("x-goog-hash", "")
-    text = reply.get("ChecksumCRC32C") or of_google.partition("crc32c=")[2].partition(",")[0].strip()
-    is_whole = reply.get("ChecksumType") != "COMPOSITE" and _CRC32C.fullmatch(text)
-    return base64.b64decode(text).hex() if is_whole else ""
-
-
-def _inherited(acl: Any, settings: S3Settings) -> Permissions:
-    """Return the owner and mode from the bucket's access list; the default mode if there is none.
-
-    Source:   Alluxio 2.9 S3AUtils.translateBucketAcl; differs: there an owner without a grant gets mode 0.
-    """
-    owner = acl.get("Owner", {})
-    owner_id = owner.get("ID", "")
-    bits = 0
-    for grant in acl.get("Grants", ()):
-        grantee = grant.get("Grantee", {})
-        if grantee.get("ID", "") not in ("", owner_id) and not str(grantee.get("URI", "")).endswith(_ALL_USERS):
-            continue
-        bits |= {"READ": 0o500, "WRITE": 0o200, "FULL_CONTROL": 0o700}.get(grant.get("Permission", ""), 0)
-    name = settings.user_names.get(owner_id) or owner.get("DisplayName") or owner_id
-    return Permissions(name, name, bits or settings.permissions.mode)
