@@ -232,6 +232,17 @@ def test_a_folder_gets_its_file_at_the_completion(shared: Site, case: str) -> No
     fs.delete(found.path)
 
 
+def test_the_record_of_an_upload_costs_its_own_bucket_no_request(site: Site, tmp_path: Path) -> None:
+    """If `/` was a bucket, each part took two lookups there, and an abort had to wait for it."""
+    in_bucket = {"alluxio.proxy.s3.uploads.folder": f"/{site.bucket}{FOLDER}"}
+    with proxy.running(tmp_path, site.servers.client, properties=in_bucket) as endpoint:
+        s3 = endpoint.s3()
+        named = upload(s3, site.bucket, "k", {1: b"x", 2: b"y"})
+        s3.abort_multipart_upload(**names(named))
+    site.until_no_upload()
+    assert [each.target for each in site.odd.requests if named["UploadId"] in each.target] == []
+
+
 def test_a_read_only_bucket_gets_no_upload(shared: Site) -> None:
     bucket = shared.service.new_bucket()
     shared.fs.mount("/frozen", f"s3://{bucket}/", properties=shared.service.options, read_only=True)

@@ -21,7 +21,7 @@ from pyalluxio.errors import (
     InvalidArgument,
     InvalidPath,
 )
-from pyalluxio.journal.entries import NOT_PERSISTED
+from pyalluxio.journal.entries import NOT_PERSISTED, PERSISTED
 from pyalluxio.master.commit.batch import preparing_room
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
@@ -50,13 +50,14 @@ from pyalluxio.master.ops import (
     lost_files,
 )
 from pyalluxio.master.ops.complete_file import CompleteFileRequest
-from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_directory import lacks_only_write_permission
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.create_path import XAttrPropagation
 from pyalluxio.master.ops.create_protocol import Writer
 from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.delete import DeleteRequest, may_skip_listing
+from pyalluxio.master.ops.key_folders import BOOKKEEPING, is_upload
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.persist.publications import Publications
@@ -162,7 +163,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             self._master.append_turns.writes(creation.path, request.options.appenderId, reply.fileInfo.fileId)
         elif creation.overwrite and not is_only_here:
             self._master.published.overwrite(reply.fileInfo.fileId)
-            if may_replace:
+            if may_replace and not _is_unstored_part(creation):
                 self._overwritten.look(creation.path, reply.fileInfo.fileId)
         reply.knowsFileIds = reply.knowsDefaultMode = True
         if self._hides_passwords(call):
@@ -486,6 +487,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         """
         wanted = requests.metadata_wanted(request.options.commonOptions)
         with self._master.view() as context:
+            if _is_unstored_upload(context, deletion.path):
+                return  # its abort must not wait for a storage
             always_asks = deletion.recursive or not get_status.exists(context, deletion.path)
             inode = None if always_asks else lookup(context.tx, deletion.path).inode
         if always_asks:
@@ -522,3 +525,14 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                 f'"{request.path}" was not deleted. Its newest version was lost, and it now has its older version from '
                 "the under storage again. Delete it once more to remove that version, too."
             )
+
+
+def _is_unstored_part(request: CreateFileRequest) -> bool:
+    """Return whether a new file is a part of a multipart upload that will replace nothing in the storage."""
+    return request.write_type is WriteType.MUST_CACHE and BOOKKEEPING in paths.components(request.path)
+
+
+def _is_unstored_upload(context: ReadContext, path: str) -> bool:
+    """Return whether a path is the folder of a multipart upload of which the storage has got nothing."""
+    inode = inode_at(context.tx, path) if BOOKKEEPING in paths.components(path) else None
+    return inode is not None and is_upload(inode.xattr) and inode.persistence_state != PERSISTED
