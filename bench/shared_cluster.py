@@ -75,17 +75,10 @@ class SharedCluster:
         self._hosts.profile += "export {SSL_CERT_FILE,AWS_CA_BUNDLE}=/mnt/source/ca.pem\n"
 
         for name in HOSTS:
-            self._boot(name)
+            self._hosts.boot_with_disk(name)
         join = re.findall(r"join \S+ --master", self.alluxio(f"up s3://{BUCKET} --share"))[0]
         self.alluxio(join, SECOND_HOST)
         self.alluxio(f"{join} --mount {MOUNT_POINT}", JOB_HOST)
-
-    def _boot(self, name: str) -> None:
-        """Boot a host whose home folder is on a real disk; the other folders of test hosts are in memory."""
-        (self._homes / name).mkdir()
-        os.chown(self._homes / name, network.UID, network.UID)
-        bind = f"mount --bind /mnt/homes/{name} {network.HOME} && mount -o remount,bind,rw {network.HOME}"
-        self._hosts.host(name).run_as_root(bind)
 
     def alluxio(self, words: str, host: str = FIRST_HOST) -> str:
         return self._hosts.run(host, f"alluxio {words}")
