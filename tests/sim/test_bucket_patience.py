@@ -15,7 +15,7 @@ from pyalluxio.retry import now_s
 from pyalluxio.ufs.limits import UNLIMITED, confirming
 from pyalluxio.ufs.objects.object_errors import follows_lost_reply
 from pyalluxio.ufs.objects.sender import Sender
-from pyalluxio.ufs.patience import Patience, Throttled, briefly
+from pyalluxio.ufs.patience import MaybeThrottled, Patience, Throttled, briefly, is_brief
 from tests.sim.loop import VirtualLoop
 
 PART_BYTES = 8 << 20
@@ -169,15 +169,17 @@ async def test_waiting_uploads_hold_up_nothing_else():
         await asyncio.wait(uploads)
 
 
+@pytest.mark.parametrize(("error", "is_one_key"), [(Throttled, False), (Throttled, True), (MaybeThrottled, True)])
 @in_virtual_time
-async def test_the_leader_waits_longer_for_throttling_than_for_an_outage():
+async def test_the_leader_waits_longer_for_throttling_than_for_an_outage(error, is_one_key):
     ends_s = now_s() + 90
 
     async def request():
+        assert is_brief.get(), "a caller that knows an earlier answer must not wait"
         if now_s() < ends_s:
-            raise Throttled("SlowDown")
+            raise error("SlowDown")
         return "answer"
 
-    health = StorageHealth("s3://b", request, 20, busy_wait_s=120)
+    health = StorageHealth("s3://b", (lambda: asyncio.sleep(0)) if is_one_key else request, 20, busy_wait_s=120)
     assert await health.insist(lambda: health.ask(request, "It cannot be read"), now_s()) == "answer"
     await health.close()

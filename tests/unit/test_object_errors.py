@@ -29,7 +29,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ufs.objects import error_tables
 from pyalluxio.ufs.objects.object_errors import ErrorReply, NotOffered, Place, translated
-from pyalluxio.ufs.patience import Throttled
+from pyalluxio.ufs.patience import MaybeThrottled, Throttled
 from tests.support.storage.odd_service import Answer, OddService, odd_service, s3_error
 
 KEY_ID, SIGNATURE = "AKIAIOSFODNN7EXAMPLE", "bWq2s1WEIj+Ydj0vQ697zp+IXMU="
@@ -80,7 +80,7 @@ def by_obstore(kind: type[Exception], status: str, code: str = "") -> Exception:
         (FileNotFoundError("Object at location f not found"), UfsFileDoesNotExist, "data/f does not exist"),
         (by_botocore("PreconditionFailed"), AlreadyExists, "changed meanwhile"),
         (by_botocore("SlowDown", f"Reduce your rate, {KEY_ID}"), Throttled, "SlowDown (Reduce your rate, …)"),
-        (by_obstore(GenericError, "503 Service Unavailable"), UfsError, "failed at data/f: 503"),
+        (by_obstore(GenericError, "503 Service Unavailable"), MaybeThrottled, "failed at data/f: 503"),
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, Exception) else None,
 )

@@ -4,8 +4,9 @@ A count of retries is used up within seconds, while a restart or a burst of thro
 repeated for a time, which begins with its first failure: for that of an outage, or, while the service throttles, for as
 long as a client would repeat its own call. A few attempts are made in any case, since a single one may take that long.
 
-Some callers have a better plan than waiting here. A reader repeats its read anyway, perhaps at another worker, and a
-user who checks an address wants the answer now. They send their requests `briefly`, with only those few attempts.
+Some callers have a better plan than waiting here. A reader repeats its read anyway, perhaps at another worker; the
+leader may know an earlier answer; and a user who checks an address wants the result now. They send their requests
+`briefly`, with only those few attempts.
 """
 
 from __future__ import annotations
@@ -33,6 +34,10 @@ class Throttled(UfsError):
     """The service runs, but asks for fewer requests."""
 
 
+class MaybeThrottled(UfsError):
+    """A 503 without a reason, as to every HEAD. It is throttling if the service answers other requests."""
+
+
 class Patience(NamedTuple):
     """The bounds of one mount.
 
@@ -47,7 +52,10 @@ class Patience(NamedTuple):
 
     @classmethod
     def of(cls, conf: Configuration) -> Patience:
+        """A user who has set only the time for outages has limited all waits by it."""
         outage_s = conf.duration_ms(OUTAGE_KEY) / 1000
+        if conf.is_set_by_user(OUTAGE_KEY) and not conf.is_set_by_user(THROTTLING_KEY):
+            return cls(outage_s, outage_s)
         return cls(outage_s, max(outage_s, conf.duration_ms(THROTTLING_KEY) / 1000))
 
     def allows(self, failures: int, failing_s: float, *, is_throttled: bool, is_brief: bool) -> bool:

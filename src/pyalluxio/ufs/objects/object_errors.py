@@ -31,7 +31,7 @@ from pyalluxio.errors import (
     UfsRefused,
 )
 from pyalluxio.ufs.objects.error_tables import Cause, cause_of
-from pyalluxio.ufs.patience import Throttled
+from pyalluxio.ufs.patience import MaybeThrottled, Throttled
 
 T = TypeVar("T")
 
@@ -238,6 +238,10 @@ class _Failure(Struct, frozen=True):
     region: str = ""
     cause: Cause | None = None
 
+    @property
+    def may_be_throttled(self) -> bool:
+        return self.status == HTTPStatus.SERVICE_UNAVAILABLE and not self.code
+
 
 def translated(error: BaseException, place: Place, what: str, permission: str = "") -> AlluxioError:
     """Translate an error of a library; `what` is the path or key of the request, `permission` what that needs."""
@@ -262,7 +266,7 @@ def judged(error: BaseException, service: str) -> Verdict:
     return Verdict(
         may_pass=cause in _REPEATED and not signs & _LEFT_TO_CALLER,
         is_throttled=cause is Cause.THROTTLED,
-        may_be_throttled=failure.status == HTTPStatus.SERVICE_UNAVAILABLE and not failure.code,
+        may_be_throttled=failure.may_be_throttled,
         is_broken=cause is Cause.BROKEN,
         may_have_happened=not signs & _REFUSING and type(error).__name__ not in _NOT_SENT,
     )
@@ -291,7 +295,7 @@ def _worded(failure: _Failure, place: Place, what: str, permission: str = "") ->
     kind, sentence = _SENTENCES[failure.cause or cause_of(place.service, failure.code, failure.status)]
     name, message = failure.code or failure.status, without_secrets(failure.message)
     through = f" (through the proxy {place.proxy})" if place.proxy else ""
-    return kind(
+    return (MaybeThrottled if failure.may_be_throttled else kind)(
         sentence.format(
             at=f"{place.service} at {shown_address(place.address)}{through}",
             what=what,

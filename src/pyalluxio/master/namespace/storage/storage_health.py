@@ -18,7 +18,7 @@ from pyalluxio.errors import AlluxioError, StorageUnavailable, UfsError, UfsFile
 from pyalluxio.retry import RetryPolicy, now_s
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.interface import UnsortedListing
-from pyalluxio.ufs.patience import Throttled
+from pyalluxio.ufs.patience import MaybeThrottled, Throttled, briefly
 
 log = logging.getLogger(__name__)
 
@@ -50,7 +50,7 @@ class StorageHealth:
     wait_s  how long a call waits for an answer that it needs
     is_throttled  returns whether requests wait for a limit of the mount; their duration then raises no suspicion
                   as long as others are answered
-    busy_wait_s   replaces `wait_s` while the service itself throttles even the probes
+    busy_wait_s   replaces `wait_s` while the service itself throttles
     """
 
     def __init__(
@@ -97,7 +97,8 @@ class StorageHealth:
             async with limit:
                 self._pending[limit] = now_s()
                 self._suspect_in(SLOW_S)
-                result = await request()
+                with briefly():  # the caller uses an older answer, or insists
+                    result = await request()
         except (UfsFileDoesNotExist, UnsortedListing):
             self._answered()
             raise
@@ -124,7 +125,7 @@ class StorageHealth:
                 return await attempt()
             except StorageFailed as error:
                 failures += 1
-                left_s = self._deadline_s(began_s) - now_s()
+                left_s = self._deadline_s(began_s, error) - now_s()
                 if left_s < _TIMER_STEP_S or not error.may_pass:
                     raise
             if self.is_away:
@@ -150,11 +151,11 @@ class StorageHealth:
         self._has_failed = True
         self._suspect_in(SLOW_S)
 
-    def _deadline_s(self, began_s: float) -> float:
+    def _deadline_s(self, began_s: float, failure: StorageFailed) -> float:
         soonest_s = began_s + min(self._wait_s, LATE_WAIT_S)
         if self.is_away and refusal_in(self.reason):
             return soonest_s  # only for the next probe: credentials may just have been renewed
-        if self._is_busy:
+        if self._is_busy if self.is_away else isinstance(failure.__cause__, (Throttled, MaybeThrottled)):
             return began_s + self._busy_wait_s
         since_s = began_s if self.away_since_s is None else min(began_s, self.away_since_s)
         return max(since_s + self._wait_s, soonest_s)
@@ -216,7 +217,8 @@ class StorageHealth:
         """Return why the storage does not answer, "" if it does."""
         began_s = now_s()
         try:
-            await self._probe()
+            with briefly():
+                await self._probe()
         except Exception as error:
             self._is_busy = isinstance(error, Throttled)
             return str(error) or type(error).__name__

@@ -125,11 +125,7 @@ class UnderStorages:
             mount = self._mount_by_id(mount_id)
             uri = "" if mount is None else mount.ufs_uri
             patience, has_waiters = Patience.of(self._conf), self.throttles(mount_id).has_waiters
-
-            async def probe() -> None:
-                with briefly():
-                    await urgently(lambda: self.of_mount(mount_id).status(uri))
-
+            probe = partial(urgently, lambda: self.of_mount(mount_id).status(uri))
             health = StorageHealth(uri, probe, patience.outage_s, has_waiters, patience.throttling_s)
             if mount is not None:
                 self._health[mount_id] = health
