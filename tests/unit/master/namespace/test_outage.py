@@ -28,7 +28,11 @@ async def rename(cluster: Harness, path: str) -> None:
     await cluster.call("rename", messages.RenamePRequest(path=path, dstPath="/new"), OWNER)
 
 
-@pytest.mark.parametrize("call", [Harness.status, Harness.exists, Harness.names, Harness.delete, rename])
+async def mkdir_beside(cluster: Harness, path: str) -> None:
+    await cluster.mkdir(f"{path}.new", write_type=messages.CACHE_THROUGH, recursive=False)
+
+
+@pytest.mark.parametrize("call", [Harness.status, Harness.exists, Harness.names, Harness.delete, rename, mkdir_beside])
 @pytest.mark.parametrize("error", [UfsError("It is busy."), UfsAccessDenied("The credentials have expired.")])
 async def test_an_unknown_path_is_not_absent(call: Any, error: Exception) -> None:
     """A job would skip its input, or overwrite its output."""

@@ -37,7 +37,10 @@ async def rename(
     # A file that is being completed had its name checked when it was created.
     if not (paths.is_temporary(request.path) and metadata.revalidation.has_max_age(request.new_path)):
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
-        await metadata.load_parent(request.new_path, insists=_is_stored(master, request.path))
+        if _is_stored(master, request.path):
+            await metadata.load_required_parent(request.new_path, wanted)
+        else:
+            await metadata.load_parent(request.new_path)
         if not paths.is_temporary(request.path) and _is_only_here(master, request.path):
             await metadata.load_object(request.new_path)  # for a stored source, the bucket refuses a name that is taken
     if master.settings.is_secure and _may_be_directory(master, request.path):

@@ -815,23 +815,32 @@ class Metadata:
             return is_unknown and not paths.is_temporary(path) and self.revalidation.lists_pages(path)
         return False
 
-    async def load_parent(self, path: str, *, insists: bool = False) -> None:
+    async def load_parent(self, path: str) -> None:
         """Load the directory that a new path needs, like `load_object`."""
         if path != paths.ROOT:
-            await self.load_object(paths.parent(path), insists=insists)
+            await self.load_object(paths.parent(path))
 
-    async def load_object(self, path: str, *, insists: bool = False) -> None:
+    async def load_required_parent(self, path: str, wanted: Wanted) -> None:
+        """Like `load_parent`, for a change of the storage that would report the directory as missing.
+
+        wanted   that of the path's `access`, which goes on if the storage does not answer
+        Raises:  StorageFailed, after a wait.
+        """
+        if path == paths.ROOT or BOOKKEEPING in paths.components(parent := paths.parent(path)):
+            return
+        if self.may_be_object(parent) or (wanted.unanswered and not self._is_loaded(parent, Descendants.NONE)):
+            with suppress(FileDoesNotExist, InvalidPath):
+                await self.load_missing(parent, Wanted(), even_if_absent=False)
+
+    async def load_object(self, path: str) -> None:
         """Load a path that a write is about to use, if only its bucket may know it; an outage does not stop the write.
 
         A listing may have shown it, and left no inode. A directory that was created in its place would count as not
         stored, so a rename or a recursive chmod would miss its objects.
-
-        insists  the write would report it as missing, so wait during an outage, and then raise StorageFailed
         """
         if self.may_be_object(path) and BOOKKEEPING not in paths.components(path):
-            load = partial(self.load_path, path, Wanted(), even_if_absent=False)
-            with suppress(InvalidPath) if insists else suppress(StorageFailed, InvalidPath):
-                await (self.insist(path, load) if insists else load())
+            with suppress(StorageFailed, InvalidPath):
+                await self.load_path(path, Wanted(), even_if_absent=False)
 
     async def load_before_claim(self, directory: str) -> None:
         """In secure mode, load what the storage has of a directory that a user may be about to create.

@@ -128,7 +128,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if not write_type.is_through:
             await self._metadata.load_parent(path)
         elif not request.options.recursive:  # otherwise the storage reports which parents it has
-            await self._metadata.load_parent(path, insists=True)
+            await self._metadata.load_required_parent(path, wanted)
 
     # --- creating --------------------------------------------------------------------------------------------------
 
