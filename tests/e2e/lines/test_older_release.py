@@ -34,7 +34,7 @@ FAULTS = {
         r"'write.* cannot be reached|with the old keys",  # some builds of Python see the refusal in the end
     ),
     "throttled writes fail": (generate(3, 0, 0), Throttling(("PUT",), 12, is_early=False), r"'write.* SlowDown"),
-    "a restart ends writes": (generate(4, 1, 0), Down(30, 15, is_silent=False), r"'write.* fails"),
+    "a restart ends writes": (generate(4, 3, 0), Down(30, 15, is_silent=False), r"'write.* fails"),
     "a dead address stalls calls": (generate(6, 0, 0), DeadAddress(), r"waited .* for the dead address"),
 }
 

@@ -24,7 +24,7 @@ from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
 BYTES_FACTOR_MAX = 1.1
-DEAD_WAIT_MAX_S = 3  # RFC 8305 tries the next address after 0.25 s
+DEAD_WAIT_MAX_S = 4  # a whole connect timeout is 5 s, which obstore divides among the addresses
 TIMEOUT_S = 780  # of one program
 
 
@@ -81,7 +81,9 @@ class Site:
             findings += [f"{target} was sent {n} times with the old keys" for target, n in refused.items() if n > 2]
         if isinstance(condition, DeadAddress):
             assert self.direct.dead_waits_s, "The resolver has not returned the dead address first."
-            if (wait_s := max(self.cached.dead_waits_s, default=0)) > DEAD_WAIT_MAX_S:
+            wait_s = max(self.cached.dead_waits_s, default=0)
+            print(f"the longest wait for the dead address took {wait_s} s")
+            if wait_s > DEAD_WAIT_MAX_S:
                 findings.append(f"a connection waited {wait_s:.0f} s for the dead address")
         return findings
 
