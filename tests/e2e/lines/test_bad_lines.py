@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.seaweedfs, mounted.needs_fuse]
 
 MINUTES = rounds("PYALLUXIO_BAD_LINE_MINUTES", 0, 10)
 BRIEF = {
-    "slow": (programs.generate(1, 0, 0), Slow(2 * MBIT, 3 * MBIT, 0.05)),
+    "slow": (programs.generate(1, 0, 1), Slow(2 * MBIT, 14 * MBIT, 0.05)),
     "lossy": (programs.generate(2, 1, 1), Lossy(2, 0.15)),
     "throttling": (programs.generate(3, 0, 0), Throttling(("PUT",), 12, is_early=False)),
     "down": (programs.generate(4, 0, 0), Down(12, 6, is_silent=False)),
