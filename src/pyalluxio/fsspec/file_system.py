@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, ParamSpec, TypeVar
 from fsspec.asyn import AsyncFileSystem, _run_coros_in_chunks, get_loop, sync, sync_wrapper
 from fsspec.callbacks import DEFAULT_CALLBACK, Callback
 from fsspec.exceptions import FSTimeoutError
+from fsspec.mapping import FSMap
 from fsspec.utils import isfilelike, stringify_path
 
 from pyalluxio import path as paths
@@ -89,6 +90,9 @@ _ONLY_READING = frozenset(
 )
 # `_mv_file` is the only call of fsspec without a blocking form.
 falls_back_to_read = falls_back_only_in(_ONLY_READING, opening={"open", "open_async"}, changing={"mv_file"})
+# Its `pop` and `setdefault` read before they change. `fsspec.get_mapper` and pickle would not use a subclass, and other
+# file systems do not notice this.
+falls_back_only_in({"get", "getitems", "items", "keys", "values"})(FSMap)
 
 
 class NotEmpty(DirectoryNotEmpty, OSError):

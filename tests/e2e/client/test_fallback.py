@@ -110,6 +110,7 @@ def test_changes_wait_for_a_master_with_all_their_lookups(place: Place, tmp_path
                 pool.submit(spec.put, str(local), f"{top}/into"),
                 pool.submit(keys.rm, f"{bucket}/key"),
                 pool.submit(append_by_key),
+                pool.submit(spec.get_mapper(top).setdefault, "kept", b""),
                 pool.submit(fs.copy, f"{top}/tree", f"{top}/second", recursive=True),
                 pool.submit(fs.replace, f"{top}/renamed", f"{top}/replaced"),
             ]
