@@ -13,6 +13,7 @@ from pyalluxio.errors import NotLeader
 from pyalluxio.master.namespace.storage.storage_health import StorageHealth
 from pyalluxio.retry import now_s
 from pyalluxio.ufs.limits import UNLIMITED, confirming
+from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.object_errors import follows_lost_reply
 from pyalluxio.ufs.objects.sender import Sender
 from pyalluxio.ufs.patience import MaybeThrottled, Patience, Throttled, briefly, is_brief
@@ -183,3 +184,14 @@ async def test_the_leader_waits_longer_for_throttling_than_for_an_outage(error, 
     health = StorageHealth("s3://b", (lambda: asyncio.sleep(0)) if is_one_key else request, 20, busy_wait_s=120)
     assert await health.insist(lambda: health.ask(request, "It cannot be read"), now_s()) == "answer"
     await health.close()
+
+
+@pytest.mark.parametrize(("quiet_s", "hedge_count"), [(None, 1), (lambda: 0.1, 0)], ids=["unseen", "seen"])
+@in_virtual_time
+async def test_a_line_that_turns_slow_does_not_carry_its_downloads_twice(quiet_s, hedge_count):
+    hedged, kind = new_sender().hedged, hedged_requests.body(1 << 20)
+    hedged.hedges.earn(10_000)
+    for duration_s in [0.01] * 30 + [30] * 3:
+        piece = functools.partial(asyncio.sleep, duration_s)
+        await asyncio.gather(*(hedged.send(kind, piece, piece, quiet_s) for _ in range(8)))
+    assert hedged.hedges.sent == hedge_count

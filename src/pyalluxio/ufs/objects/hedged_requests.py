@@ -4,8 +4,9 @@ Object stores answer a few requests many times more slowly than the rest, and a 
 Only requests that change nothing are hedged. `hedging/policy.py` says when one is late, and has the budget. A request
 on a thread cannot be cancelled: if it loses, it ends by itself, and its answer is dropped.
 
-A late body may only mean that the line has become slow, and then a second transfer makes it slower. So one body is
-hedged at a time, and none for a while after such a hedge has lost.
+A late body may only mean that the line has become slow, and then a second transfer makes it slower. So no body is
+hedged while its bytes are seen to arrive. obstore does not show that, so only one body is hedged at a time,
+and none for a while after such a hedge has lost.
 """
 
 from __future__ import annotations
@@ -77,8 +78,12 @@ class HedgedRequests:
         kind: Kind,
         request: Callable[[], Awaitable[T]],
         hedge: Callable[[], Awaitable[T]] | None = None,
+        quiet_s: Callable[[], float] | None = None,
     ) -> T:
-        """Return the result of `request`, or that of `hedge` if it is late; by default that is the same request."""
+        """Return the result of `request`, or that of `hedge` if it is late; by default that is the same request.
+
+        quiet_s  returns for how long no byte of the answer has arrived
+        """
 
         async def again() -> T:
             await self._admit(kind.method, 0)  # only one of the two bodies is read
@@ -87,7 +92,7 @@ class HedgedRequests:
         if not self.is_enabled:
             return await request()
         try:
-            with _BucketWait(self, kind, hedge or again):
+            with _BucketWait(self, kind, hedge or again, quiet_s):
                 outcome = await _outcome(request)
         except Overtaken as overtaken:
             outcome = overtaken.result
@@ -110,11 +115,18 @@ async def _outcome(request: Callable[[], Awaitable[Any]]) -> Any:
 
 
 class _BucketWait(Wait):
-    def __init__(self, requests: HedgedRequests, kind: Kind, hedge: Callable[[], Awaitable[Any]]) -> None:
+    def __init__(
+        self,
+        requests: HedgedRequests,
+        kind: Kind,
+        hedge: Callable[[], Awaitable[Any]],
+        quiet_s: Callable[[], float] | None,
+    ) -> None:
         super().__init__(requests.watchdog)
         self._requests = requests
         self._kind = kind
         self._hedge = hedge
+        self._quiet_s = quiet_s
         self._is_hedged = False
 
     def answered(self, now_s: float) -> None:
@@ -128,7 +140,7 @@ class _BucketWait(Wait):
 
     def check(self, now_s: float) -> None:
         kind, hedges = self._kind, self._requests.hedges
-        if self._is_hedged or self.waited_s < kind.least_s:
+        if self._is_hedged or self.waited_s < kind.least_s or (self._quiet_s and self._quiet_s() < kind.least_s):
             return
         is_overtaken = self._requests.answered_began_s > self.began_s
         after_s = hedges.bucket_after_s(kind.name, kind.least_s, now_s, is_overtaken=is_overtaken)

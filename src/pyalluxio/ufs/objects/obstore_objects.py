@@ -407,8 +407,9 @@ class ObjectReader(UfsReader):
             _, piece = await self._receive(self._stream)
         else:
             kind, receive = hedged_requests.body(min(left, READ_BYTES)), functools.partial(self._receive, self._stream)
+            quiet_s = getattr(self._stream, "quiet_s", None)  # only direct requests know it
             try:
-                self._stream, piece = await self._objects.hedged.send(kind, receive, self._hedge)
+                self._stream, piece = await self._objects.hedged.send(kind, receive, self._hedge, quiet_s)
             except UfsError as error:
                 with briefly(self._is_brief):
                     self._stream, piece = await self._resume(error)

@@ -225,6 +225,10 @@ class Reply:
         named = {name.removeprefix(USER_PREFIX): text for name, text in headers.items() if name.startswith(USER_PREFIX)}
         return metadata_names.of_stored(headers, named, type_name)
 
+    def quiet_s(self) -> float:
+        """Return for how long no byte has arrived."""
+        return time.monotonic() - self._exchange.received_at_s
+
     def __aiter__(self) -> AsyncIterator[bytes]:
         return self
 
@@ -248,6 +252,7 @@ class _Exchange:
         self.link: _Link | None = link
         self.status = self.waiting_bytes = self._head_bytes = 0
         self.headers: dict[str, str] = {}
+        self.received_at_s = 0.0
         self.has_news = asyncio.Event()
         self._has_body = has_body
         self._pieces: list[bytes] = []
@@ -271,6 +276,7 @@ class _Exchange:
         )
 
     def receive(self, data: bytes) -> None:
+        self.received_at_s = time.monotonic()
         try:
             self._parser.feed_data(data)
         except self._parser_errors:
