@@ -3,7 +3,8 @@
 A copy on the reader's own host saves the network and TLS, but making it costs as much as several reads. It pays for a
 model that the host loads again and again, and not for a sample that it reads once in an epoch. Each load may be another
 process, so only the worker can decide that (`worker/store/remote_reads.py`). A client just counts the bytes of each
-block, and reports them when they are many enough to be worth a call. So an epoch over small files reports nothing.
+block, and reports them when they are many enough to be worth a call. So an epoch over small files reports nothing. A
+process that only loads a small model would never get that far, so its first few whole blocks are reported, too.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from pyalluxio.wire.client.channel import Channel
 
 REPORTED_BYTES = 16 << 20
+EARLY_BYTES_MIN, EARLY_REPORTS_MAX = 1 << 20, 8
 COUNTS_MAX = 1024
 CACHE_REQUEST_TIMEOUT_S = 30.0
 
@@ -29,10 +31,14 @@ class UnreportedReads:
 
     def __init__(self) -> None:
         self._bytes: dict[Hashable, int] = {}
+        self._early_count = 0
 
-    def add(self, key: Hashable, count: int) -> int:
+    def add(self, key: Hashable, count: int, block_bytes: int = 0) -> int:
         """Count bytes of a block or a path; return their sum if it is to be reported now, else 0."""
         if (total := self._bytes.pop(key, 0) + count) >= REPORTED_BYTES:
+            return total
+        if EARLY_BYTES_MIN < block_bytes <= total and self._early_count < EARLY_REPORTS_MAX:
+            self._early_count += 1
             return total
         if len(self._bytes) >= COUNTS_MAX:
             self._bytes = {}

@@ -193,10 +193,11 @@ def test_a_model_is_copied_at_its_third_load_and_no_sample_in_many_epochs() -> N
     decisions = RemoteReads()
 
     def is_copied(client: UnreportedReads, block: int, length: int) -> bool:
-        reports = [client.add(block, min(MB, length - at)) for at in range(0, length, MB)]
+        reports = [client.add(block, min(MB, length - at), length) for at in range(0, length, MB)]
         return any(decisions.pay_for_copy(block, length, count) for count in reports if count)
 
     assert [is_copied(UnreportedReads(), A, 64 * MB) for _ in range(3)] == [False, False, True]
+    assert [is_copied(UnreportedReads(), C, 15 * MB) for _ in range(4)] == [False, False, False, True]
     job = UnreportedReads()
     assert not any(is_copied(job, sample, 4 * MB) for _ in range(20) for sample in range(2_000))
     assert any(is_copied(job, B, 100_000) for _ in range(400)), "a small file that is read all the time"

@@ -554,7 +554,9 @@ class FileSources(Sources):
             total = self._received_bytes[block.block_id] = self._received_bytes.get(block.block_id, 0) + count
             if not is_part_of_fetch or total >= block.length:  # the other worker has the whole block
                 self._request_copy(local, place, block, None, None)
-        elif local is not None and (read_bytes := self._context.hits.unreported.add(block.block_id, count)):
+        elif local is not None and (
+            read_bytes := self._context.hits.unreported.add(block.block_id, count, block.length)
+        ):
             self._request_copy(local, place, block, None, read_bytes)
 
     def _request_copy(
