@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
@@ -19,6 +19,7 @@ from pyalluxio.ids import BlockId, block_id
 from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.disk.block_io import response_with
+from pyalluxio.worker.masters import peer_channels
 from pyalluxio.worker.masters.peers import Peers
 from pyalluxio.worker.masters.spare_replicas import SpareReplicas
 from pyalluxio.worker.rpc import cache_requests
@@ -27,6 +28,7 @@ from pyalluxio.worker.store import Role, heat
 from pyalluxio.worker.store.heat import Heat
 from pyalluxio.worker.store.remote_reads import RemoteReads
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader
+from tests.support.relay import Relay
 from tests.support.waiting import until
 from tests.support.worker.harness import WorkerUnderTest, running_worker
 from tests.support.worker.spare_replicas import DATA, fetched_bytes, load, request_spare, stored
@@ -187,6 +189,19 @@ async def test_copies_share_one_login(holder: WorkerUnderTest, worker: WorkerUnd
         await request_spare(worker, holder, block)
         logins += [channel._channel_id for channel in worker.caching._channels._channels.values()]
     assert spares(worker) == {A: True, B: True} and logins[0] and logins == logins[:1] * 2
+
+
+async def test_a_dead_connection_to_a_peer_holds_up_no_copy(
+    holder: WorkerUnderTest, worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Eight such copies would stop all loads of this worker for three minutes."""
+    monkeypatch.setattr(peer_channels, "TRUSTED_S", 0)
+    with closing(Relay(holder.server.port)) as relay:
+        behind = cast("WorkerUnderTest", SimpleNamespace(server=relay))
+        await request_spare(worker, behind, A)
+        relay.forget_connections()
+        await request_spare(worker, behind, B)
+    assert spares(worker) == {A: True, B: True}
 
 
 def test_a_model_is_copied_at_its_third_load_and_no_sample_in_many_epochs() -> None:
