@@ -31,7 +31,8 @@ class PeerChannels:
     """One channel for each `host:port`; call `close` at the end."""
 
     def __init__(self, options: ChannelOptions) -> None:
-        self._options = options
+        # gRPC would give a new channel the dead connection of the one that it replaces.
+        self._options = options._replace(extra=(*options.extra, ("grpc.use_local_subchannel_pool", 1)))
         self._channels: dict[str, Channel] = {}
         self._listed: Collection[str] = ()
         self._reads: Counter[str] = Counter()
