@@ -26,7 +26,7 @@ UNIX_ONLY = {"fcntl", "grp", "pwd", "resource", "syslog", "termios"}
 OPTIONAL = {
     ("pyalluxio.client.blocking.session", "uvloop"),  # else the loop of asyncio
     ("pyalluxio.conf.host", "pwd"),  # not on Windows
-    ("pyalluxio.ufs.attributes", "defusedxml"),  # for replies of buckets
+    ("pyalluxio.ufs.bounded_xml", "defusedxml"),  # for replies of buckets
     ("pyalluxio.ufs.s3.direct_requests", "httptools"),  # only for what a worker caches
     ("pyalluxio.wire.auth.callers", "cryptography"),  # for servers
 }
