@@ -82,14 +82,14 @@ class _Connection(PatientProtocol):
         self._exchanges: deque[Exchange] = deque()  # the first is being answered, and the last gets the body
         self._waiters: list[asyncio.Future[None]] = []
         self._is_read_paused = False
-        self._is_lost = False
+        self.lost: asyncio.Future[None] = self.loop.create_future()
 
     # --- answering --------------------------------------------------------------------------------------------------
 
     async def _serve(self) -> None:
         server, exchanges = self._server, self._exchanges
         try:
-            while not self._is_lost:
+            while not self.lost.done():
                 if not exchanges or self.transport.is_closing():
                     await self.next_event()
                     continue
@@ -111,7 +111,7 @@ class _Connection(PatientProtocol):
             log.exception("The connection of %s failed because of a bug", self.client)
         finally:
             del server.connections[self]
-            if not self._is_lost:
+            if not self.lost.done():
                 self.transport.abort()
 
     def close_after_response(self) -> None:
@@ -160,7 +160,9 @@ class _Connection(PatientProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._slot.release()
         super().connection_lost(exc)
-        self._is_lost, self._parser = True, None
+        self._parser = None
+        if not self.lost.done():
+            self.lost.set_result(None)
         self.transport.close()  # with TLS, only this makes `is_closing` true
         self._wake()
 

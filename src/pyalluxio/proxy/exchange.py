@@ -6,7 +6,7 @@ import asyncio
 import re
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Mapping
-from contextlib import aclosing
+from contextlib import aclosing, asynccontextmanager
 from functools import lru_cache
 from http import HTTPStatus
 from typing import Any, Protocol
@@ -45,6 +45,7 @@ class Line(Protocol):
     transport: asyncio.Transport
     certificate: Mapping[str, Any] | None  # of the client, verified by TLS
     is_write_paused: bool  # the transport still refers to data that was written
+    lost: asyncio.Future[None]  # done when the connection has ended
 
     def next_event(self) -> Awaitable[None]:
         """Wait until bytes have arrived, writing is resumed, or the connection is lost."""
@@ -130,6 +131,30 @@ class Exchange:
                     await self._line.next_event()
         except TimeoutError:
             raise ClientGone(f"No byte of the body came for {SILENT_S:g} s.") from None
+
+    @asynccontextmanager
+    async def while_connected(self) -> AsyncIterator[None]:
+        """Cancel the block when the client hangs up: a write that went on could replace the client's next one.
+
+        Raises:  ClientGone.
+        """
+        scope, is_running = asyncio.timeout(None), True
+
+        def cancel(_: object) -> None:
+            if is_running:
+                scope.reschedule(0)
+
+        try:
+            async with scope:
+                self._line.lost.add_done_callback(cancel)
+                yield
+        except TimeoutError:
+            if scope.expired():
+                raise ClientGone("The connection was closed before the response.") from None
+            raise
+        finally:
+            is_running = False
+            self._line.lost.remove_done_callback(cancel)
 
     @property
     def takes_interim_response(self) -> bool:

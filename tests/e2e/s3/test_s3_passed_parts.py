@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import http.client
 import stat
+import threading
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -15,12 +19,13 @@ import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.proxy.s3.uploads import FOLDER
+from pyalluxio.ufs.objects.sender import PAUSES
 from tests.support.e2e import cluster, older_program, proxy
 from tests.support.e2e.cluster import Cluster
 from tests.support.e2e.proxy import MB, Proxy, content, refused
 from tests.support.e2e.uploads import data_of, upload
 from tests.support.storage.odd_buckets import options
-from tests.support.storage.odd_service import OddService, Request, odd_service, s3_error
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import S3Server, s3_server
 from tests.support.waiting import wait_until
 
@@ -210,6 +215,81 @@ def test_cached_parts_outlive_the_upload_in_the_bucket(site: Site, status: int, 
     site.s3.abort_multipart_upload(**names(uncached))
     site.s3.complete_multipart_upload(**upload(site.s3, site.bucket, "k", {1: PARTS[3]}))
     site.check_object(PARTS[3])
+
+
+def test_two_uploads_complete_on_one_new_key(site: Site) -> None:
+    """The first was replaced before its file was complete, and tried to use its parts again."""
+    first, second = (upload(site.s3, site.bucket, "k", {100: bytes([n]) * MB}) for n in range(2))
+    with ThreadPoolExecutor(1) as thread:
+        rivals = []
+
+        def let_rival_queue(_: Request, answer: Answer) -> Answer:
+            rivals.append(thread.submit(site.s3.complete_multipart_upload, **second))
+            time.sleep(1)  # nothing shows that it waits for the path
+            return answer
+
+        site.odd.change(of_upload("POST"), let_rival_queue, times=1)
+        site.s3.complete_multipart_upload(**first)
+        rivals[0].result()
+    site.check_object(b"\1" * MB)
+    assert len(site.odd.seen(of_upload("POST"))) == 2
+
+
+@contextmanager
+def abandoned_put(site: Site, query: str, body: bytes) -> Iterator[None]:
+    """Hang up while the bucket holds a part of a PUT. After the block it gets SlowDown, and time for a retry."""
+    has_arrived, goes_on, target = threading.Event(), threading.Event(), f"/{site.bucket}/k{query}"
+
+    def throttle(_: Request) -> Answer:
+        has_arrived.set()
+        goes_on.wait(60)
+        return s3_error(503, "SlowDown")
+
+    def is_last(request: Request) -> bool:
+        return of_upload("PUT")(request) and request.body.endswith(body[-16:])
+
+    site.odd.serve(is_last, throttle, times=1)
+    with closing(http.client.HTTPConnection(site.endpoint.url.removeprefix("http://"), timeout=60)) as connection:
+        connection.request("PUT", target, body, site.endpoint.signed("PUT", target, body))
+        assert has_arrived.wait(60)
+    try:
+        yield
+    finally:
+        goes_on.set()
+    time.sleep(PAUSES.pause_s(1) + 1)
+
+
+@pytest.mark.parametrize("abandoned", [b"older", PARTS[3]], ids=["other bytes", "same bytes"])
+def test_an_abandoned_part_does_not_replace_the_next(site: Site, abandoned: bytes) -> None:
+    """With KMS even the same bytes get a new ETag, and the completion would name an outdated one."""
+    named = upload(site.s3, site.bucket, "k", {})
+    with abandoned_put(site, f"?partNumber=3&uploadId={named['UploadId']}", abandoned):
+        add_part(site.s3, named, 3)
+    assert len(site.odd.seen(of_upload("PUT"))) == 2
+    site.s3.complete_multipart_upload(**named)
+    site.check_object(PARTS[3])
+
+
+def test_an_abandoned_object_does_not_replace_the_next(site: Site) -> None:
+    site.s3.put_object(Bucket=site.bucket, Key="k", Body=b"first")
+    with abandoned_put(site, "", bytes(17 * MB) + b"the end of the older one"):
+        site.s3.put_object(Bucket=site.bucket, Key="k", Body=b"newer")
+    site.until_no_upload()
+    assert not site.odd.seen(of_upload("POST"))
+    site.check_object(b"newer")
+
+
+@pytest.mark.parametrize("needs_condition", [False, True])
+def test_a_completion_risks_no_conflict_unless_a_policy_demands_it(site: Site, needs_condition: bool) -> None:
+    def is_refused(request: Request) -> bool:
+        has_condition = bool(request.headers.keys() & {"if-match", "if-none-match"})
+        return of_upload("POST")(request) and site.bucket in request.path and has_condition != needs_condition
+
+    refusal = s3_error(403, "AccessDenied") if needs_condition else s3_error(409, "ConditionalRequestConflict")
+    site.odd.answer(is_refused, refusal)
+    for data in (PARTS[3], PARTS[3][::-1]):
+        site.s3.complete_multipart_upload(**upload(site.s3, site.bucket, "k", {100: data}))
+        site.check_object(data)
 
 
 @pytest.mark.parametrize("case", ["new", "replaced", "only new", "directory not stored"])

@@ -138,7 +138,7 @@ class AssembledWrite:
 
     def __init__(self, attempt: Attempt, folder_id: int, receipts: Sequence[str], copies: Sequence[BlockInfo]) -> None:
         self.length_bytes = attempt.file.length_bytes or 0
-        self.may_be_stored = False
+        self.may_be_stored = self.is_stored = False
         self._attempt = attempt
         self._copies = copies
         self._request = block_link_pb2.StoreBlocksRequest(
@@ -161,7 +161,9 @@ class AssembledWrite:
 
     async def finish(self) -> str | None:
         self.may_be_stored = True
-        return await block_links.store_blocks(self._attempt, self._address, self._request)
+        content_hash = await block_links.store_blocks(self._attempt, self._address, self._request)
+        self.is_stored = True
+        return content_hash
 
     def cancel(self) -> None:
         """Do nothing: the master frees the linked blocks with the file, and the parts stay for another attempt."""

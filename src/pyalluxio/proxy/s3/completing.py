@@ -154,7 +154,7 @@ async def _make(
     async def fill(writer: AsyncFileWriter) -> None:
         await writing.fill_with(writer, content, xattr)
 
-    await writing.write_object(request, fill, length, xattr, is_repeatable=True)
+    await writing.write_object(request, fill, length, xattr, is_repeatable=True, outlives_client=True)
 
 
 async def _passed(store: Uploads, upload: Upload, part: FileInfo) -> FileInfo:
@@ -174,15 +174,22 @@ async def _assemble(
     receipts = [part.xattr[RECEIPT].decode() for part in parts]
     blocks = [block for part in parts for block in part.blocks]
     size = _block_size(request, blocks) if any(block.locations for block in blocks) else None
+    plan: AssembledWrite | None = None
+
+    def is_used_up() -> bool:
+        return plan is not None and plan.is_stored
 
     async def fill(writer: AsyncFileWriter) -> None:
-        await writer.fill_by(
+        nonlocal plan
+        plan = await writer.fill_by(
             lambda attempt: AssembledWrite(attempt, upload.folder_id, receipts, blocks if size else ())
         )
         writer.set_xattr(xattr)
 
     options = _linked_options(upload, "CACHE_THROUGH", size)
-    await writing.write_object(request, fill, length, xattr, is_repeatable=True, **options)
+    await writing.write_object(
+        request, fill, length, xattr, is_repeatable=True, outlives_client=True, is_used_up=is_used_up, **options
+    )
 
 
 def _block_size(request: Request, blocks: Sequence[BlockInfo]) -> int | None:
@@ -255,4 +262,4 @@ async def _link(
     options = _linked_options(
         upload, "CACHE_THROUGH" if request.settings.writes_through else request.settings.write_type, size
     )
-    await writing.write_object(request, fill, length, xattr, is_repeatable=True, **options)
+    await writing.write_object(request, fill, length, xattr, is_repeatable=True, outlives_client=True, **options)

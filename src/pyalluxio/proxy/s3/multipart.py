@@ -88,7 +88,9 @@ async def put_part(request: Request) -> None:
             await _copy_part(request, store, upload, number)
             return
         payload = writing.payload_of(request)
-        await (await NewPart.of_body(number, payload)).write(store, upload)
+        part = await NewPart.of_body(number, payload)
+        async with request.exchange.while_connected():
+            await part.write(store, upload)
     await exchange.answer(200, headers={"etag": f'"{payload.md5}"', **payload.checksums})
 
 
@@ -101,7 +103,8 @@ async def _copy_part(request: Request, store: Uploads, upload: Upload, number: i
         part = NewPart.of_copy(
             number, file_content.source(request.fs, source, start, end), copying.stored_place(source, start)
         )
-        await part.write(store, upload)
+        async with request.exchange.while_connected():
+            await part.write(store, upload)
         return copying.result(part.etag, await store.fs.get_status(upload.path_of(number)))
 
     await request.answer_patiently("CopyPartResult", work())

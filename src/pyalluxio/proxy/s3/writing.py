@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import logging
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Any
 
 from pyalluxio.client.copy.file_copy import Source
@@ -105,14 +105,18 @@ async def write_object(
     xattr: Mapping[str, bytes],
     *,
     is_repeatable: bool,
+    outlives_client: bool = False,
+    is_used_up: Callable[[], bool] = lambda: False,
     **options: Any,
 ) -> None:
     """Create the request's object, or replace it by one with the same permissions.
 
     xattr    those that `fill` sets; a bucket needs them before the first byte
+    outlives_client  go on if the client hangs up, since its next attempt will find the work done
+    is_used_up       returns whether the bucket has stored the content, and cannot do so again
     options  of `create_file`
 
-    Raises:  Refusal: also if another writer has taken the path meanwhile, and `fill` cannot be repeated.
+    Raises:  Refusal: also if another writer has taken the path meanwhile, and `fill` cannot be repeated.  ClientGone.
     """
     path, (only_new, if_match) = request.address.new_path, conditions.of_write(request.exchange.headers)
     options = {"write_type": request.settings.write_type, "hidden": only_new, **options}
@@ -134,7 +138,8 @@ async def write_object(
         was_filled = True
         await fill(writer)
 
-    async with folders.pruned_after_failure(request, path):
+    lifetime = nullcontext() if outlives_client else request.exchange.while_connected()
+    async with folders.pruned_after_failure(request, path), lifetime:
         for _ in range(ATTEMPTS_MAX):
             if if_match is not None:
                 old = await matching_object(request, if_match)
@@ -155,6 +160,8 @@ async def write_object(
             except (AlreadyExists, FileReplaced, NotFound) as error:
                 if only_new and isinstance(error, AlreadyExists):
                     raise await _exists(request, path) from None
+                if is_used_up() and not only_new and if_match is None and await _has_file(request, path):
+                    return  # the write took place, and a later one has followed it
                 log.info("Another client or a fail-over has interrupted the writing of %s: %s", path, error)
             if was_filled and not is_repeatable:
                 break
@@ -164,6 +171,11 @@ async def write_object(
             if (await request.fs.get_status(path, sync_interval_ms=0)).is_directory:
                 raise _is_folder(request)
         raise Refusal("ServiceUnavailable", f'Another client wrote or deleted "{path}" at the same time: try again.')
+
+
+async def _has_file(request: Request, path: str) -> bool:
+    found = await request.status(path)
+    return found is not None and found.is_completed and not found.is_directory
 
 
 async def complete_file(
