@@ -7,9 +7,8 @@ import hashlib
 import http.client
 import stat
 import threading
-import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -225,7 +224,7 @@ def test_two_uploads_complete_on_one_new_key(site: Site) -> None:
 
         def let_rival_queue(_: Request, answer: Answer) -> Answer:
             rivals.append(thread.submit(site.s3.complete_multipart_upload, **second))
-            time.sleep(1)  # nothing shows that it waits for the path
+            assert not wait(rivals, timeout=1).done, "it has to wait for the path"
             return answer
 
         site.odd.change(of_upload("POST"), let_rival_queue, times=1)
@@ -252,11 +251,13 @@ def abandoned_put(site: Site, query: str, body: bytes) -> Iterator[None]:
     with closing(http.client.HTTPConnection(site.endpoint.url.removeprefix("http://"), timeout=60)) as connection:
         connection.request("PUT", target, body, site.endpoint.signed("PUT", target, body))
         assert has_arrived.wait(60)
+    is_repeated = threading.Event()
     try:
         yield
+        site.odd.change(is_last, lambda _, answer: is_repeated.set() or answer, times=1)
     finally:
         goes_on.set()
-    time.sleep(PAUSES.pause_s(1) + 1)
+    is_repeated.wait(PAUSES.pause_s(1) + 1)  # the caller checks that it has had no effect
 
 
 @pytest.mark.parametrize("abandoned", [b"older", PARTS[3]], ids=["other bytes", "same bytes"])
@@ -279,17 +280,13 @@ def test_an_abandoned_object_does_not_replace_the_next(site: Site) -> None:
     site.check_object(b"newer")
 
 
-@pytest.mark.parametrize("needs_condition", [False, True])
-def test_a_completion_risks_no_conflict_unless_a_policy_demands_it(site: Site, needs_condition: bool) -> None:
-    def is_refused(request: Request) -> bool:
-        has_condition = bool(request.headers.keys() & {"if-match", "if-none-match"})
-        return of_upload("POST")(request) and site.bucket in request.path and has_condition != needs_condition
-
-    refusal = s3_error(403, "AccessDenied") if needs_condition else s3_error(409, "ConditionalRequestConflict")
-    site.odd.answer(is_refused, refusal)
+def test_every_completion_has_a_condition(site: Site) -> None:
+    """Without one, a completion that arrives late would replace a newer object."""
     for data in (PARTS[3], PARTS[3][::-1]):
         site.s3.complete_multipart_upload(**upload(site.s3, site.bucket, "k", {100: data}))
         site.check_object(data)
+    conditions = [each.headers.keys() & {"if-match", "if-none-match"} for each in site.odd.seen(of_upload("POST"))]
+    assert conditions == [{"if-none-match"}, {"if-match"}]
 
 
 @pytest.mark.parametrize("case", ["new", "replaced", "only new", "directory not stored"])

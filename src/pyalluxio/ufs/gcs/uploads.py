@@ -141,13 +141,7 @@ class GcsParts:
         """Return nothing, since it cannot be predicted."""
 
     async def complete(
-        self,
-        upload: BucketUpload,
-        parts: Sequence[StoredPart],
-        attributes: Attributes,
-        condition: Condition | None,
-        *,
-        is_fence: bool = False,
+        self, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes, condition: Condition | None
     ) -> str | None:
         whole, tags = Digest.of_all(part.digest for part in parts), {part.number: part.tag for part in parts}
         with ending_if_refused(upload):

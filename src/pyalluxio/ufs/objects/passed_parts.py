@@ -63,15 +63,9 @@ class PassedParts(Protocol):
         """See `UfsWriter.expected_hash`."""
 
     async def complete(
-        self,
-        upload: BucketUpload,
-        parts: Sequence[StoredPart],
-        attributes: Attributes,
-        condition: Condition | None,
-        *,
-        is_fence: bool = False,
+        self, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes, condition: Condition | None
     ) -> str | None:
-        """Make the object, and return its content hash. For `is_fence`, see `UfsWriter.close_fenced`.
+        """Make the object, and return its content hash.
 
         Raises:   ConditionFailed.  Unimplemented: the bucket will never make an object of these parts.
         """
@@ -139,9 +133,6 @@ class Assembly(UfsWriter):
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
         return await self._service.complete(self._upload, self._parts, self._attributes, condition)
-
-    async def close_fenced(self, fence: Condition | None) -> str | None:
-        return await self._service.complete(self._upload, self._parts, self._attributes, fence, is_fence=True)
 
     async def abort(self) -> None:
         """Keep the parts, so that the client can repeat its completion."""

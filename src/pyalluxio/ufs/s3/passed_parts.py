@@ -3,9 +3,6 @@
 An object keeps its CRC32C only if each part carries one, and Amazon then demands part numbers without gaps. So unless
 the client has promised those, the parts carry the MD5 that the endpoint has computed for their ETags.
 
-A conflict ends an upload whose completion has a condition, and the parts may have no other copy. So a fence is only
-compared. A late completion does no harm once the upload is completed by another attempt, or aborted.
-
 Source:   https://docs.aws.amazon.com/AmazonS3/latest/API/API_CompletedPart.html
 """
 
@@ -13,7 +10,6 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Sequence
-from functools import partial
 from typing import Any
 
 from pyalluxio.errors import UfsAccessDenied
@@ -78,25 +74,15 @@ class S3Parts:
         return hash_of_parts([part.tag for part in parts])
 
     async def complete(
-        self,
-        upload: BucketUpload,
-        parts: Sequence[StoredPart],
-        attributes: Attributes,
-        condition: Condition | None,
-        *,
-        is_fence: bool = False,
+        self, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes, condition: Condition | None
     ) -> str | None:
         whole = Digest.of_all(part.digest for part in parts)
         sums = PartSums.of([part.digest for part in parts]) if upload.is_summed else None
         tags, numbers = [part.tag for part in parts], [part.number for part in parts]
-        send = partial(self._objects.complete_upload, upload.key, upload.id, tags, condition, sums, whole, numbers)
         with ending_if_refused(upload, UploadConflict):
-            try:
-                content_hash = await send(only_compares=is_fence)
-            except UfsAccessDenied:
-                if not is_fence:
-                    raise
-                content_hash = await send()  # a bucket's policy can demand a condition
+            content_hash = await self._objects.complete_upload(
+                upload.key, upload.id, tags, condition, sums, whole, numbers
+            )
         if await self._objects.head(upload.key) is None:
             raise object_is_gone(upload)
         await self._objects.tag_upload(upload.key, attributes)

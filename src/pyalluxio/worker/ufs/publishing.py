@@ -132,7 +132,7 @@ class Publication:
         condition, is_fence = published.condition, published.is_fence
         for _ in range(FENCES_MAX):
             try:
-                return await (writer.close_fenced(condition) if is_fence else writer.close(condition=condition))
+                return await writer.close(condition=condition)
             except (ConditionFailed, OutcomeUnknown):
                 if not is_fence:
                     raise
