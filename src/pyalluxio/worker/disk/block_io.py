@@ -88,6 +88,8 @@ class ReadFile:
         # disk that was given up.
         if self.descriptor >= 0 and self.disk.is_usable:
             os.close(self.descriptor)
+        elif self.descriptor >= 0:
+            self.disk.post_close(os.close, self.descriptor)
         self.descriptor = -1
 
     async def _transfer(self, read: Callable[..., _T], *arguments: object) -> _T:

@@ -48,6 +48,7 @@ class Disk:
         self._changes = _Threads(f"changes of {path}", 1, None)
         self._transfers = _Threads(f"transfers of {path}", TRANSFERS_MAX, Backlog())
         self._waiting: set[_Call[Any]] = set()
+        self._abandoned: list[_Call[Any]] = []  # by `give_up`; their threads may still run them
         self._changes_waiting = 0
         self.unawaited_count = 0  # calls of `transfer_then` that have not ended
         self.why_given_up = ""
@@ -79,6 +80,21 @@ class Disk:
             function(*args)
         else:
             self._begin(self._changes, function, args, _drop)
+
+    def post_close(self, function: Callable[..., None], *args: object) -> None:
+        """Like `post`, but also on a disk that was given up, since an open file keeps it from being unmounted.
+
+        The file stays open if a thread hangs there: it might go on with a descriptor that another file has by then.
+        """
+        if self.is_usable:
+            self.post(function, *args)
+        elif not self.unawaited_count and all(call.has_returned for call in self._abandoned):
+
+            def close() -> None:
+                with suppress(OSError):
+                    function(*args)
+
+            self._changes.put(close)
 
     async def transfer(self, function: Callable[..., _T], *args: object, unclaimed: Callable[[_T], None] = _drop) -> _T:
         """Like `change`, but in any order: the caller knows that the file exists."""
@@ -123,6 +139,7 @@ class Disk:
     def give_up(self, why: str) -> None:
         """End all current and later waits with Unavailable; threads stay as long as the disk blocks them."""
         self.why_given_up = why
+        self._abandoned = [call for call in (*self._abandoned, *self._waiting) if not call.has_returned]
         for call in list(self._waiting):
             call.fail(self._given_up_error())
 
@@ -214,7 +231,7 @@ async def _in_own_thread(call: _Call[_T], timeout_s: float | None) -> _T:
 class _Call(Generic[_T]):
     """One call for a thread, and its result."""
 
-    __slots__ = ("_args", "_function", "_loop", "done", "unclaimed")
+    __slots__ = ("_args", "_function", "_loop", "done", "has_returned", "unclaimed")
 
     def __init__(
         self,
@@ -227,11 +244,13 @@ class _Call(Generic[_T]):
         self._function = function
         self._args = args
         self.unclaimed = unclaimed
+        self.has_returned = False
         self.done: asyncio.Future[_T] = loop.create_future()
 
     def run(self) -> None:
         """Run the call, in a thread."""
         if self.done.done():
+            self.has_returned = True
             return  # cancelled before it began
         try:
             result = self._function(*self._args)
@@ -241,6 +260,7 @@ class _Call(Generic[_T]):
             self._return(self._succeed, result)
 
     def _return(self, how: Callable[[Any], None], outcome: object) -> None:
+        self.has_returned = True
         with suppress(RuntimeError):  # the loop is closed, and the process is about to exit
             self._loop.call_soon_threadsafe(how, outcome)
 

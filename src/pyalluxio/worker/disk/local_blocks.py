@@ -459,7 +459,7 @@ class LocalBlocks:
         if self.store.temporary(block.block_id) is block and block.block_id not in self._written:
             self._written[block.block_id] = descriptor
         else:
-            self._disks[block.location].post(_close, descriptor)
+            self._disks[block.location].post_close(_close, descriptor)
 
     async def commit(
         self, session_id: SessionId, block_id: BlockId, checksums: Checksums | None = None
@@ -858,7 +858,7 @@ class LocalBlocks:
         self.counts.evicted += len(evicted)
 
     def _discard(self, block: TemporaryBlock) -> None:
-        self._disks[block.location].post(self._close_and_remove, self._written.pop(block.block_id, -1), block)
+        self._disks[block.location].post_close(self._close_and_remove, self._written.pop(block.block_id, -1), block)
 
     def _close_and_remove(self, descriptor: int, block: TemporaryBlock) -> None:
         _close(descriptor)

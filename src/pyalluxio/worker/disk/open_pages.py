@@ -162,7 +162,7 @@ class OpenPages:
 
     def close(self) -> None:
         self._unlock()
-        self._disk.post(os.close, self._descriptor)
+        self._disk.post_close(os.close, self._descriptor)
 
     def _unlock(self) -> None:
         if self._is_locked:

@@ -215,7 +215,7 @@ class CachedBlocks:
         if disk.is_in_memory or (block.folder.is_local and is_cached):
             block.close()
         else:  # the last close of a deleted file writes to its disk
-            disk.post(block.close)
+            disk.post_close(block.close)
 
     def forget(self, block_id: int) -> None:
         """Load the checksums of a block again at its next read, since a reader has found a mismatch."""

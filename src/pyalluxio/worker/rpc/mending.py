@@ -236,7 +236,7 @@ async def _put_piece(file: ReadFile, offset: int, piece: bytes) -> bool:
         log.error("Cannot mend %s: %s", file.path, error)
         return False
     finally:
-        file.disk.post(os.close, descriptor)
+        file.disk.post_close(os.close, descriptor)
     return True
 
 

@@ -319,7 +319,7 @@ class _LentBlock:
     def _close_file(self) -> None:
         if self._lent is not None:
             (_, disk, descriptor), self._lent = self._lent, None
-            disk.post(os.close, descriptor)
+            disk.post_close(os.close, descriptor)
 
     def close(self) -> None:
         """Discard the block, unless it is committed."""
