@@ -141,16 +141,18 @@ class PeriodicChecks:
     # --- blocks ----------------------------------------------------------------------------------------------------
 
     async def mark_lost_files(self) -> None:
-        """Mark files LOST whose only copies are gone; not while a worker that has some of them may return.
+        """Mark files LOST whose only copies are gone; not while a worker or a disk with some of them may return.
 
         LOST is permanent, and some workers may not have reported to a new leader yet. A LOST file that replaced a
         stored one is reverted to it.
         """
         now_ms = self._blocks.clock.now_ms()
-        if not self._blocks.safe_mode.is_settled(now_ms) or self._blocks.registry.may_return(now_ms):
+        if not self._blocks.safe_mode.is_settled(now_ms):
             return
         failing_mounts: set[int] = set()
         for page in self._lost_blocks(now_ms):
+            if self._blocks.registry.may_return(now_ms):  # for each page: a disk may fail during this check
+                return
             marked = await self._mark_lost([block_id for block_id in page if not self._may_be_stored(block_id)])
             if marked:
                 log.warning("%d files have lost their only copy, such as file %d.", len(marked), marked[0])

@@ -43,6 +43,7 @@ class WorkerDisk:
         self.path = path
         self.is_in_memory = is_in_memory
         self.room_bytes = SIZE_BYTES  # what other programs leave for the worker
+        self.is_away = False  # nothing on it can be opened
         self._folder = path / "alluxioworker"
         self._block_ids: frozenset[int] | None = None
         path.mkdir()
@@ -163,7 +164,8 @@ class Disks:
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE), path)
 
     def _open(self, path: str, flags: int, mode: int = 0o777) -> int:
-        self.of(path)
+        if self.of(path).is_away:
+            raise OSError(errno.EIO, os.strerror(errno.EIO), path)
         self._require_descriptor(path)
         descriptor = next(self._numbers)
         current().files[descriptor] = os.open(path, flags, mode), path

@@ -231,6 +231,10 @@ class Faults:
         worker.disk.wipe()
         cluster.data_changed()
 
+    def remove_disk(self, worker: Worker, at_least_s: float) -> None:
+        """A disk fails, and returns with its blocks. Not in `KINDS`: see `test_absent_disks`."""
+        self._for_a_while(f"the disk of {worker.name} is away", worker.disk, "is_away", True, False, 1, at_least_s)
+
     def flip_bit(self) -> None:
         self._cluster.damage.strike()
 

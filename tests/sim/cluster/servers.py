@@ -207,7 +207,8 @@ class Worker:
         except asyncio.CancelledError:
             cluster.after(0.0, cluster.faults.kill_worker, self)
         except Exception as error:
-            if isinstance(error, ConfigurationError) and "Too many open files" in str(error):
+            reasons = ("Too many open files", "upgrade the masters")
+            if isinstance(error, ConfigurationError) and any(each in str(error) for each in reasons):
                 cluster.after(0.0, cluster.faults.kill_worker, self)  # it cannot start, says why, and is restarted
             else:
                 cluster.fail(error, self.name)

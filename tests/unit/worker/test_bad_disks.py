@@ -92,6 +92,38 @@ async def test_a_disk_comes_back_with_its_only_copies(site: Site, tmp_path: Path
     assert site.block_ids() == {ONLY, NEW}
 
 
+async def test_a_reader_does_not_take_an_absent_disk_for_damage(site: Site, tmp_path: Path) -> None:
+    """The master would hear that an only copy is gone, before it hears that the disk may return."""
+    (tmp_path / "host").rename(tmp_path / "away")
+    with pytest.raises(Unavailable, match="Check its disk"):
+        await site.blocks.open_reader(ONLY)
+    assert await site.blocks.open_reader(COPY) is None
+    assert site.block_ids() == {ONLY}
+
+
+async def test_a_disk_that_fails_at_the_start_is_not_replaced_while_it_is_unmounted(
+    site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An empty directory in its mount point would pass for the repaired disk."""
+
+    def refuse(*_: object, **__: object) -> None:
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    site.blocks.close()
+    stat = os.stat
+    with monkeypatch.context() as broken:
+        broken.setattr(os, "stat", lambda path, **more: (refuse if path == str(site.path) else stat)(path, **more))
+        broken.setattr(os, "mkdir", refuse)
+        site.blocks = LocalBlocks.open(site.directories, ".tmp_blocks", 16)
+    check = StorageCheck(site.blocks, identity=Identity(site.directories))
+    site.path.rename(tmp_path / "away")
+    await check.take_back(site.where)
+    assert not site.path.exists()
+    (tmp_path / "away").rename(site.path)
+    await check.take_back(site.where)
+    assert site.blocks.store.has_creation_pin(ONLY)
+
+
 async def test_a_disk_of_another_cluster_is_left_alone(site: Site) -> None:
     """Its blocks have the same ids as ours, and other contents."""
     await site.blocks.lose(site.where, "it was exchanged")

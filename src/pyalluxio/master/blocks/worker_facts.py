@@ -146,6 +146,7 @@ class Worker(Struct, eq=False):
     capacity_on_tiers: dict[str, int] = field(default_factory=dict)
     used_on_tiers: dict[str, int] = field(default_factory=dict)
     lost_storage: dict[str, list[str]] = field(default_factory=dict)
+    disk_failed_ms: int | None = None  # when blocks may last have gone with a disk
     version: str = ""
     revision: str = ""
     vcpu_count: int = 0
@@ -165,6 +166,11 @@ class Worker(Struct, eq=False):
     reports: ReportOrder = field(default_factory=ReportOrder)
     # Blocks committed since the first part of a long report; None: no such report, or a registration has ended it.
     committed_meanwhile: set[int] | None = None
+
+    @property
+    def has_no_disk(self) -> bool:
+        """Whether it reports that all its directories have failed. An official worker does not list the others."""
+        return bool(self.lost_storage) and self.active_streams is not None and not self.directories
 
     @property
     def state(self) -> WorkerState:

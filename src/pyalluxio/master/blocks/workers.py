@@ -318,6 +318,8 @@ class WorkerRegistry:
         worker.capacity_on_tiers = dict(facts.capacity_bytes)
         worker.used_on_tiers = dict(facts.used_bytes)
         worker.lost_storage = {tier: list(paths) for tier, paths in facts.lost_storage.items()}
+        if any(worker.lost_storage.values()):
+            worker.disk_failed_ms = now_ms
         worker.version, worker.revision, worker.vcpu_count = facts.version, facts.revision, facts.vcpu_count
         worker.configuration = facts.configuration
         self.blocks.show(worker.locations.values())
@@ -413,9 +415,6 @@ class WorkerRegistry:
             kept.update((tier, size_bytes) for tier, size_bytes in reported.items() if tier in worker.storage_tiers)
         if worker.capacity_on_tiers != capacities:
             self.changes.note(worker.id)
-        for tier_alias, paths in report.lost_storage.items():
-            lost = worker.lost_storage.setdefault(tier_alias, [])
-            lost.extend(path for path in paths if path not in lost)
         is_settled = now_ms - worker.registered_ms >= REGISTRATION_PAUSE_MS
         if numbering is not None and is_settled and not self._agrees(worker, numbering):
             return Command(CommandKind.REGISTER)
@@ -463,6 +462,7 @@ class WorkerRegistry:
             if tier_alias not in worker.storage_tiers:
                 raise Internal(f"Worker {_name(worker)} reports blocks on tier {tier_alias}, which it does not have.")
         worker.last_contact_ms = now_ms
+        self._take_lost_storage(worker, report, now_ms)
         newer, reports = worker.committed_meanwhile or frozenset[int](), worker.reports
         removed = report.removed
         if newer:
@@ -483,6 +483,14 @@ class WorkerRegistry:
                 for block_id in block_ids:
                     reports.reported(block_id)
         self.unknown.watch(report.unknown, now_ms)
+
+    def _take_lost_storage(self, worker: Worker, report: Heartbeat, now_ms: int) -> None:
+        for tier_alias, paths in report.lost_storage.items():
+            if new := [path for path in paths if path not in worker.lost_storage.get(tier_alias, ())]:
+                worker.lost_storage.setdefault(tier_alias, []).extend(new)
+                worker.disk_failed_ms = now_ms
+        if report.removed and worker.has_no_disk:  # a read-only disk is unmounted for its repair
+            worker.disk_failed_ms = now_ms
 
     def _to_free(self, worker: Worker) -> tuple[int, ...]:
         """Return the next blocks that a worker should remove; those that it no longer has are skipped."""
@@ -592,11 +600,15 @@ class WorkerRegistry:
         return lost
 
     def may_return(self, now_ms: int) -> bool:
-        """Return whether a worker stopped so recently that it may be restarting, and will report its blocks again."""
-        return any(
-            worker.contact is WorkerState.LOST and now_ms - worker.last_contact_ms <= self._worker_timeout_ms
-            for worker in self._workers.values()
-        )
+        """Return whether missing blocks may be reported again, because a worker restarts or a disk is repaired.
+
+        Both get the worker timeout. While the live workers have no disk at all, there is no limit.
+        """
+        workers, live = self._workers.values(), self.in_state(WorkerState.LIVE)
+        left_ms = [worker.last_contact_ms for worker in workers if worker.contact is WorkerState.LOST]
+        left_ms += [worker.disk_failed_ms for worker in workers if worker.disk_failed_ms is not None]
+        is_recent = any(now_ms - each <= self._worker_timeout_ms for each in left_ms)
+        return is_recent or (bool(live) and all(worker.has_no_disk for worker in live))
 
     def lost_while_cut_off(self, now_ms: int, wait_ms: int) -> list[Worker]:
         """Return the lost workers that may be healthy, since this master received no heartbeats until `wait_ms` ago.
@@ -615,6 +627,8 @@ class WorkerRegistry:
         for worker in self._workers.values():
             worker.last_contact_ms += by_ms
             worker.registered_ms += by_ms
+            if worker.disk_failed_ms is not None:
+                worker.disk_failed_ms += by_ms
         self.unknown.clock_jumped(by_ms)
 
     def set_removals(self, removals: Mapping[str, Removal]) -> None:

@@ -279,7 +279,7 @@ class BlockMasterWorkerService:
         """Record an id that the leader has given; workers that report to all masters send it to the standbys."""
         address = _address(request.workerNetAddress)
         self._blocks.registry.introduce(WorkerId(request.workerId), address, self._blocks.clock.now_ms())
-        return pb.NotifyWorkerIdPResponse(clusterId=self._cluster_id())
+        return pb.NotifyWorkerIdPResponse(clusterId=self._cluster_id(), awaitsDisks=request.hasNoDisk or None)
 
     async def request_register_lease(
         self, request: pb.GetRegisterLeasePRequest, call: Call

@@ -481,20 +481,24 @@ class NotifyWorkerIdPOptions(_message.Message):
     def __init__(self) -> None: ...
 
 class NotifyWorkerIdPRequest(_message.Message):
-    __slots__ = ("workerId", "workerNetAddress", "options")
+    __slots__ = ("workerId", "workerNetAddress", "options", "hasNoDisk")
     WORKERID_FIELD_NUMBER: _ClassVar[int]
     WORKERNETADDRESS_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    HASNODISK_FIELD_NUMBER: _ClassVar[int]
     workerId: int
     workerNetAddress: _common_pb2.WorkerNetAddress
     options: NotifyWorkerIdPOptions
-    def __init__(self, workerId: _Optional[int] = ..., workerNetAddress: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., options: _Optional[_Union[NotifyWorkerIdPOptions, _Mapping]] = ...) -> None: ...
+    hasNoDisk: bool
+    def __init__(self, workerId: _Optional[int] = ..., workerNetAddress: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., options: _Optional[_Union[NotifyWorkerIdPOptions, _Mapping]] = ..., hasNoDisk: _Optional[bool] = ...) -> None: ...
 
 class NotifyWorkerIdPResponse(_message.Message):
-    __slots__ = ("clusterId",)
+    __slots__ = ("clusterId", "awaitsDisks")
     CLUSTERID_FIELD_NUMBER: _ClassVar[int]
+    AWAITSDISKS_FIELD_NUMBER: _ClassVar[int]
     clusterId: str
-    def __init__(self, clusterId: _Optional[str] = ...) -> None: ...
+    awaitsDisks: bool
+    def __init__(self, clusterId: _Optional[str] = ..., awaitsDisks: _Optional[bool] = ...) -> None: ...
 
 class GetWorkerIdPOptions(_message.Message):
     __slots__ = ()

@@ -235,6 +235,7 @@ class BlockFiles:
         outcomes: dict[Location, list[FoundBlock] | ConfigurationError] = {}
 
         def open_one(location: Location) -> None:
+            self._note_device(location)
             try:
                 outcomes[location] = self.open(location, capacities[location], known[location])
             except ConfigurationError as error:
@@ -257,6 +258,15 @@ class BlockFiles:
             elif location not in outcomes:
                 raise InvariantViolated(f"Opening {self._directories[location]} failed; its thread printed the error.")
         return dict(outcomes)
+
+    def _note_device(self, location: Location) -> None:
+        """Keep `reopen` from replacing a directory that fails at the start, when its disk is unmounted for repair."""
+        self._devices[location] = -1  # unknown, if the disk hangs or fails
+        try:
+            self._devices[location] = os.stat(self._directories[location]).st_dev
+        except OSError as error:
+            if error.errno not in _OF_DISKS:
+                del self._devices[location]
 
     def open(self, location: Location, capacity_bytes: int, known: Known = _UNKNOWN) -> list[FoundBlock]:
         """Lock the directory and clean it up; return the blocks in it, except those that `known` spares.
@@ -587,7 +597,8 @@ class BlockFiles:
             if error.errno in _SHORTAGES:
                 raise failed(error, path) from error
             log.error("Block %d cannot be opened: %s", block_id, error)
-            if error.errno in _NOT_A_FILE:
+            # Without its directory, an only copy may be on an unmounted disk; `problem` decides that.
+            if error.errno in _NOT_A_FILE and (not may_be_only or os.path.isdir(self._directories[location])):
                 return None
             raise BlockUnreadable(f"Block file {path}: {error.strerror}. Check its disk and its mode.") from error
         os.close(descriptor)

@@ -24,7 +24,7 @@ from typing import Any
 from msgspec import Struct, field
 
 from pyalluxio import __version__
-from pyalluxio.errors import AlluxioError, Status
+from pyalluxio.errors import AlluxioError, ConfigurationError, Status
 from pyalluxio.ids import BlockId
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.wire import pace
@@ -131,6 +131,7 @@ class MasterReporter:
         self._is_in_step = False  # an official master, which has answered the latest report
         self._under_way: set[BlockId] = set()  # the changes in the current report
         self._reported_lost: set[str] = set()  # directories; a master forgets them only at a registration
+        self._awaits_disks = False  # the master has said so since the latest registration began
         self.registration_count = 0
         # Blocks that must be copied before this worker may stop; None while it is in service.
         self.only_here: int | None = None
@@ -199,8 +200,9 @@ class MasterReporter:
     async def register(self) -> None:
         """Register this worker and all its blocks with the master. Raises the master's error."""
         self._registered.clear()
-        self._is_in_step = False
+        self._is_in_step = self._awaits_disks = False
         self.worker_id, cluster_id = await self._identify(self._master)
+        await self._leave_unless_disks_are_awaited()
         if self._settings.asks_for_lease:
             await self._wait_for_lease()
         # From here on, changes are collected for the first heartbeat; the registration contains everything before.
@@ -221,6 +223,26 @@ class MasterReporter:
         log.info(
             "Registered with %s as worker %d, %d blocks", self.name, self.worker_id, self._blocks.store.block_count
         )
+
+    async def _leave_unless_disks_are_awaited(self) -> None:
+        """Without any disk, count as stopped for a master that would give up this worker's files at once.
+
+        Raises:   ConfigurationError: it is such a master.
+        """
+        if self._awaits_disks or any(each.is_writable for each in self._blocks.store.directories):
+            return
+        self._awaits_disks = await self._master.awaits_disks(
+            self.worker_id, self._address, self._settings.rpc_timeout_s
+        )
+        if not self._awaits_disks:
+            if self.is_registered and self._is_numbering:
+                await self._say_goodbye()
+            self._registered.clear()
+            paths = ", ".join(path for paths in self._blocks.lost_storage.values() for path in paths)
+            raise ConfigurationError(
+                f"All storage directories of this worker have failed: {paths}. Repair one, or upgrade the masters: "
+                "before 0.6 they would give up the files that are only there."
+            )
 
     async def _ask_for_id(self, master: ReportCalls) -> tuple[int, str]:
         return await master.worker_id(self._address, self._settings.rpc_timeout_s, self._identity.worker_id)
@@ -340,6 +362,9 @@ class MasterReporter:
                 while changed := self._changes.take(CHANGES_PER_REPORT_MAX):
                     self._number += 1
                     await self._master.heartbeat(self._report(changed, set(), {}), GOODBYE_TIMEOUT_S)
+        await self._say_goodbye()
+
+    async def _say_goodbye(self) -> None:
         self._number += 1
         request = pb.BlockHeartbeatPRequest(
             workerId=self.worker_id, reportSession=self._session, reportNumber=self._number, leaving=True
@@ -362,6 +387,7 @@ class MasterReporter:
         repaired = self._reported_lost.difference(*self._blocks.lost_storage.values())
         if repaired or self._changes.has_overflowed or self._partial_changes.has_overflowed or not self.is_registered:
             await self.register()
+        await self._leave_unless_disks_are_awaited()
         with self._orders.reporting() as free:
             return await self._report_changes(free)
 

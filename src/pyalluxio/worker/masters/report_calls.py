@@ -43,6 +43,12 @@ class ReportCalls(ABC):
         reply = await self.once(method(BLOCKS, "NotifyWorkerId"), request, timeout_s)
         return str(reply.clusterId)
 
+    async def awaits_disks(self, worker_id: int, address: Any, timeout_s: float) -> bool:
+        """Return whether the master waits for the failed disks of a live worker, as ours do from 0.6 on."""
+        request = pb.NotifyWorkerIdPRequest(workerId=worker_id, workerNetAddress=address, hasNoDisk=True)
+        reply = await self.once(method(BLOCKS, "NotifyWorkerId"), request, timeout_s)
+        return bool(reply.awaitsDisks)
+
     async def request_lease(self, worker_id: int, block_count: int, timeout_s: float) -> bool:
         """Return whether this worker may register now."""
         request = pb.GetRegisterLeasePRequest(workerId=worker_id, blockCount=block_count)

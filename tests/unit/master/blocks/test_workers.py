@@ -496,3 +496,30 @@ def test_parked_locations_are_dropped_unless_they_are_right(returns: bool) -> No
     assert not (returned(workers, worker_id, (1, 3)) if returns else workers.detect_lost(300_001))
     sweep(workers)
     assert set(workers.blocks.lost) == {1, 2} and not len(workers.blocks)
+
+
+@pytest.mark.parametrize("at_start", [False, True])
+def test_one_of_several_disks_gets_as_long_to_return_as_a_worker(at_start: bool) -> None:
+    """Its files would be given up at once; or, with a disk that is never repaired, no file ever."""
+    workers, failed = registry(), {"MEM": ["/mnt/a"]}
+    worker_id = registered(workers, blocks=(1, 2))
+    assert not workers.may_return(1000)
+    if at_start:
+        facts = replace(MEM, lost_storage=failed)
+        workers.finish_registration(workers.begin_registration(worker_id, facts, 1000), 1000)
+    else:
+        workers.take_part(worker_id, Heartbeat(removed=[1], lost_storage=failed), 1000)
+    workers.heartbeat(worker_id, Heartbeat(removed=[2], lost_storage=failed), 200_000)
+    workers.clock_jumped(5000)
+    assert workers.may_return(306_000) and not workers.may_return(306_001)
+
+
+def test_the_last_disk_of_a_cluster_is_awaited_and_a_read_only_one_from_its_unmounting() -> None:
+    workers, report = registry(), Heartbeat(lost_storage={"MEM": ["/mnt/a"]}, active_streams=0)
+    worker_id = registered(workers, blocks=(1,))
+    workers.heartbeat(worker_id, report, 0)
+    assert workers.may_return(900_000)
+    registered(workers, "w2")
+    assert not workers.may_return(900_000)
+    workers.heartbeat(worker_id, replace(report, removed=[1]), 900_000)
+    assert workers.may_return(1_200_000)
