@@ -106,6 +106,7 @@ ADDITIONS = {
         "partNumber": 10031,
         "partMd5": 10032,
         "partSha256": 10033,
+        "copyOf": 10040,
         "isCarried": 10013,
         "uploadsEarly": 10014,
     },
@@ -365,6 +366,7 @@ ADDED_MESSAGES = {
     "proto2 alluxio.proto.journal.SessionEntry",
     "proto2 alluxio.proto.journal.LockEntry",
     "proto2 alluxio.proto.journal.WriterEntry",
+    "proto2 alluxio.grpc.block.CopyOf",
 }
 
 
