@@ -280,6 +280,24 @@ def test_an_abandoned_object_does_not_replace_the_next(site: Site) -> None:
     site.check_object(b"newer")
 
 
+def test_a_deletion_comes_after_an_abandoned_object_that_was_stored(site: Site) -> None:
+    """The leader adopted that object while the deletion waited, which then reported success and left it."""
+    is_stored, goes_on, target = threading.Event(), threading.Event(), f"/{site.bucket}/k"
+    site.s3.put_object(Bucket=site.bucket, Key="k", Body=b"first")
+    site.odd.change(
+        lambda one: one.body == b"given up", lambda _, reply: is_stored.set() or (goes_on.wait(60) and reply)
+    )
+    with closing(http.client.HTTPConnection(site.endpoint.url.removeprefix("http://"), timeout=60)) as connection:
+        connection.request("PUT", target, b"given up", site.endpoint.signed("PUT", target, b"given up"))
+        assert is_stored.wait(60)
+    with ThreadPoolExecutor(1) as thread:
+        deleting = thread.submit(site.s3.delete_object, Bucket=site.bucket, Key="k")
+        wait([deleting], timeout=1)
+        goes_on.set()
+        deleting.result()
+    assert "Contents" not in site.s3.list_objects_v2(Bucket=site.bucket)
+
+
 def test_every_completion_has_a_condition(site: Site) -> None:
     """Without one, a completion that arrives late would replace a newer object."""
     for data in (PARTS[3], PARTS[3][::-1]):

@@ -72,7 +72,9 @@ def _below(request: Request, key: str) -> str:
     return f"{request.address.bucket_path}/{key}"
 
 
-async def _delete(request: Request, address: Address, only_etag: str | None) -> str | None:
+async def _delete(
+    request: Request, address: Address, only_etag: str | None, *, is_repeated: bool = False
+) -> str | None:
     """Delete a key; return its path if that is gone now, None if nothing was there to remove."""
     # An earlier "does not exist" would acknowledge the deletion of a new object, and leave it in the bucket.
     found = await request.status(address.path, load_metadata_type="ALWAYS")
@@ -89,6 +91,9 @@ async def _delete(request: Request, address: Address, only_etag: str | None) -> 
         now = await request.status(found.path)
         if now is not None and now.file_id != found.file_id and now.stable_id == found.stable_id:
             raise Unavailable(f"{found.path} was not deleted, since its id has expired; try again.") from None
+        if now is not None and now.file_id != found.file_id and not is_repeated:
+            # The new file may be that of an earlier write, whose outcome the leader has only just found out.
+            return await _delete(request, address, only_etag, is_repeated=True)
         if now is None or now.file_id != found.file_id:
             return None  # replaced meanwhile: as if this request had come first
         if not now.is_directory:
