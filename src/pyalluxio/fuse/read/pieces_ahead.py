@@ -5,7 +5,7 @@ would then wait for each 128 kB to be fetched and verified, and the event loop w
 threads fetch the next megabytes, and the loop only hands parts of them to the kernel.
 
 Rule 1: small reads that follow each other form a run. A descriptor may have several, one for each thread of a program.
-Rule 2: when a run enters a piece, as many pieces are requested as it has read, up to `AHEAD_MAX`.
+Rule 2: when a run enters a piece, a quarter of its length is requested ahead, up to `AHEAD_MAX` pieces.
 Rule 3: pieces count for the budget of `unread.py`, and are dropped when no run is about to read them.
 """
 
@@ -52,7 +52,7 @@ class PiecesAhead:
         run_bytes = self._extend_run(offset, count)
         first, last, following = offset // PIECE_BYTES, (end - 1) // PIECE_BYTES, end // PIECE_BYTES
         if following > first and run_bytes >= PIECE_BYTES:
-            self._request(first, following + min(run_bytes // PIECE_BYTES, AHEAD_MAX))
+            self._request(first, following + min(-(-run_bytes // (4 * PIECE_BYTES)), AHEAD_MAX))
         if self._fetches and (fetches := [self._fetches[each] for each in (first, last) if each in self._fetches]):
             await asyncio.wait(fetches)
         if first not in self._pieces or last not in self._pieces:
