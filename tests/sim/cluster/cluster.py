@@ -114,6 +114,8 @@ class Cluster(World):
             "alluxio.user.streaming.reader.chunk.size.bytes": chunk_bytes,
             "alluxio.user.streaming.writer.chunk.size.bytes": chunk_bytes,
         }
+        if seed % 2:  # no file here is read often enough to earn a local copy
+            self.properties["alluxio.user.file.passive.cache.enabled"] = "true"
         self.history = History(PATHS, self.loop.time, self.data_changed)
         self.data_checker = DataChecker(self)
         self.damage = Damage(self, self.chance("damage"))
