@@ -141,7 +141,8 @@ class Exchange:
         scope, is_running = asyncio.timeout(None), True
 
         def cancel(_: object) -> None:
-            if is_running:
+            # Otherwise the next read of the body fails, and a cancellation would cut its clean-up short.
+            if is_running and self.has_arrived and not self._unread:
                 scope.reschedule(0)
 
         try:
