@@ -91,7 +91,10 @@ def test_the_copy_of_a_reader_stays_when_the_first_worker_goes(tmp_path: Path) -
     with running(tmp_path / "cluster", workers=0) as cluster:
         first = cluster.add_worker(size)
         cluster.add_worker({**size, "alluxio.worker.hostname": host, "alluxio.worker.bind.host": host})
-        with cluster.file_system(locality_node="127.0.0.1") as fs, cluster.file_system(user_hostname=host) as other:
+        with (
+            cluster.file_system(locality_node="127.0.0.1") as fs,
+            cluster.file_system(user_hostname=host, user_file_passive_cache_enabled="true") as other,
+        ):
             kept = {"/kept": write(fs, "/kept", "MUST_CACHE")}
             check(other, kept)
             wait_until(

@@ -112,7 +112,7 @@ def test_a_file_is_copied_to_the_host_that_reads_it(cluster: Cluster) -> None:
         data = write(fs, "/read", "MUST_CACHE")
     host = "127.0.0.2"
     cluster.add_worker({"alluxio.worker.hostname": host, "alluxio.worker.bind.host": host})
-    with cluster.file_system(user_hostname=host) as fs:
+    with cluster.file_system(user_hostname=host, user_file_passive_cache_enabled="true") as fs:
 
         def hosts() -> list[set[str]]:
             return [{place.address.host for place in block.locations} for block in fs.get_status("/read").blocks]

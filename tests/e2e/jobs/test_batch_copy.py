@@ -17,7 +17,6 @@ from pyalluxio.client.copy.batch_copy import MARK, Batch, Failed, Order, Wanted
 from pyalluxio.client.copy.copying import copy_permissions
 from pyalluxio.client.copy.file_copy import ClusterFile
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.path_calls import PathCalls
 from pyalluxio.errors import AlluxioError, InvalidPath, NotFound, PermissionDenied, Status
 from pyalluxio.fsspec import AlluxioFileSystem
 from tests.support.e2e import cluster
@@ -283,10 +282,10 @@ async def test_a_change_during_a_move_keeps_the_source(
     served: Cluster, trip: Trip, move: Move, change: str, reason: str, kept: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The copy has the old version, or is gone: deleting the source would lose the only one of its kind."""
-    owner, name = (PathCalls, "delete") if change == "source, late" else (moving, "delete_source")
+    owner, name = (AsyncFileSystem, "delete") if change == "source, late" else (moving, "delete_source")
     step = getattr(owner, name)
 
-    async def after_a_change(files: PathCalls, *arguments: Any, **options: Any) -> None:
+    async def after_a_change(files: AsyncFileSystem, *arguments: Any, **options: Any) -> None:
         monkeypatch.setattr(owner, name, step)
         if change == "stored copy":
             trip.stored_copy.unlink()

@@ -81,9 +81,9 @@ PROGRAMS = {
     ],
 }
 ROTATING_BEFORE_DELETIONS = """
-from pyalluxio.client.path_calls import PathCalls
+from pyalluxio.client.file_system import AsyncFileSystem
 
-async def delete(fs, path, usual=PathCalls.delete):
+async def delete(fs, path, usual=AsyncFileSystem.delete):
     if await fs.exists(path + ".old"):
         await fs.append(path, b"theirs ")
         await fs.rename(path, path + ".old/1")
@@ -92,7 +92,7 @@ async def delete(fs, path, usual=PathCalls.delete):
     await fs.write_bytes(path, b"")
     await usual(fs, path)
 
-PathCalls.delete = delete
+AsyncFileSystem.delete = delete
 """
 # The groups and calls of random programs, and a difference that they show on mounts of release 0.4.
 FAULTS_OF_0_4 = {

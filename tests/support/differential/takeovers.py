@@ -153,24 +153,24 @@ def _opened_by_user(folder: Path, name: str) -> Iterator[int]:
 
 # For a mount: `NAME.before` takes a name just before its attributes are set, and `NAME.found` as soon as it exists.
 RACING = """
-from pyalluxio.client.path_calls import PathCalls
+from pyalluxio.client.file_system import AsyncFileSystem
 
 async def take(fs, path, suffix):
     if await fs.exists(path + suffix) and await fs.exists(path):
         await fs.delete(path)
         await fs.rename(path + suffix, path)
 
-async def set_attribute(fs, path, usual=PathCalls.set_attribute, **options):
+async def set_attribute(fs, path, usual=AsyncFileSystem.set_attribute, **options):
     await take(fs, path, ".before")
     if path.endswith("/growing"):
         await fs.append(path, b"+")
     await usual(fs, path, **options)
 
-async def get_status(fs, path, usual=PathCalls.get_status, **options):
+async def get_status(fs, path, usual=AsyncFileSystem.get_status, **options):
     await take(fs, path, ".found")
     return await usual(fs, path, **options)
 
-PathCalls.set_attribute, PathCalls.get_status = set_attribute, get_status
+AsyncFileSystem.set_attribute, AsyncFileSystem.get_status = set_attribute, get_status
 """
 
 
