@@ -89,7 +89,6 @@ async def test_a_damaged_upload_is_noticed(s3: S3Server, google: OddService, tmp
         assert not reported
 
 
-@pytest.mark.full
 class TestGcsUfs(UfsContract):
     refuses = "\n"
     has_modes = False

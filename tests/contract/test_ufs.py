@@ -10,13 +10,10 @@ import pwd
 import socket
 import stat
 import tempfile
-from collections.abc import AsyncIterator
-from functools import partial
 from pathlib import Path
 
 import pytest
 from hdfs_native import AclEntry
-from obstore.store import MemoryStore
 from tests.peer.hdfs import HdfsServer
 from tests.support.ports import free_port
 from tests.support.storage.contract import S3Contract, UfsContract, put
@@ -34,14 +31,9 @@ from pyalluxio.errors import (
     UfsFileChanged,
     UfsFileDoesNotExist,
 )
-from pyalluxio.ufs import ABSENT, CreateOptions, MkdirOptions, Ufs, UfsWriter
+from pyalluxio.ufs import ABSENT, CreateOptions, MkdirOptions, Ufs
 from pyalluxio.ufs.local import listing, thread_pool
 from pyalluxio.ufs.local.local import LocalUfs
-from pyalluxio.ufs.objects import obstore_objects
-from pyalluxio.ufs.objects.object_errors import Place
-from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.objects.objects import Page, Permissions
-from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
 
 
 class TestMemoryUfs(UfsContract):
@@ -139,54 +131,6 @@ class TestHdfsUfs(UfsContract):
         ) as told:
             await ufs.open(root).make_directory(f"{root}/d")
         assert "\n" not in str(told.value) and "org.apache" not in str(told.value)
-
-
-class WholeUpload(UfsWriter):
-    def __init__(self, put):
-        self.put, self.data = put, bytearray()
-
-    async def write(self, data):
-        self.data += data
-
-    async def close(self, *, condition=None):
-        return await self.put(bytes(self.data), condition=condition)
-
-    async def abort(self):
-        self.data.clear()
-
-
-class MemoryObjects(ObstoreObjects):
-    """obstore's own memory, which only obstore can list."""
-
-    async def create(self, key, length_bytes, attributes):
-        return WholeUpload(partial(self.put, key, attributes=attributes))
-
-    async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
-        store = await self._store()
-        if delimited:
-            listed = await store.list_with_delimiter_async(prefix or None)
-            objects = [obstore_objects.stored(meta) for meta in listed["objects"]]
-            yield Page(objects, [f"{path}/" for path in listed["common_prefixes"]])
-        else:
-            async for chunk in store.list(prefix or None, chunk_size=page_max):
-                yield Page([obstore_objects.stored(meta) for meta in chunk])
-
-
-class TestObstoreUfs(UfsContract):
-    """Google Cloud and Azure, whose service is replaced by obstore's own memory."""
-
-    refuses = "\n"
-    has_modes = False
-    knows_space = False
-
-    @pytest.fixture
-    def root(self) -> str:
-        return "gs://bucket"
-
-    @pytest.fixture
-    def store(self, root: str) -> Ufs:
-        place = Place("Google Cloud Storage", "bucket", "nowhere", "the keys", "the address")
-        return ObjectUfs(root, MemoryObjects("gcs", place, MemoryStore, Permissions("", "", 0o700)))
 
 
 class TestLocalUfs(UfsContract):

@@ -21,6 +21,7 @@ from tests.support.storage.odd_buckets import options, put
 from tests.support.storage.odd_service import Answer, odd_service, s3_error
 from tests.support.storage.s3_server import KEY_ID, SECRET
 from tests.support.storage.tls_gateway import Cut, Refusal, tls_gateway
+from tests.support.waiting import until
 
 from pyalluxio import ufs
 from pyalluxio.errors import StorageMisconfigured, UfsAccessDenied, UfsError
@@ -85,6 +86,8 @@ async def test_every_kind_of_request_outlasts_many_errors(service, request, s3, 
         await store.make_directory("/d")
         await store.write("/d/a", b"data", condition=ABSENT)
         await store.rename_file("/d/a", "/d/b")
+        if service == "s3" and (removing := store._objects._leftovers._task):
+            await until(removing.done, what="the removal of the probes, which goes on in the background")
         assert [child.name for child in await store.list("/d")] == ["b"]
         assert await store.read("/d/b", 0, 9) == b"data"
         assert await store.delete_directory("/d", recursive=True)
