@@ -55,6 +55,8 @@ class Site:
         with contextlib.suppress(OSError), (self.disk / "other").open("ab", buffering=0) as file:
             while (more_bytes := shutil.disk_usage(self.disk).free - left_bytes) > 0:
                 os.posix_fallocate(file.fileno(), file.seek(0, os.SEEK_END), more_bytes)
+                if left_bytes:
+                    return  # another round would take the room that the worker has made meanwhile
 
     def until_errors(self, *kinds: str) -> None:
         def are_shown() -> bool:
