@@ -24,7 +24,7 @@ from contextlib import nullcontext, suppress
 from contextvars import Context
 from typing import Any
 
-from pyalluxio.portable import at_fork
+from pyalluxio.portable import IS_LINUX, at_fork
 from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.blocks.read_frames import CALL_PREFACE, PREFACE
 from pyalluxio.wire.gen import sasl_pb2
@@ -89,7 +89,7 @@ class ReadLinks:
         self._greeting = greeting
         self._tls = tls
         self._for_calls = for_calls
-        self._may_move = local_sockets and tls is not None
+        self._may_move = IS_LINUX and local_sockets and tls is not None
         self._loop = asyncio.get_running_loop()
         self._process_id = os.getpid()
         self._links: weakref.WeakSet[ReadLink] = weakref.WeakSet()
