@@ -13,6 +13,7 @@ from pyalluxio.cli.forms import form_options, show
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import JournalCorrupt
+from pyalluxio.schemes import scheme_of
 
 
 @click.command(context_settings=HELP_NAMES)
@@ -46,7 +47,6 @@ def _verify_backup(invocation: Invocation, source: str) -> dict[str, Any]:
 
     from pyalluxio.journal.backup import inspect
     from pyalluxio.master.backup.restore import opened
-    from pyalluxio.ufs.registry import scheme_of
 
     if not scheme_of(source):
         source = str(Path(source).absolute())

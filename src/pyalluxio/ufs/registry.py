@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.portable import IS_LINUX
+from pyalluxio.schemes import BUCKET_SCHEMES, is_bucket, scheme_of
 from pyalluxio.ufs import nowhere
 from pyalluxio.ufs.interface import Ufs
 
@@ -55,7 +56,7 @@ _RENAMED = {"gcs": "gs", "s3n": "s3", "adl": "abfs", "viewfs": "hdfs", "webhdfs"
 _MOUNTED = ("ceph", "cephfs", "cephfs-hadoop", "glusterfs", "maprfs", "nfs", "smb")
 
 _factories: dict[str, Factory] = {"": _open_local, "file": _open_local, "hdfs": _open_hdfs}
-_factories |= dict.fromkeys(("s3", "s3a", "gs", "abfs", "abfss", "wasb", "wasbs"), _open_bucket)
+_factories |= dict.fromkeys(BUCKET_SCHEMES, _open_bucket)
 # The libraries that pyalluxio-client has only with its extra `storage`.
 _LIBRARIES: dict[Factory, tuple[str, ...]] = {
     _open_bucket: ("obstore", "botocore", "urllib3", "defusedxml"),
@@ -121,11 +122,6 @@ def load_libraries(uri: str) -> None:
         load_description()
 
 
-def is_bucket(uri: str) -> bool:
-    """Return whether a URI is that of an object store."""
-    return _factories.get(scheme_of(uri)) is _open_bucket
-
-
 def use_of_server_rights(uri: str, options: Mapping[str, str], conf: Configuration) -> str:
     """Return a clause that says how a mount would use the rights of the servers; "" if it has its own credentials.
 
@@ -148,12 +144,6 @@ def use_of_server_rights(uri: str, options: Mapping[str, str], conf: Configurati
 def register(scheme: str, factory: Factory) -> None:
     """Add a scheme in this process."""
     _factories[scheme] = factory
-
-
-def scheme_of(uri: str) -> str:
-    """Return the scheme in lower case, empty for a plain path."""
-    head, separator, _ = uri.partition(":")
-    return head.lower() if separator and head and "/" not in head else ""
 
 
 def _advice(scheme: str) -> str:

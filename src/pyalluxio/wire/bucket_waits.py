@@ -14,9 +14,3 @@ from typing import Final
 
 # The last resort against a server that answers, but has lost track of the step.
 BUCKET_STEP_MAX_S: Final = 6 * 3600.0
-
-
-def is_in_bucket(ufs_path: str) -> bool:
-    """Return whether a path of an under storage is that of an object store, without loading the code for one."""
-    scheme, separator, _ = ufs_path.partition("://")
-    return bool(separator) and scheme not in ("file", "hdfs")

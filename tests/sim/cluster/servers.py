@@ -15,7 +15,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 from unittest.mock import NonCallableMock
 
-from pyalluxio import system_calls
+from pyalluxio import schemes, system_calls
 from pyalluxio.client.masters import session
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
@@ -117,6 +117,7 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (tls_trouble, "may_be_tls", lambda text: False),
         (groups, "system_groups", lambda user: (user,)),
         (registry, "_factories", {SCHEME: cluster.bucket.open}),
+        (schemes, "BUCKET_SCHEMES", {SCHEME}),
         (disk_threads, "_Threads", SimThreads),
         (block_files, "file_system_type", cluster.disks.file_system_type),
         (block_index, "os", os),  # its descriptor is that of shared memory, and on no simulated disk

@@ -37,8 +37,8 @@ from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import starting
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.local.host_mounts import file_system_type
-from pyalluxio.ufs.registry import is_bucket
 from pyalluxio.wire.server import own_user
 
 DEMO = "demo"

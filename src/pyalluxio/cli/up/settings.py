@@ -18,7 +18,7 @@ from urllib.parse import quote
 from pyalluxio.cli.up.storage import ADDRESSES, AGES, REGION, Storage, path_of
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.master.state.mount_table import READ_ONLY_FOLDERS, read_only_folders, uri_is_below
-from pyalluxio.ufs import registry
+from pyalluxio.schemes import is_bucket
 
 _LOCATION = (*ADDRESSES, REGION)
 _OF_FOLDERS = (*AGES, READ_ONLY_FOLDERS)
@@ -91,7 +91,7 @@ def _folder(request: Request, whole: Storage, prepare: Prepare) -> Plan:
 def _new(request: Request, parts: list[Storage], prepare: Prepare) -> Plan:
     name, given, folders = request.name, dict[str, str](), set[str]()
     for part in parts:
-        if name is None and registry.is_bucket(request.uri):
+        if name is None and is_bucket(request.uri):
             name = part.path.split("/")[1]
         folders.update([part.uri] * part.is_read_only, read_only_folders(part.uri, part.options))
         for key, value in _given(part, request).items():

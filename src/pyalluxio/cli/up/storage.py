@@ -31,6 +31,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.master.state.mount_table import MAY_BE_EMPTY, normalise_uri, split_uri
 from pyalluxio.passwords import without_passwords
+from pyalluxio.schemes import is_bucket, scheme_of
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import registry
 from pyalluxio.ufs.interface import UnsortedListing
@@ -116,7 +117,7 @@ def path_of(uri: str, name: str | None) -> str:
     Raises:   InvalidArgument: the endpoint cannot serve that name.
     """
     head, below = split_uri(uri)
-    if registry.is_bucket(uri):
+    if is_bucket(uri):
         own, below = head.partition("://")[2].partition("@")[0], below.rstrip("/")
     else:
         own, below = re.sub(r"[^\w.-]+", "-", below.rpartition("/")[2], flags=re.ASCII).strip(".-") or "root", ""
@@ -140,9 +141,9 @@ def prepared(storage: Storage, conf: Configuration, own_port: int, address: Mapp
 
     Raises:   AlluxioError: it cannot be used, in one sentence.
     """
-    options = environment.options_for(storage.uri) | ({} if registry.is_bucket(storage.uri) else MAX_AGE)
+    options = environment.options_for(storage.uri) | ({} if is_bucket(storage.uri) else MAX_AGE)
     storage = replace(storage, options=options | storage.options)
-    if registry.scheme_of(storage.uri) not in ("s3", "s3a"):
+    if scheme_of(storage.uri) not in ("s3", "s3a"):
         return checked(replace(storage, options={**(address or {}), **storage.options}), conf)
     storage, lack = _run(storage, _with_s3_options(storage, conf, own_port, address or {}))
     try:

@@ -31,8 +31,8 @@ from pyalluxio.errors import (
     from_status,
     raise_all,
 )
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.aliases import StoredPath, refuse_move_to_alias
-from pyalluxio.ufs.registry import is_bucket
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, MountPoint

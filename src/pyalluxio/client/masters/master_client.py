@@ -23,7 +23,8 @@ from pyalluxio.errors import AlluxioError, DeadlineExceeded, FileDoesNotExist, S
 from pyalluxio.forks import cached_property
 from pyalluxio.path import has_prefix
 from pyalluxio.retry import JITTER, Retry, RetryPolicy, now_s
-from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
+from pyalluxio.schemes import is_bucket
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import Method, method
@@ -604,7 +605,7 @@ class MasterClient:
         except (AlluxioError, TimeoutError):
             return False
         above = [point for top, point in mounts.items() if has_prefix(path, top)]
-        return bool(above) and is_in_bucket(above[-1].ufs_uri)
+        return bool(above) and is_bucket(above[-1].ufs_uri)
 
     async def is_condition_decided(self, directory: str, length_bytes: int | None) -> bool:
         """Return whether the bucket of a directory refuses a late upload of this length; None: one in parts."""

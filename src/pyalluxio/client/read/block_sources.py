@@ -27,9 +27,9 @@ from pyalluxio.client.read.block_reader import (
 )
 from pyalluxio.errors import AlluxioError, Cancelled, InvariantViolated, Status, Unavailable, Unimplemented
 from pyalluxio.obs.request_id import current_id, new_id
+from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.blocks.read_frames import BLOCK, CHECKED, DATA_BYTES_MAX, request
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
-from pyalluxio.wire.bucket_waits import is_in_bucket
 from pyalluxio.wire.links.read_link import Damaged, LinkFailed, ReadLink
 
 if TYPE_CHECKING:
@@ -235,7 +235,7 @@ def _is_part(what: ReadRange) -> bool:
 
 
 def _is_whole_in_bucket(what: ReadRange) -> bool:
-    return what.ufs is not None and what.length == what.ufs.block_size and is_in_bucket(what.ufs.ufs_path)
+    return what.ufs is not None and what.length == what.ufs.block_size and is_bucket(what.ufs.ufs_path)
 
 
 # --- a file on this host ----------------------------------------------------------------------------------------------

@@ -49,12 +49,12 @@ from pyalluxio.errors import (
 )
 from pyalluxio.hedging.policy import size_class
 from pyalluxio.retry import RESTARTING, TRANSIENT, Retry
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.blocks.small_blocks import (
     LOOKED_UP_BYTES_MAX,
     SMALL_BLOCK_BYTES_MAX,
 )
-from pyalluxio.wire.bucket_waits import is_in_bucket
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -216,7 +216,7 @@ class FileSources(Sources):
 
     def _deadline_s(self, place: Source) -> float:
         """Return how long a worker that answers its probes may take for the next bytes."""
-        waits_for_bucket = place.kind is SourceKind.UFS and is_in_bucket(self.status.ufs_path)
+        waits_for_bucket = place.kind is SourceKind.UFS and is_bucket(self.status.ufs_path)
         return self._settings.for_bucket.read_s if waits_for_bucket else self.timeout_s
 
     def _is_on_unlisted_worker(self, block: BlockInfo) -> bool:

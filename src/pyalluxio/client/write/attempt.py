@@ -25,8 +25,8 @@ from pyalluxio.client.write.placement import PATIENCE_S, Placement
 from pyalluxio.client.write.plan import WRITTEN_THROUGH
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, ResourceExhausted, Unavailable
 from pyalluxio.ids import ROOT_INODE_ID, first_block_id
+from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.blocks.small_blocks import LENGTH_AS_STORED
-from pyalluxio.wire.bucket_waits import is_in_bucket
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -100,7 +100,7 @@ class Attempt:
     @property
     def storage_limits(self) -> WriteLimits:
         """The deadlines of steps that may wait for the under storage. `limits` then bounds their worker's silence."""
-        return self.bucket_limits if is_in_bucket(self.file.created.ufs_path) else self.limits
+        return self.bucket_limits if is_bucket(self.file.created.ufs_path) else self.limits
 
     @property
     def bucket_limits(self) -> WriteLimits:
@@ -223,7 +223,6 @@ class Attempt:
             pending.cancel()
 
     async def _is_late_request_harmless(self, length_bytes: int | None) -> bool:
-        from pyalluxio.ufs.registry import is_bucket  # late: short commands do not load that package
 
         file = self.file
         if not file.publishes_once:

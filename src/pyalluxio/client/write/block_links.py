@@ -14,8 +14,9 @@ from enum import Enum
 from typing import TYPE_CHECKING
 
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, InvalidArgument, NotFound, Unimplemented
+from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS
-from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.gen import block_link_pb2
 from pyalluxio.wire.methods import method
 
@@ -94,7 +95,7 @@ async def store_blocks(
 ) -> str | None:
     """Let a worker store and publish a file; return its content hash, if it has one."""
     timeout_s = STORED_WITHIN_S + request.length / STORED_BYTES_PER_S
-    deadline_s = max(timeout_s, BUCKET_STEP_MAX_S) if is_in_bucket(attempt.file.created.ufs_path) else timeout_s
+    deadline_s = max(timeout_s, BUCKET_STEP_MAX_S) if is_bucket(attempt.file.created.ufs_path) else timeout_s
     with attempt.publishing(address, timeout_s, in_parts=True):
         reply = await attempt.context.channel(address).unary(method(BLOCK_LINKS, "StoreBlocks"), request, deadline_s)
     return str(reply.contentHash) or None

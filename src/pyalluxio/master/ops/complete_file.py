@@ -29,7 +29,7 @@ from pyalluxio.master.state.inode import UNKNOWN_LENGTH, Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import EXTENDS, visible
 from pyalluxio.master.state.tx import BLOCKS, INODES
-from pyalluxio.ufs.registry import is_bucket
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.stored_etag import ETAG, etag_of
 
 # As a word of the name: `_temporary` of Hadoop, `tmp-checkpoint-500`, `500.orbax-checkpoint-tmp`, `step-500.tmp`.

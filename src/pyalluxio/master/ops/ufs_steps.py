@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct, field
 
 from pyalluxio.errors import AlluxioError, Unavailable, Unknown, refusal_in
-from pyalluxio.wire.bucket_waits import is_in_bucket
+from pyalluxio.schemes import is_bucket
 
 
 class MakeDirectory(Struct, frozen=True):
@@ -228,7 +228,7 @@ UfsStep = (
 
 def is_bucket_step(step: UfsStep) -> bool:
     """Return whether a step works on a path in an object store."""
-    return not isinstance(step, PublishTogether) and is_in_bucket(step.ufs_path or "")
+    return not isinstance(step, PublishTogether) and is_bucket(step.ufs_path or "")
 
 
 class NewHash(Struct, frozen=True, gc=False):

@@ -20,8 +20,8 @@ from pyalluxio.proxy.s3.attributes import ETAG
 from pyalluxio.proxy.s3.conditions import Verdict
 from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.request import Request
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import OF_OBJECT, as_written
-from pyalluxio.ufs.registry import is_bucket
 from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
 SOURCE = "x-amz-copy-source"

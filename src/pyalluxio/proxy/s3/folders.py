@@ -15,7 +15,7 @@ from pyalluxio.errors import AlluxioError, AlreadyExists, NotDirectory, NotFound
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3.attributes import FOLDER, IMPLIED
 from pyalluxio.proxy.s3.request import Request
-from pyalluxio.ufs.registry import is_bucket
+from pyalluxio.schemes import is_bucket
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ from pyalluxio.proxy.s3.documents import fields, group, iso_time, person
 from pyalluxio.proxy.s3.part_files import NewPart
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.proxy.s3.uploads import PARTS_MAX, Upload, Uploads
-from pyalluxio.ufs.registry import is_bucket
+from pyalluxio.schemes import is_bucket
 
 log = logging.getLogger(__name__)
 

@@ -20,6 +20,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents, etags
 from pyalluxio.proxy.s3.conditions import AskedRange, Verdict
 from pyalluxio.proxy.s3.request import Request
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import KEPT_HEADERS, OF_OBJECT, is_header_value
 from pyalluxio.wire.blocks.read_frames import (
     DATA_BYTES_MAX,
@@ -31,7 +32,6 @@ from pyalluxio.wire.blocks.read_frames import (
     WITH_ATTRIBUTES,
     WITH_STATUS,
 )
-from pyalluxio.wire.bucket_waits import is_in_bucket
 
 ATTEMPTS_MAX = 5
 # With one of these, only the status shows which bytes are needed, and often none are.
@@ -121,7 +121,7 @@ async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | N
     else:
         status = version.status if isinstance(version, Hit) else version
         pieces = file_content.views(request.fs, status, start, end)
-        may_pause = is_in_bucket(status.ufs_path) and not all(block.locations for block in status.blocks)
+        may_pause = is_bucket(status.ufs_path) and not all(block.locations for block in status.blocks)
         await exchange.send_all(code, lines, pieces, end - start, may_pause=may_pause)
 
 

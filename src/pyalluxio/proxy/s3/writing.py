@@ -20,8 +20,8 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, etags, folders
 from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, WRITTEN
 from pyalluxio.proxy.s3.request import Request
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import of_object
-from pyalluxio.ufs.registry import is_bucket
 
 log = logging.getLogger(__name__)
 

@@ -26,13 +26,13 @@ from google.protobuf.message import DecodeError
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, RemoteProtocolError, Unavailable
 from pyalluxio.ids import SEQUENCE_BITS
+from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks import read_frames as frames
 from pyalluxio.wire.blocks.checksums import PIECE_BYTES, SPAN_BYTES, Bytes, Mismatch
 from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.blocks.read_frames import CACHED_ONLY, CHECKED, DATA_BYTES_MAX, HAS_RANGE, LAST
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
-from pyalluxio.wire.bucket_waits import is_in_bucket
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.read_port import ReadLink, Rest
@@ -491,8 +491,8 @@ def _suffices(block: CachedBlock, request: Any, terms: _Terms) -> bool:
 def _awaits_commit(request: Any) -> bool:
     """Return whether a reply ends only when the block that it has fetched is cached; not for small reads of buckets."""
     options = request.open_ufs_block_options
-    is_bucket = is_in_bucket(options.ufs_path)
-    return bool(request.length > SMALL_BLOCK_BYTES_MAX or (request.length >= options.block_size and not is_bucket))
+    is_object = is_bucket(options.ufs_path)
+    return bool(request.length > SMALL_BLOCK_BYTES_MAX or (request.length >= options.block_size and not is_object))
 
 
 @asynccontextmanager

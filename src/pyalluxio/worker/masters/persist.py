@@ -38,9 +38,9 @@ from pyalluxio.errors import (
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for
 from pyalluxio.retry import RetryPolicy, is_retryable
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ConditionFailed, CreateOptions, attributes, fingerprint
 from pyalluxio.wire.appends import stored_part_of
-from pyalluxio.wire.bucket_waits import is_in_bucket
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -158,7 +158,7 @@ class Persister:
     def _uploading(self) -> list[int]:
         """Return the files that only wait for a bucket, so that no other worker would store them sooner."""
         orders = (order for order in self._busy.values() if order.file_id not in self._failures)
-        return [order.file_id for order in orders if is_in_bucket(order.temp_ufs_path)]
+        return [order.file_id for order in orders if is_bucket(order.temp_ufs_path)]
 
     def _accept(self, order: PersistOrder) -> None:
         if order.file_id in self._busy:

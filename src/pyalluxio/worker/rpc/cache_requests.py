@@ -38,9 +38,10 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.obs.request_id import count_for, current_user
+from pyalluxio.schemes import is_bucket
 from pyalluxio.shielding import shield, wait_for
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
-from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import new_session
@@ -296,7 +297,7 @@ class CacheRequests:
             return
         running = self._wanted.get((block_id, False))
         if running is not None:
-            wait_s = BUCKET_STEP_MAX_S if is_in_bucket(source.block.ufs_path) else WAIT_FOR_OTHER_S
+            wait_s = BUCKET_STEP_MAX_S if is_bucket(source.block.ufs_path) else WAIT_FOR_OTHER_S
             try:
                 await wait_for(shield(running), wait_s)
             except TimeoutError:

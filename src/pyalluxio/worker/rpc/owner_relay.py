@@ -32,7 +32,8 @@ from pyalluxio.client.read.block_reader import ReadRange, RemoteBlockReader, Ufs
 from pyalluxio.client.read.block_sources import NOTHING
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.obs.request_id import current_user
-from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
+from pyalluxio.schemes import is_bucket
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.version_pb2 import GetServiceVersionPRequest
 from pyalluxio.wire.methods import method
@@ -194,13 +195,13 @@ class _RelayedRange:
     async def _unless_stalled(self, length_max: int) -> memoryview:
         """Return the next chunk. Raises TimeoutError, and the errors of the owner."""
         is_limited, options = self._relay.is_limited, self._request.open_ufs_block_options
-        is_bucket = is_in_bucket(options.ufs_path)
-        if not (self._may_fetch and (is_bucket or (is_limited and await is_limited(options.mountId)))):
+        is_object = is_bucket(options.ufs_path)
+        if not (self._may_fetch and (is_object or (is_limited and await is_limited(options.mountId)))):
             async with asyncio.timeout(STALL_S):
                 return await self._next_chunk(length_max, STALL_S)
         channel = self._relay.peers.channel(self._worker.address)
         probe = GetServiceVersionPRequest(serviceType="BLOCK_WORKER_CLIENT_SERVICE")
-        chunk = quiet_task(self._next_chunk(length_max, BUCKET_STEP_MAX_S if is_bucket else THROTTLED_S))
+        chunk = quiet_task(self._next_chunk(length_max, BUCKET_STEP_MAX_S if is_object else THROTTLED_S))
         try:
             while not (await asyncio.wait((chunk,), timeout=STALL_S))[0]:
                 await channel.unary(method(VERSIONS, "getServiceVersion"), probe, STALL_S, authenticated=False)

@@ -20,10 +20,11 @@ from msgspec import Struct
 
 from pyalluxio.errors import AlluxioError, AlreadyExists, DeadlineExceeded, Unimplemented
 from pyalluxio.retry import now_s
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
-from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S, is_in_bucket
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
 from pyalluxio.worker.ufs.ufs_mounts import Mount
@@ -160,7 +161,7 @@ class Publication:
             try:
                 return await begin()
             except DeadlineExceeded:
-                if not (is_in_bucket(self._ufs_path) and asked_s < self._renewed_s < end_s):
+                if not (is_bucket(self._ufs_path) and asked_s < self._renewed_s < end_s):
                     raise
 
     async def _step(self, kind: Any, **more: Any) -> Any | None:

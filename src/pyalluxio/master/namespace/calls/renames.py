@@ -15,8 +15,8 @@ from pyalluxio.master.ops.create_file import already_exists
 from pyalluxio.master.ops.rename import RenameRequest, may_walk_trees
 from pyalluxio.master.ops.ufs_steps import PathVanished
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ConditionFailed
-from pyalluxio.ufs.registry import is_bucket
 
 
 async def rename(

@@ -26,7 +26,7 @@ from pyalluxio.master.state import inode_tree
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.master.state.tx import UFS_MODES
 from pyalluxio.retry import now_s
-from pyalluxio.ufs import registry
+from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.gen.fallback_pb2 import FallbackTerms
 
 STEP_INODES = 200
@@ -44,7 +44,7 @@ def may_have_mirrors(master: FileSystemMaster) -> bool:
 
 def _candidates(mounts: Iterable[MountInfo]) -> list[MountInfo]:
     """Return the mounts that may be mirrors."""
-    return [mount for mount in mounts if mount.read_only and registry.is_bucket(mount.ufs_uri)]
+    return [mount for mount in mounts if mount.read_only and is_bucket(mount.ufs_uri)]
 
 
 class Mirrors:
