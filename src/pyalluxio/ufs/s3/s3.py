@@ -745,10 +745,8 @@ class S3Objects(ObstoreObjects):
 
     async def passed_parts(self) -> S3Parts | None:
         await self._store()  # the rules for parts depend on the service
-        is_suitable = takes_all_parts(self._service.limits) and not self._bucket.endswith(
-            EXPRESS
-        )  # those allow no gaps
-        return self._parts if is_suitable else None
+        allows_gaps = not self._bucket.endswith(EXPRESS)  # between the numbers of parts
+        return self._parts if allows_gaps and takes_all_parts(self._service.limits) else None
 
     def place_of(self, key: str) -> dict[str, str]:
         """Return an object's location as the source of a copy."""

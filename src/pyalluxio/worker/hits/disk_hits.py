@@ -71,7 +71,7 @@ class DiskHit:
         return self._link.postpone()
 
     def _read(self) -> None:
-        """This runs in the thread."""
+        """Read the bytes and their checksums, in a thread of the disk."""
         _, _, begin, end = self._wanted
         if self._block is None and not self._is_late:
             self._block = self._cached.open(*self._wanted, self._entry)
