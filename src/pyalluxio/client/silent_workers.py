@@ -25,17 +25,16 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import AlluxioError, DeadlineExceeded, Status, Unavailable
+from pyalluxio.errors import AlluxioError, DeadlineExceeded, Unavailable
 from pyalluxio.hedging.policy import REPLICA_AFTER_S, SAMPLES_MAX, STORAGE_AFTER_S, Hedges, stuck_after_s
 from pyalluxio.hedging.waits import Wait, Watchdog
 from pyalluxio.shielding import shield
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
-from pyalluxio.wire.methods import method
+from pyalluxio.wire.client.worker_probe import answers_probe
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
 
-VERSIONS = "alluxio.grpc.version.ServiceVersionClientService"
 
 ASK_AFTER_S = 5.0
 ANSWERS_WITHIN_S = 5.0
@@ -323,18 +322,12 @@ class SilentWorkers:
         return True
 
     async def _answers(self, address: WorkerAddress) -> bool:
-        """Ask a worker for the version of its service, over a connection of its own; any answer will do."""
-        from pyalluxio.wire.gen import version_pb2
-
+        """Probe a worker over a connection of its own."""
         channel = Channel(address.target, self._options)
-        request = version_pb2.GetServiceVersionPRequest(serviceType="BLOCK_WORKER_CLIENT_SERVICE")
         try:
-            await channel.unary(method(VERSIONS, "getServiceVersion"), request, ANSWERS_WITHIN_S, authenticated=False)
-        except AlluxioError as error:
-            return error.status not in (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED)
+            return await answers_probe(channel, ANSWERS_WITHIN_S)
         finally:
             await channel.close()
-        return True
 
     def _ask_again(self, worker: _Worker) -> None:
         is_listed = any(listed.address == worker.address for listed in self._context.workers_known)

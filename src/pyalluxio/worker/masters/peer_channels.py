@@ -12,13 +12,11 @@ from collections import Counter, deque
 from collections.abc import AsyncIterator, Collection, Iterable
 from contextlib import asynccontextmanager
 
-from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.retry import now_s
 from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.client.channel import Channel, ChannelOptions, Stream
-from pyalluxio.wire.gen.version_pb2 import GetServiceVersionPRequest
+from pyalluxio.wire.client.worker_probe import answers_probe
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server.version_service import SERVICE as VERSIONS
 
 # To addresses that requests have named, and that are not on the last list of live workers.
 UNLISTED_MAX = 64
@@ -66,7 +64,7 @@ class PeerChannels:
         """Return a channel that has just been answered, or a new one."""
         kept = self._channels.get(target)
         if kept is not None and now_s() - self._answered_s.get(kept, -math.inf) > TRUSTED_S:
-            is_working = await _answers(kept)
+            is_working = await answers_probe(kept, PROBE_TIMEOUT_S)
             if not is_working and self._channels.get(target) is kept:
                 self._replaced.append((now_s() + REPLACED_FOR_S, self._channels.pop(target)))
                 self._answered_s.pop(kept, None)
@@ -90,12 +88,3 @@ class PeerChannels:
         for channel in channels:
             self._answered_s.pop(channel, None)
         await asyncio.gather(*(channel.close() for channel in channels), return_exceptions=True)
-
-
-async def _answers(channel: Channel) -> bool:
-    probe = GetServiceVersionPRequest(serviceType="BLOCK_WORKER_CLIENT_SERVICE")
-    try:
-        await channel.unary(method(VERSIONS, "getServiceVersion"), probe, PROBE_TIMEOUT_S, authenticated=False)
-    except AlluxioError as error:
-        return error.status not in (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED)  # a refusal is an answer, too
-    return True

@@ -34,10 +34,9 @@ from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.obs.request_id import current_user
 from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
+from pyalluxio.wire.client.worker_probe import probe
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.gen.version_pb2 import GetServiceVersionPRequest
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server.version_service import SERVICE as VERSIONS
 from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.rpc.sending import CHUNK_BYTES_DEFAULT, Source
 from pyalluxio.worker.rpc.stream_calls import SERVICE
@@ -200,11 +199,10 @@ class _RelayedRange:
             async with asyncio.timeout(STALL_S):
                 return await self._next_chunk(length_max, STALL_S)
         channel = self._relay.peers.channel(self._worker.address)
-        probe = GetServiceVersionPRequest(serviceType="BLOCK_WORKER_CLIENT_SERVICE")
         chunk = quiet_task(self._next_chunk(length_max, BUCKET_STEP_MAX_S if is_object else THROTTLED_S))
         try:
             while not (await asyncio.wait((chunk,), timeout=STALL_S))[0]:
-                await channel.unary(method(VERSIONS, "getServiceVersion"), probe, STALL_S, authenticated=False)
+                await probe(channel, STALL_S)
             return chunk.result()
         finally:
             chunk.cancel()
