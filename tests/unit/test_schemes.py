@@ -1,5 +1,7 @@
 """Which storages count as buckets."""
 
+from __future__ import annotations
+
 import pytest
 
 from pyalluxio.schemes import is_bucket
