@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Hashable
 
+from pyalluxio.bounded_map import BoundedMap
+
 ANSWERS_PER_HEDGE = 20
 SAVED_HEDGES_MAX = 128
 
@@ -62,7 +64,7 @@ class Hedges:
         self.won = 0
         self._advance = advance
         self._credit = 0  # in answers
-        self._latencies_s: dict[Hashable, deque[float]] = {}
+        self._latencies_s: BoundedMap[Hashable, deque[float]] = BoundedMap(KINDS_MAX)
         self._late_by_kind_s: dict[Hashable, float] = {}  # until the next answer: every tick asks for every wait
         self._hiccup_s = 0.0
         self._hiccup_at_s = 0.0
@@ -71,8 +73,6 @@ class Hedges:
         """Note the latency of an answer."""
         samples = self._latencies_s.get(kind)
         if samples is None:
-            if len(self._latencies_s) >= KINDS_MAX:
-                del self._latencies_s[next(iter(self._latencies_s))]
             samples = self._latencies_s[kind] = deque(maxlen=SAMPLES_MAX)
         samples.append(latency_s)
         if self._late_by_kind_s:

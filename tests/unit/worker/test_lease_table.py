@@ -74,7 +74,7 @@ def test_unusual_statuses_come_back_exactly(
 ) -> None:
     """A name that looks like a format or like another field must not give a reader another file's status or ACLs."""
     monkeypatch.setattr(table_writer, "TEMPLATES_MAX", templates_max)
-    monkeypatch.setattr(table, "PARSED_TEMPLATES_MAX", 2)
+    monkeypatch.setattr(table._templates, "limit", 2)
     chance, statuses = random.Random(SEED), []
     words = ["%b", "%", "%%s", "0", "data", "PERSISTED", "Āā", "\x12\x02", "x" * 130, "17"]
     for _ in range(500):

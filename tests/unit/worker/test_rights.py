@@ -12,7 +12,6 @@ from pyalluxio.wire.auth.grants import NEW_BLOCK_VALID_MS, QUESTIONS_MAX, VALID_
 from pyalluxio.wire.auth.sasl import TOKEN, Identity
 from pyalluxio.wire.auth.users import holder_of
 from pyalluxio.wire.gen import grant_pb2 as pb
-from pyalluxio.worker.access import rights as module
 from pyalluxio.worker.access.rights import Question, Rights
 
 ALICE, BOB = Identity("alice", "alice", TOKEN), Identity("bob", "bob", TOKEN)
@@ -112,7 +111,7 @@ async def test_a_new_leader_costs_one_question(leader: Leader) -> None:
 
 
 async def test_questions_share_calls_and_the_cache_is_bounded(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "KEPT_MAX", 10)
+    monkeypatch.setattr(leader.rights._kept, "limit", 10)
     file_ids = range(2 * QUESTIONS_MAX)
     await asyncio.gather(*(leader.rights.to_read(ALICE, file_id) for file_id in [*file_ids, *file_ids]))
     assert [len(call.questions) for call in leader.calls] == [QUESTIONS_MAX] * 2

@@ -10,8 +10,9 @@ import grp
 import os
 import pwd
 import time
-from collections import OrderedDict
 from collections.abc import Callable, Collection
+
+from pyalluxio.bounded_map import BoundedMap
 
 USERS_MAX = 10_000
 
@@ -28,7 +29,7 @@ class GroupMapping:
         self._cache_s = cache_ms / 1000
         self._resolve = resolve or system_groups
         self._monotonic_s = monotonic_s
-        self._cache: OrderedDict[str, tuple[float, tuple[str, ...]]] = OrderedDict()
+        self._cache: BoundedMap[str, tuple[float, tuple[str, ...]]] = BoundedMap(USERS_MAX)
 
     def groups(self, user: str) -> tuple[str, ...]:
         """Return the groups of `user`, at most `cache_ms` old."""
@@ -38,9 +39,6 @@ class GroupMapping:
             return known[1]
         found = self._resolve(user)
         self._cache[user] = (now + self._cache_s, found)
-        self._cache.move_to_end(user)
-        if len(self._cache) > USERS_MAX:
-            self._cache.popitem(last=False)
         return found
 
     def refresh(self, user: str) -> float:

@@ -20,11 +20,12 @@ import asyncio
 import contextvars
 import logging
 import time
-from collections import OrderedDict, defaultdict
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, ConfigurationError, Unauthenticated, Unavailable, from_status
 from pyalluxio.shielding import shield
 from pyalluxio.wire.auth.credentials import Credential, check_form, hash_of, is_token, utc
@@ -244,7 +245,7 @@ class _Cache:
 
     def __init__(self, kept_s: float) -> None:
         self._kept_s = kept_s
-        self._verdicts: OrderedDict[str, tuple[Verdict, float]] = OrderedDict()
+        self._verdicts: BoundedMap[str, tuple[Verdict, float]] = BoundedMap(CACHED_MAX)
 
     def get(self, credential: Credential) -> Verdict | None:
         known = self._verdicts.get(_key(credential))
@@ -257,10 +258,7 @@ class _Cache:
 
     def put(self, credential: Credential, verdict: Verdict) -> None:
         if self._kept_s:
-            self.discard(credential)
             self._verdicts[_key(credential)] = verdict, time.monotonic()
-            if len(self._verdicts) > CACHED_MAX:
-                self._verdicts.popitem(last=False)
 
     def discard(self, credential: Credential) -> None:
         self._verdicts.pop(_key(credential), None)

@@ -24,6 +24,7 @@ from contextlib import nullcontext, suppress
 from contextvars import Context
 from typing import Any
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.portable import IS_LINUX, at_fork
 from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.blocks.read_frames import CALL_PREFACE, PREFACE
@@ -95,7 +96,7 @@ class ReadLinks:
         self._links: weakref.WeakSet[ReadLink] = weakref.WeakSet()
         self._places: list[Any] = []  # of `getaddrinfo`
         self._turns = asyncio.Semaphore(OPENING_MAX)
-        self._opening: set[asyncio.Task[None]] = set()
+        self._opening = BackgroundTasks()
         self._pause_s = self._open_at_s = 0.0  # both 0 unless the last attempt has failed, or is slow
         self._idle_check: asyncio.TimerHandle | None = None
         self._is_ended = False
@@ -114,9 +115,7 @@ class ReadLinks:
                     return self.idle.pop()
                 if not self._may_open():
                     return None
-                task = self._loop.create_task(self._open(), name="read-link", context=Context())
-                self._opening.add(task)
-                task.add_done_callback(self._opening.discard)
+                task = self._opening.start(self._open(), "read-link", Context())
                 if self._open_at_s or not await self._ends_in_time(task):
                     self._open_at_s = self._loop.time() + OPEN_TIMEOUT_S
 
@@ -236,7 +235,6 @@ class ReadLinks:
                 self._loop.call_later(LAST_CALLS_S, link.interrupt)
         close_all(self.idle)
         if not self._loop.is_closed():
-            for task in self._opening:
-                task.cancel()
+            self._opening.cancel()
             if self._idle_check is not None:
                 self._idle_check.cancel()

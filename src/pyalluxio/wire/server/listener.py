@@ -23,6 +23,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.wire.server import first_bytes, open_files, own_user
 
 log = logging.getLogger(__name__)
@@ -126,7 +127,7 @@ class Listener:
         self._take_link = take_link
         self._silent: set[Slot] = set()  # that may still become links
         self._is_closed = False
-        self._opening: set[asyncio.Task[None]] = set()
+        self._opening = BackgroundTasks()
         self._warn_at_s = math.inf if is_optional else 0.0
         self._timer = self.loop.call_later(idle_s, self._dismiss_expired)
         for each in sockets:
@@ -146,8 +147,7 @@ class Listener:
             self.loop.remove_reader(each.fileno())
             each.close()
         if self._tls is not None:
-            for task in self._opening:
-                task.cancel()
+            self._opening.cancel()
         for slot in self._silent:
             slot.dismiss()
 
@@ -225,11 +225,9 @@ class Listener:
         slot.idle()
         if self._take_link is not None:
             self._silent.add(slot)
-        task = self.loop.create_task(self._open(connection, slot))
+        task = self._opening.start(self._open(connection, slot), "new-connection")
         # Not at once: a task that has not begun would end without closing its socket.
         slot.dismiss = lambda: self.loop.call_soon(task.cancel)
-        self._opening.add(task)
-        task.add_done_callback(self._opening.discard)
 
     async def _open(self, connection: socket.socket, slot: Slot) -> None:
         """Hand a connection to its protocol, which attaches itself to the slot."""

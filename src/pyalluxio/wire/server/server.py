@@ -12,6 +12,7 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.fairness.turns import Turns
 from pyalluxio.wire.auth.callers import Caller
@@ -93,7 +94,7 @@ class Server:
         of_nodes = (handler.method.path for handler in handlers if rule_of(handler.method) is NODE)
         self.shares = CallShares(Turns(self._times.waited), of_nodes) if self._options.is_fair else None
         self._engine: Engine | None = None
-        self._upkeep: list[asyncio.Task[None]] = []
+        self._upkeep = BackgroundTasks()
 
     async def start(self) -> None:
         """Bind and serve.
@@ -125,10 +126,8 @@ class Server:
                 f"Cannot listen on {address}: {error}. Is another process using port {self._requested_port}?"
             ) from error
         self._engine = engine
-        self._upkeep = [
-            asyncio.create_task(self._purge_stale_channels(), name="sasl-stale-channels"),
-            asyncio.create_task(self._end_stalled_calls(), name="stalled-calls"),
-        ]
+        self._upkeep.start(self._purge_stale_channels(), "sasl-stale-channels")
+        self._upkeep.start(self._end_stalled_calls(), "stalled-calls")
         if self.direct is not None:
             await self._offer_links(self.direct)
 
@@ -168,8 +167,7 @@ class Server:
 
         Channels stay authenticated while request streams are open: a writer that ends in time must be able to commit.
         """
-        for task in self._upkeep:
-            task.cancel()
+        self._upkeep.cancel()
         if self._engine is None:
             return
         engine, self._engine = self._engine, None

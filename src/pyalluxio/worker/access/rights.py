@@ -13,11 +13,12 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable
 from itertools import islice
 from typing import Any, NamedTuple
 
+from pyalluxio.background import BackgroundTasks
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, InvalidArgument, ResourceExhausted, Status, Unavailable, from_status
 from pyalluxio.shielding import shield
 from pyalluxio.wire.auth.grants import QUESTIONS_MAX, GrantKey, key_id_of
@@ -67,15 +68,13 @@ class Rights:
     def __init__(self, ask: Callable[[Any], Awaitable[Any]], clock: Callable[[], float] = time.monotonic) -> None:
         self._ask = ask
         self._clock = clock
-        self._signers: OrderedDict[bytes, _Signer] = OrderedDict()  # by the id of the key
-        self._kept: OrderedDict[tuple[str, int], tuple[Any, float]] = OrderedDict()  # by holder and file
+        self._signers: BoundedMap[bytes, _Signer] = BoundedMap(KEYS_MAX)  # by the id of the key
+        self._kept: BoundedMap[tuple[str, int], tuple[Any, float]] = BoundedMap(KEPT_MAX)  # by holder and file
         self._waiting: dict[_Asker, dict[Question, asyncio.Future[Any]]] = {}
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = BackgroundTasks()
 
     async def close(self) -> None:
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.close()
 
     def shown(self, identity: Identity, file_id: int, signed: bytes) -> Any | None:
         """Return the Grant that a caller shows, if it is valid now for this caller and this file."""
@@ -135,9 +134,7 @@ class Rights:
         waiting = self._waiting.get(asker)
         if waiting is None:
             waiting = self._waiting[asker] = {}
-            task = asyncio.create_task(self._ask_for(asker, waiting), name="authorize")
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
+            self._tasks.start(self._ask_for(asker, waiting), "authorize")
         answer = waiting.get(question)
         if answer is None:
             if len(waiting) >= WAITING_MAX:
@@ -173,22 +170,15 @@ class Rights:
         if len(response.answers) != len(batch):
             raise Unavailable(f"it has answered {len(response.answers)} of {len(batch)} questions.")
         signer = _Signer(GrantKey(response.key), response.nowMs, asked_s)
-        _put(self._signers, signer.key.id, signer, KEYS_MAX)
+        self._signers[signer.key.id] = signer
         for (question, future), answer in zip(batch.items(), response.answers, strict=True):
             if question.kind == pb.Question.READ and answer.grant.lengthBytes:
                 grant = pb.Grant()
                 grant.CopyFrom(answer.grant)  # a part of a message would keep all of it in memory
-                _put(self._kept, (asker.user, question.id), (grant, signer.end_s(grant)), KEPT_MAX)
+                self._kept[asker.user, question.id] = grant, signer.end_s(grant)
             elif question.kind == pb.Question.READ:  # refused, or incomplete and about to change
                 self._kept.pop((asker.user, question.id), None)
             future.set_result(answer)
-
-
-def _put(latest: OrderedDict[Any, Any], key: Any, value: Any, count_max: int) -> None:
-    latest[key] = value
-    latest.move_to_end(key)
-    if len(latest) > count_max:
-        latest.popitem(last=False)
 
 
 def _grant_of(answer: Any) -> Any:

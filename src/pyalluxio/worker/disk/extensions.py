@@ -20,13 +20,13 @@ from __future__ import annotations
 import asyncio
 import fcntl
 import os
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing, suppress
 from itertools import groupby
 
 from msgspec import Struct
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import BlockDoesNotExist, FailedPrecondition
 from pyalluxio.ids import BlockId, InodeId, SessionId, block_id, container_id, file_id_of_block, sequence_number
 from pyalluxio.wire.blocks.checksums import ATTRIBUTE, Checksums, record_path
@@ -67,7 +67,7 @@ class Extensions:
     def __init__(self, blocks: LocalBlocks, may_grow: MayGrow) -> None:
         self._may_grow = may_grow
         self._blocks = blocks
-        self._versions: OrderedDict[int, _Version] = OrderedDict()
+        self._versions: BoundedMap[int, _Version] = BoundedMap(VERSIONS_MAX)
         blocks.open_outgrown = self.open_reader
 
     # --- old versions -----------------------------------------------------------------------------------------------
@@ -97,8 +97,6 @@ class Extensions:
         if lineage.source_id == source_id:  # otherwise the caller is late, and the master will refuse its version
             lineage.attempt_ids = [file_id, *lineage.attempt_ids[:RIVALS_MAX]]
             self._versions[file_id] = _Version(lineage)
-        while len(self._versions) > VERSIONS_MAX:
-            self._versions.popitem(last=False)
 
     def _delete(self, file_id: int) -> None:
         """Delete the blocks of a file, except those in use: they wait for the master's order."""

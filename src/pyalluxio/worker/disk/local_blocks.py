@@ -20,6 +20,7 @@ from typing import Any, TypeVar
 
 from msgspec import Struct
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import (
     BlockDoesNotExist,
     DeadlineExceeded,
@@ -62,6 +63,8 @@ EXAMINED_TIMEOUT_S = 60.0  # likewise, while nothing may be evicted after a cras
 DELETED_AT_ONCE_MAX = 32
 # Larger numbers are evicted or forgotten in steps, between which the event loop serves other tasks.
 EVICTED_AT_ONCE_MAX = 250
+# Damage is counted and logged once, as long as it is among so many blocks that could not be mended.
+DAMAGED_MAX = 10_000
 
 _T = TypeVar("_T")
 
@@ -111,7 +114,7 @@ class LocalBlocks:
         # Returns a reader for a block of a version that appends have replaced: see `extensions`.
         self.open_outgrown: Callable[[BlockId], Awaitable[BlockReader | None]] = _no_file
         # Blocks with damage that `mending` has found and not mended, the oldest first: a bit for each such piece.
-        self.damaged: dict[BlockId, int] = {}
+        self.damaged: BoundedMap[BlockId, int] = BoundedMap(DAMAGED_MAX)
         # Has the masters informed soon, since a partial block has gained pages: see `reporting`.
         self.report_soon: Callable[[], None] = _nothing
         # Tells the store of the latest hits and their locks: see `hit_log`.

@@ -22,6 +22,7 @@ from collections.abc import Awaitable
 from contextlib import AbstractAsyncContextManager, suppress
 from typing import Any, Final, NamedTuple, Protocol
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError
 from pyalluxio.ufs import fingerprint
@@ -118,7 +119,7 @@ class Misses:
         self._questions = Questions(table, call_leader)
         self._mounts = mounts
         self._main = main
-        self._tasks: set[asyncio.Task[Any]] = set()
+        self._tasks = BackgroundTasks(expected=AlluxioError)
         self._requested_bytes = 0
 
     def begin(self, call: Call, subject: bytes, wish: Wish) -> asyncio.Task[Found] | None:
@@ -130,9 +131,10 @@ class Misses:
         if not (may_be_fetched(path) and self._questions.are_answered(head) and len(self._tasks) < UNDER_WAY_MAX):
             self._table.note_miss(key)
             return None
-        self._tasks.add(task := asyncio.create_task(self._find(call, path, wish), name="miss"))
-        task.add_done_callback(self._tasks.discard)
-        return task
+        return self._tasks.start(self._find(call, path, wish), "miss")
+
+    def close(self) -> None:
+        self._tasks.cancel()
 
     async def _find(self, call: Call, path: str, wish: Wish) -> Found:
         user, began_s = users.holder_of(call.identity), boot_time_s()

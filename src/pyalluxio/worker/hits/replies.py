@@ -16,7 +16,6 @@ import asyncio
 import math
 import os
 import time
-from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from functools import lru_cache, partial
@@ -24,6 +23,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from google.protobuf.message import DecodeError
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, RemoteProtocolError, Unavailable
 from pyalluxio.ids import SEQUENCE_BITS
 from pyalluxio.schemes import is_bucket
@@ -123,7 +123,7 @@ class Replies:
         self._main = main
         self._misses = misses
         self._is_secure = is_secure
-        self._rights: OrderedDict[tuple[Identity, int], float] = OrderedDict()  # until when, by reader and file
+        self._rights: BoundedMap[tuple[Identity, int], float] = BoundedMap(RIGHTS_MAX)  # until when, by reader and file
 
     # --- without waiting --------------------------------------------------------------------------------------------
 
@@ -464,8 +464,6 @@ class Replies:
         if not self._has_right(call.identity, block_id):
             until_s = await self._main.right_until_s(call, block_id, grant)
             self._rights[call.identity, block_id >> SEQUENCE_BITS] = until_s
-            if len(self._rights) > RIGHTS_MAX:
-                self._rights.popitem(last=False)
 
     def _next_check_s(self) -> float:
         return time.monotonic() + RECHECK_S if self._is_secure else math.inf

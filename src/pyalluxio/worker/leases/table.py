@@ -27,6 +27,7 @@ from typing import Any, Final, NamedTuple
 import lmdb
 from msgspec import Struct, msgpack
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import GrantKey
 from pyalluxio.wire.auth.sasl import Identity
@@ -127,7 +128,8 @@ class Expired(NamedTuple):
 decode_leased = msgpack.Decoder(Leased).decode
 _decode_head = msgpack.Decoder(Head).decode
 _grant_key = lru_cache(maxsize=2)(GrantKey)
-_templates: dict[bytes, Template] = {}  # a key is a hash of its content, so none gets stale
+# A key is a hash of its content, so no entry gets stale.
+_templates: BoundedMap[bytes, Template] = BoundedMap(PARSED_TEMPLATES_MAX)
 
 
 def open_environment(shared: Shared, size_bytes: int = 0) -> Any:
@@ -155,8 +157,6 @@ def restore(tx: Any, path: bytes, leased: Leased) -> None:
     """Fill in the fields that a record has left to its template. It must not be stored again after that."""
     if key := leased.template:
         if (template := _templates.get(key)) is None:
-            if len(_templates) >= PARSED_TEMPLATES_MAX:
-                _templates.clear()
             template = _templates[key] = Template(tx.get(key))
         leased.status, leased.grant, leased.acls = template.fill(path, leased.values)
 

@@ -14,6 +14,7 @@ from zlib import crc32
 
 from msgspec import Struct, msgpack
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.leases import OPEN, PATH_BYTES_MAX, folder_of
 from pyalluxio.worker.leases import templates
@@ -63,7 +64,9 @@ class TableWriter:
         self._recalls: deque[_Sweep] = deque()
         self._listings: deque[_Sweep] = deque(maxlen=LISTINGS_MAX)
         self._transient: OrderedDict[bytes, None] = OrderedDict()
-        self._seen_once: set[bytes] = set()  # the keys of templates that are not stored
+        self._seen_once: BoundedMap[bytes, None] = BoundedMap(
+            SEEN_ONCE_MAX
+        )  # the keys of templates that are not stored
         self._has_warned = False
         self._serial = self._template_count = 0
         if suspended is None:
@@ -171,9 +174,7 @@ class TableWriter:
         template, values = templates.split(path, info, leased.status, leased.grant, leased.acls)
         if tx.get(key := template_key(template)) is None:
             if key not in self._seen_once or self._template_count >= TEMPLATES_MAX:
-                if len(self._seen_once) >= SEEN_ONCE_MAX:
-                    self._seen_once.clear()
-                self._seen_once.add(key)
+                self._seen_once[key] = None
                 return
             tx.put(key, template)
             self._template_count += 1

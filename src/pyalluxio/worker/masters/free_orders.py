@@ -13,6 +13,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
 from pyalluxio.worker import metrics as counters
@@ -36,7 +37,7 @@ class FreeOrders:
         self._committed_during: dict[object, set[BlockId]] = {}  # by report that is under way
         self._waiting: OrderedDict[BlockId, None] = OrderedDict()
         self._removing: set[BlockId] = set()
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = BackgroundTasks()
 
     @contextmanager
     def committing(self, block_id: BlockId) -> Iterator[None]:
@@ -69,16 +70,12 @@ class FreeOrders:
             del self._committed_during[follow]
 
     async def close(self) -> None:
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.close()
 
     def _begin(self, block_ids: Iterable[BlockId]) -> None:
         self._waiting.update((block_id, None) for block_id in block_ids if block_id not in self._removing)
         for _ in range(min(TASKS_MAX - len(self._tasks), len(self._waiting))):
-            task = asyncio.create_task(self._remove_all())
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
+            self._tasks.start(self._remove_all(), "free-blocks")
 
     async def _remove_all(self) -> None:
         while self._waiting:

@@ -15,6 +15,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.masters.leader import LeaderFinder, is_unreachable
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
 from pyalluxio.retry import Retry, RetryPolicy, is_retryable
@@ -72,7 +73,7 @@ class MasterLink(ReportCalls):
         self._options = options
         self._policy = policy or RetryPolicy()
         self._channel: Channel | None = None
-        self._retired: set[asyncio.Task[None]] = set()
+        self._retired = BackgroundTasks()
         self._shared_commits = SharedCommits(self._commit_block)
         self._heard_of: str | None = None
         self.on_leader: Callable[[str], None] | None = None  # called with the address of each new leader
@@ -81,7 +82,7 @@ class MasterLink(ReportCalls):
         if self._channel is not None:
             await self._channel.close()
             self._channel = None
-        await asyncio.gather(*self._retired, return_exceptions=True)
+        await self._retired.wait(CALL_TIMEOUT_S)
 
     @property
     def called(self) -> str:
@@ -161,9 +162,7 @@ class MasterLink(ReportCalls):
     def _disconnect(self) -> None:
         """End pending calls with CANCELLED; their callers send them again to the new leader."""
         if self._channel is not None:
-            closing = asyncio.create_task(self._channel.close())
-            self._retired.add(closing)
-            closing.add_done_callback(self._retired.discard)
+            self._retired.start(self._channel.close(), "close-channel")
             self._channel = None
 
     # --- configuration ----------------------------------------------------------------------------------------------

@@ -16,6 +16,7 @@ from collections import OrderedDict
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import ranked
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
@@ -49,7 +50,7 @@ class SpareReplicas:
         self.heat = Heat(int(hot_bytes_per_s * PERIOD_S)) if hot_bytes_per_s > 0 else None
         # The one that was checked longest ago comes first. An evicted one is dropped at its turn.
         self._spare: OrderedDict[BlockId, None] = OrderedDict()
-        self._evicted: OrderedDict[BlockId, None] = OrderedDict()
+        self._evicted: BoundedMap[BlockId, None] = BoundedMap(EVICTED_MAX)
 
     def was_spare(self, block_id: BlockId) -> bool:
         """Return whether a block is a spare replica, or was one when it was recently evicted."""
@@ -116,8 +117,6 @@ class SpareReplicas:
                 del self._spare[block_id]
                 if self._store.committed(block_id) is None:
                     self._evicted[block_id] = None
-                if len(self._evicted) > EVICTED_MAX:
-                    self._evicted.popitem(last=False)
         if not block_ids:
             return
         for block_id, count in zip(block_ids, await self._peers.replica_counts(block_ids), strict=False):

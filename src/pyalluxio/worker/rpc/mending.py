@@ -36,8 +36,7 @@ log = logging.getLogger(__name__)
 REPLICA_TIMEOUT_S = 10.0
 # Less than a client waits for a chunk, so that it learns the reason.
 MENDING_TIMEOUT_S = 25.0
-# Damage is counted and logged once, as long as it is among so many blocks that could not be mended.
-REMEMBERED_MAX = 10_000
+
 
 # Replies of a source which say that it will not have the bytes later either.
 _WITHOUT_THE_BYTES = frozenset({Status.NOT_FOUND, Status.DATA_LOSS, Status.OUT_OF_RANGE})
@@ -168,8 +167,6 @@ class Mender:
             self._metrics.add(counters.PIECES_DAMAGED, len(new))
             log.error("%d pieces of %s do not match their checksums, the first at byte %d", len(new), path, new[0])
         known[block_id] = bits | sum(map(_bit, new))
-        if len(known) > REMEMBERED_MAX:
-            del known[next(iter(known))]
 
     def _forget(self, block_id: BlockId, start: int) -> None:
         if bits := self._blocks.damaged.pop(block_id, 0) & ~_bit(start):

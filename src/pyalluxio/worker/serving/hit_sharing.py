@@ -85,6 +85,7 @@ class SharedHits:
         log = HitLog(self._on_close.enter_context(self.counter.new_log()))
         cached = CachedBlocks(blocks.index, self._folders)
         misses = Misses(leases, renewals.call, mounts, self)
+        self._on_close.callback(misses.close)
         self.replies = Replies(cached, log, leases, self, misses, is_secure=guard is not None)
         reads.at_once = partial(self.replies.at_once, is_checked=True)
         self._turns: deque[Exchange | None] = deque([None])  # None: this process

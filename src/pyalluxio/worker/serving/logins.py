@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Collection
 from contextlib import closing, suppress
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.wire.auth.sasl import ANONYMOUS, NAME_LENGTH_MAX, ChannelRegistry, Identity
 from pyalluxio.wire.server.handlers import Call
@@ -60,7 +61,7 @@ class LinkedLogins:
     def __init__(self, link: Link) -> None:
         self._link = link
         self._questions: dict[str, asyncio.Event] = {}  # are set when they have been answered
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = BackgroundTasks()  # they end with the link
 
     async def publish(self, channel_id: str, identity: Identity) -> Callable[[], None]:
         exchange = self._link.begin(opening(messages.LOGIN, Call(identity, channel_id)))
@@ -80,9 +81,7 @@ class LinkedLogins:
                 raise Unavailable(f"This worker is checking {QUESTIONS_MAX} logins already, the maximum; try again.")
             exchange = self._link.begin(opening(messages.WHO, Call(ANONYMOUS, channel_id)))
             answered = self._questions[channel_id] = asyncio.Event()
-            task = asyncio.create_task(self._follow(exchange, channel_id, registry), name="login")
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
+            self._tasks.start(self._follow(exchange, channel_id, registry), "login")
         await answered.wait()
 
     async def keep_silent(self, peer: str, channel_ids: Collection[str]) -> None:

@@ -27,6 +27,7 @@ from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.obs.request_id import count_for, current_user
 from pyalluxio.ufs import Condition
@@ -87,7 +88,7 @@ class TransferHosts:
 
     def __init__(self, mounts: UfsMounts, count_sent: CountSent) -> None:
         self._mounts = mounts
-        self._dropping: set[asyncio.Task[None]] = set()
+        self._dropping = BackgroundTasks()
         self._count_sent = count_sent
         self._hosts: dict[int, tuple[Exchange, dict[int, RemoteTransfer]]] = {}  # by process id
         self._numbers = itertools.count(1)
@@ -118,16 +119,15 @@ class TransferHosts:
             for transfer in transfers.values():
                 transfer.lose()
                 if transfer.upload_id:
-                    self._dropping.add(task := asyncio.create_task(self._drop_parts(transfer)))
-                    task.add_done_callback(self._dropping.discard)
+                    self._dropping.start(self._drop_parts(transfer), "drop-parts")
 
     async def answer(self, question: bytes) -> bytes:
         """Return the record of a mount, or wait for a part of one of its limits."""
         return await lend_mount(self._mounts, question)
 
     async def close(self) -> None:
-        if self._dropping:
-            await asyncio.wait(self._dropping, timeout=DROP_WITHIN_S)
+        await self._dropping.wait(DROP_WITHIN_S)
+        self._dropping.cancel()
 
     def _count(self, counts: _Counts) -> None:
         for uri, length_bytes in counts.bytes_by_uri.items():

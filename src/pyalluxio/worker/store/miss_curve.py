@@ -18,9 +18,9 @@ makes no difference, in the sample or not, since it hardly ever misses.
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable, Sequence
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import SEQUENCE_BITS, SEQUENCE_MAX, BlockId
 from pyalluxio.worker.store.block_table import CommittedBlock, PartialBlock
 from pyalluxio.worker.store.history import History, Record
@@ -68,7 +68,7 @@ class _Simulation(SimulatedCache):
         self._capacity_bytes = capacity_bytes
         self.entries_max = ENTRIES_PER_UNIT_MAX * unit_count
         # Whether a block was admitted for its current use, if that may have further requests.
-        self._decisions: OrderedDict[BlockId, Role | None] = OrderedDict()
+        self._decisions: BoundedMap[BlockId, Role | None] = BoundedMap(DECISIONS_MAX)
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -107,8 +107,6 @@ class _Simulation(SimulatedCache):
             self._decisions.pop(block_id, None)
             if space < block_space:
                 self._decisions[block_id] = role
-                if len(self._decisions) > DECISIONS_MAX:
-                    self._decisions.popitem(last=False)
         else:
             role = self._decisions[block_id]
             policy.note_further_miss(block_id, space, block_space)

@@ -7,7 +7,7 @@ workers and the leader whatever its size. So a model is copied at its third load
 
 from __future__ import annotations
 
-from collections import OrderedDict
+from pyalluxio.bounded_map import BoundedMap
 
 READS_PER_COPY = 2
 CALLS_BYTES = 16 << 20  # what the calls of a copy count as
@@ -18,7 +18,7 @@ class RemoteReads:
     """The bytes of the blocks that were reported most recently."""
 
     def __init__(self) -> None:
-        self._bytes: OrderedDict[int, int] = OrderedDict()
+        self._bytes: BoundedMap[int, int] = BoundedMap(BLOCKS_MAX)
 
     def pay_for_copy(self, block_id: int, block_bytes: int, read_bytes: int) -> bool:
         """Count a report, and return whether the block is to be copied now. Its count then begins again."""
@@ -26,6 +26,4 @@ class RemoteReads:
         if total >= READS_PER_COPY * block_bytes + CALLS_BYTES:
             return True
         self._bytes[block_id] = total
-        if len(self._bytes) > BLOCKS_MAX:
-            self._bytes.popitem(last=False)
         return False

@@ -21,13 +21,13 @@ the rankings with a few binary searches.
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from heapq import merge
 from itertools import count
 
 from msgspec import Struct, field
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import BlockId, InodeId, file_id_of_block
 from pyalluxio.worker.store.accounts import Account, Pool, Priority, Ranking
 from pyalluxio.worker.store.block_table import Location
@@ -99,8 +99,8 @@ class Shares:
         self._new_orders = new_orders
         self._numbers = count(1)
         self._now_s = 0.0
-        self._readers: OrderedDict[BlockId, tuple[str | None, str | None]] = OrderedDict()  # user, folder
-        self._places: OrderedDict[InodeId, tuple[str | None, str]] = OrderedDict()  # pinner, folder
+        self._readers: BoundedMap[BlockId, tuple[str | None, str | None]] = BoundedMap(REMEMBERED_MAX)  # user, folder
+        self._places: BoundedMap[InodeId, tuple[str | None, str]] = BoundedMap(REMEMBERED_MAX)  # pinner, folder
         self._regroup()
 
     # --- rules ------------------------------------------------------------------------------------------------------
@@ -163,8 +163,6 @@ class Shares:
                 ufs_path = ufs_path.rpartition("/")[0]
             folder = self.rules.folder_of_path.get(ufs_path, "")
         self._readers[block_id] = user, folder
-        if len(self._readers) > REMEMBERED_MAX:
-            self._readers.popitem(last=False)
 
     def payer(self, block_id: BlockId) -> Account:
         """Return the account for a block that is not here. That of a pinned file belongs to the user who pinned it."""
@@ -205,8 +203,6 @@ class Shares:
 
     def remember_place(self, file_id: InodeId, pinner: str | None, folder: str) -> None:
         self._places[file_id] = pinner, folder
-        if len(self._places) > REMEMBERED_MAX:
-            self._places.popitem(last=False)
 
     def forget_places(self, file_ids: Iterable[InodeId] | None = None) -> None:
         """Forget what the master has said about files that were moved, pinned or unpinned; by default about all."""

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from pyalluxio.background import BackgroundTasks
+from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
 from pyalluxio.shielding import wait_for
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -22,6 +24,9 @@ from pyalluxio.worker.ufs.whole_objects import WholeObjects
 LOAD_WAIT_S = 5.0
 NAME_WAIT_S = 2.0
 REPORT_LATER_S = 0.25
+# Each request opens its block, and loading the record of its pages would take longer than a small read. So those of
+# the latest blocks stay in memory: about 30 kB for each block of 64 MB.
+REMEMBERED_MAX = 256
 
 Commit = Callable[[CommittedBlock], Awaitable[None]]  # reports the block to the master
 
@@ -47,9 +52,9 @@ class FetchTable:
         self.budget = Budget()
         self.borrowed_count = 0  # connections; see rule 5 of `shared_fetch`
         self.refused: dict[BlockId, list[Any]] = {}  # the Followers of blocks that were not admitted
-        self.remembered: OrderedDict[BlockId, tuple[PartialBlock, Pages]] = OrderedDict()
+        self.remembered: BoundedMap[BlockId, tuple[PartialBlock, Pages]] = BoundedMap(REMEMBERED_MAX)
         self.whole_objects = WholeObjects(blocks, self.until_loaded)
-        self._tasks: set[asyncio.Task[Any]] = set()
+        self._tasks = BackgroundTasks(expected=AlluxioError)
 
     def unlist(self, block_id: BlockId, fetch: object) -> None:
         if self.running.get(block_id) is fetch:
@@ -73,10 +78,7 @@ class FetchTable:
 
     def start(self, work: Coroutine[Any, Any, Any], name: str) -> asyncio.Task[Any]:
         """Run a task that ends with the worker at the latest."""
-        task = asyncio.create_task(work, name=name)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-        return task
+        return self._tasks.start(work, name)
 
     @contextmanager
     def loading(self, block_id: BlockId) -> Iterator[None]:

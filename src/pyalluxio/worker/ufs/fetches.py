@@ -77,9 +77,7 @@ class Fetches(FetchTable):
 
     async def close(self) -> None:
         """End the fetches into memory, and drop what is not cached yet."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.close()
         for fetch in [each for each in self.running.values() if isinstance(each, MemoryFetch)]:
             fetch.drop()
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Protocol
@@ -19,6 +18,7 @@ from typing import Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, NotFound, UfsFileChanged, Unavailable
 from pyalluxio.ids import InodeId
 from pyalluxio.shielding import shield
@@ -76,7 +76,7 @@ class KnownFiles:
     def __init__(self, master: FileMaster, clock: Callable[[], float] = time.monotonic) -> None:
         self._master = master
         self.clock = clock
-        self._files: OrderedDict[InodeId, Checked] = OrderedDict()
+        self._files: BoundedMap[InodeId, Checked] = BoundedMap(FILES_MAX)
         self._syncing: dict[str, asyncio.Task[None]] = {}
         self._asking: dict[InodeId, asyncio.Task[None]] = {}
 
@@ -200,9 +200,6 @@ class KnownFiles:
 
     def _remember(self, found: Checked) -> Checked:
         self._files[found.file_id] = found
-        self._files.move_to_end(found.file_id)
-        if len(self._files) > FILES_MAX:
-            self._files.popitem(last=False)
         return found
 
 

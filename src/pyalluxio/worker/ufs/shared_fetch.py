@@ -43,9 +43,6 @@ log = logging.getLogger(__name__)
 STEP_S, FIRST_STEP_BYTES = 0.1, 1 << 20
 CONNECTIONS_PER_BLOCK_MAX = 16
 BORROWED_MAX = 32
-# Each request opens its block, and loading the record of its pages would take longer than a small read. So those of
-# the latest blocks stay in memory: about 30 kB for each block of 64 MB.
-REMEMBERED_MAX = 256
 # A chunk from the under storage is in memory once more than a cached one. Beyond so many readers it is smaller.
 MANY_READS, CHUNK_BYTES_OF_MANY = 16, 512 << 10
 
@@ -575,8 +572,6 @@ class PageFetch:
         numbers = [page for page, state in enumerate(self._states) if state == PRESENT]
         remembered = self._owner.remembered
         remembered[self._block.block_id] = pages.block, Pages(numbers, pages.checksums, self.ranges.version)
-        if len(remembered) > REMEMBERED_MAX:
-            remembered.popitem(last=False)
 
     # --- the states of the pages --------------------------------------------------------------------------------
 
