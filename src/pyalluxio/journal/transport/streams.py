@@ -11,11 +11,11 @@ from __future__ import annotations
 
 import queue
 import threading
-from collections import OrderedDict
 from collections.abc import Callable
 
 import grpc
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import Term
 from pyalluxio.raft.messages import NO_PEER, AppendReply, AppendRequest, PeerId
 
@@ -33,15 +33,13 @@ class InboundStream:
         self.failed_call: tuple[int, bool] | None = None
         self._context = context
         self._replies: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
-        self._pending: OrderedDict[tuple[int, bool], Term] = OrderedDict()
+        self._pending: BoundedMap[tuple[int, bool], Term] = BoundedMap(PENDING_MAX)
         self._lock = threading.Lock()
 
     def expect(self, request: AppendRequest) -> None:
         """Record that a request arrived on this stream, which has to get the reply."""
         with self._lock:
             self._pending[request.call_id, request.is_heartbeat] = request.term
-            if len(self._pending) > PENDING_MAX:
-                self._pending.popitem(last=False)
 
     def takes(self, reply: AppendReply) -> bool:
         """Return whether this stream waits for a reply, and stop waiting for it.

@@ -23,6 +23,7 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument, Unavailable
 from pyalluxio.master.namespace.operations import root_mount
@@ -76,7 +77,7 @@ class Backups:
         self._conf = conf
         self._frozen = frozen
         self._now_ms = now_ms
-        self._backups: dict[str, Backup] = {}
+        self._backups: BoundedMap[str, Backup] = BoundedMap(REMEMBERED)
         self._running: asyncio.Task[None] | None = None
         self.ended = {State.COMPLETED: 0, State.FAILED: 0}
         self.last_entry_count = 0
@@ -98,8 +99,6 @@ class Backups:
         ufs, folder = self._place(directory or self._conf.text(DIRECTORY), on_this_host)
         backup = Backup()
         self._backups[backup.id] = backup
-        if len(self._backups) > REMEMBERED:
-            del self._backups[next(iter(self._backups))]
         self._running = asyncio.create_task(self._take(backup, ufs, folder), name="backup")
         return backup
 

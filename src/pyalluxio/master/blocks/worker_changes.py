@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from itertools import takewhile
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import WorkerId
 
 WORKERS_MAX = 10_000
@@ -13,14 +13,15 @@ WORKERS_MAX = 10_000
 class WorkerChanges:
     def __init__(self) -> None:
         self.version = self._oldest_version = 0
-        self._versions: OrderedDict[WorkerId, int] = OrderedDict()  # of each worker's last change, ascending
+        # The version of each worker's last change, ascending.
+        self._versions: BoundedMap[WorkerId, int] = BoundedMap(WORKERS_MAX, self._evicted)
 
     def note(self, worker_id: WorkerId) -> None:
         self.version += 1
         self._versions[worker_id] = self.version
-        self._versions.move_to_end(worker_id)
-        if len(self._versions) > WORKERS_MAX:
-            _, self._oldest_version = self._versions.popitem(last=False)
+
+    def _evicted(self, worker_id: WorkerId, version: int) -> None:
+        self._oldest_version = version
 
     def since(self, version: int) -> list[WorkerId] | None:
         """Return the workers that have changed after a version; None if that is unknown. Costs O(result)."""

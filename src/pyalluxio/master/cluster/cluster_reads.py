@@ -20,6 +20,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from msgspec import Struct
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.obs.read_counts import (
     NAME_CHARS_MAX,
     OTHER_USER,
@@ -126,7 +127,7 @@ class _Opened(Generic[K]):
 
     def __init__(self) -> None:
         self._fresh: dict[str, Counter[K | None]] = {}
-        self._earlier: dict[str, Counter[K | None]] = {}
+        self._earlier: BoundedMap[str, Counter[K | None]] = BoundedMap(USERS_MAX)
 
     def add(self, user: str, key: K | None, count: int) -> None:
         if user in self._fresh or len(self._fresh) < USERS_MAX:
@@ -151,17 +152,15 @@ class _Opened(Generic[K]):
 
     def _turn(self, user: str) -> None:
         if user in self._fresh:
-            self._earlier.pop(user, None)
             self._earlier[user] = self._fresh.pop(user)
-            if len(self._earlier) > USERS_MAX:
-                del self._earlier[next(iter(self._earlier))]
 
 
 class ClusterReads:
     """The tables of one master."""
 
     def __init__(self, now_ms: int) -> None:
-        self._batch_numbers: dict[int, int] = {}  # the last one that was counted, by the session of its worker
+        # The last batch that was counted, by the session of its worker.
+        self._batch_numbers: BoundedMap[int, int] = BoundedMap(SESSIONS_MAX)
         self.clear(now_ms)
 
     def clear(self, now_ms: int) -> None:
@@ -186,10 +185,7 @@ class ClusterReads:
         """Count a worker's `ReadBatch`, unless it was counted before."""
         if batch.number <= self._batch_numbers.get(session, 0):
             return
-        self._batch_numbers.pop(session, None)
         self._batch_numbers[session] = batch.number
-        if len(self._batch_numbers) > SESSIONS_MAX:
-            del self._batch_numbers[next(iter(self._batch_numbers))]
         for name, count in batch.traffic.items():
             if name in self.traffic and count > 0:
                 self.traffic[name] += count

@@ -7,13 +7,13 @@ are seldom one data set; a file directly in it is a tree by itself.
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Iterable
 from itertools import pairwise
 
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.wire.leases import upwards
 
 MISSES_MIN = 4
@@ -35,7 +35,7 @@ class Demand:
 
     def __init__(self, trees: Iterable[str], now_s: float) -> None:
         self.trees: dict[str, float] = {}
-        self._misses: OrderedDict[str, _Misses] = OrderedDict()
+        self._misses: BoundedMap[str, _Misses] = BoundedMap(FOLDERS_MAX)
         for tree in trees:
             self.want(tree, now_s)
 
@@ -78,10 +78,7 @@ class Demand:
         self.trees = {tree: used_s for tree, used_s in self.trees.items() if now_s < used_s + UNUSED_S}
 
     def _misses_in(self, folder: str, now_s: float) -> _Misses:
-        misses = self._misses.pop(folder, None)
+        misses = self._misses.use(folder)
         if misses is None or now_s >= misses.ends_s:
-            misses = _Misses(now_s + COUNTED_S)
-        self._misses[folder] = misses
-        if len(self._misses) > FOLDERS_MAX:
-            self._misses.popitem(last=False)
+            misses = self._misses[folder] = _Misses(now_s + COUNTED_S)
         return misses

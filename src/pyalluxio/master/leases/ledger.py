@@ -21,13 +21,14 @@ And a recalled scope is *vacant* until a status in it is handed out again, which
 from __future__ import annotations
 
 import math
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Container, Iterable, Mapping, Sequence
 from zlib import crc32
 
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.master.leases.parking import PARKED_S, RECORDS, Lease, Parking
 from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, RETURNED_WITHIN_S, Renewal, scopes_of, upwards
 
@@ -117,12 +118,12 @@ class Ledger:
         for tree in self._inherited:
             for above in upwards(tree):
                 self._handed_out.add(above)
-        self.tickets: OrderedDict[str, Ticket] = OrderedDict()  # by path
+        self.tickets: BoundedMap[str, Ticket] = BoundedMap(TICKETS_MAX)  # by path
         self.is_watching = bool(self.trees)  # if not, a batch may `touch` the root instead of its paths
         self._touched: Container[str] = ()  # by the batch under way
         self._unheard = self.holders.keys() - self.parked.holders  # they may still have tickets of an earlier leader
         self._changing: set[str] = set()
-        self._vacant: OrderedDict[str, Recall] = OrderedDict()
+        self._vacant: BoundedMap[str, Recall] = BoundedMap(SCOPES_MAX)
         self._recall_counts: dict[str, int] = {}  # by folder
         self._counted_since_s = now_s
 
@@ -240,8 +241,7 @@ class Ledger:
         return ticket
 
     def expire_tickets(self, now_s: float) -> None:
-        while self.tickets and now_s >= next(iter(self.tickets.values())).issued_s + RETURNED_WITHIN_S:
-            self.tickets.popitem(last=False)
+        self.tickets.evict_while(lambda ticket: now_s >= ticket.issued_s + RETURNED_WITHIN_S)
 
     def tickets_at(self, path: str, *, is_folder: bool) -> list[str]:
         """Return the paths of the tickets at or below a path."""
@@ -299,8 +299,6 @@ class Ledger:
     def _vacate(self, scopes: Sequence[str], holders: set[int], now_s: float) -> Recall:
         recall = self._send(scopes, holders, now_s)
         self._vacant.update(dict.fromkeys(scopes, recall))
-        while len(self._vacant) > SCOPES_MAX:
-            self._vacant.popitem(last=False)
         return recall
 
     def probe(self, folder: str, now_s: float) -> Recall | None:

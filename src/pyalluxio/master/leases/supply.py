@@ -11,13 +11,14 @@ import asyncio
 import logging
 import math
 import sys
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import PERSISTED, LeaseEntry
@@ -124,10 +125,10 @@ class Supply:
         self.demand = Demand(self._recalls.ledger.holders_of if self.is_enabled else (), self._now_s())
         self._read_folders, self._offered = PathFilter(1 << 23), PathFilter(FILTER_BITS)
         self._inherited = set(self._recalls.ledger.holders_of)
-        self._walks: OrderedDict[str, _Walk] = OrderedDict()
+        self._walks: BoundedMap[str, _Walk] = BoundedMap(WALKS_MAX)
         self._changed: dict[int, bool] = {}  # by inode: whether its blocks have moved
         self._missed: deque[tuple[int, str]] = deque(maxlen=MISSED_MAX)
-        self._offered_s: OrderedDict[str, float] = OrderedDict()
+        self._offered_s: BoundedMap[str, float] = BoundedMap(RECENT_MAX)
         self._loaded: list[str] = []
         self._has_work = asyncio.Event()
         self._are_owners_old = True
@@ -324,13 +325,8 @@ class Supply:
         if not is_wanted or not self._recalls.ledger.is_quiet(path, self._now_s()):
             return
         self.offer(self.owners.of(path), path)
-        self._offered_s.pop(path, None)
         self._offered_s[path] = self._now_s()
-        if len(self._offered_s) > RECENT_MAX:
-            self._offered_s.popitem(last=False)
-        if (folder := paths.parent(path)) in self._offered_s:
-            self._offered_s.move_to_end(folder)
-        else:  # a mounted folder looks it up first
+        if self._offered_s.use(folder := paths.parent(path)) is None:  # a mounted folder looks it up first
             self._offer_to_owner(folder)
 
     async def _count_misses(self) -> None:
@@ -367,10 +363,7 @@ class Supply:
 
     def _add_walk(self, top: str, walk: _Walk) -> None:
         self._walks[top] = walk
-        self._walks.move_to_end(top)
         self._offer_to_owner(top)
-        if len(self._walks) > WALKS_MAX:
-            self._walks.popitem(last=False)
 
     async def _walk(self) -> None:
         """Continue each walk for some steps, unless a worker that is taking its statuses has enough of them."""
@@ -379,8 +372,7 @@ class Supply:
             full = (box.holder for box in self.outboxes.values() if len(box.paths) >= QUEUED_MAX // 2)
             if self._are_walks_paused or any(one in holders and holders[one].heard_s > heard_s for one in full):
                 return
-            if top in self._walks:
-                self._walks.move_to_end(top)  # the others come first after a pause
+            self._walks.use(top)  # the others come first after a pause
             pause_s = 0.0
             for _ in range(min(4 * len(self.outboxes), QUEUED_MAX // 2 // STEP_PATHS)):
                 began_s = self._now_s()

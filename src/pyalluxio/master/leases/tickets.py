@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.master.leases.changes import unsettled_paths
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
@@ -43,7 +44,7 @@ class Tickets:
         self._master = master
         self._metadata = metadata
         self._recalls = recalls
-        self._in_vain_s: dict[int, float] = {}  # by the id of the folder
+        self._in_vain_s: BoundedMap[int, float] = BoundedMap(FOLDERS_MAX)  # by the id of the folder
         self._options = load_metadata.LoadOptions(block_size_bytes)
 
     def will_be_readable(self, context: ReadContext, path: str) -> bool:
@@ -95,8 +96,6 @@ class Tickets:
 
     def note_in_vain(self, found: Lookup) -> None:
         """Note that a ticket has brought no object."""
-        if len(self._in_vain_s) >= FOLDERS_MAX:
-            self._in_vain_s.clear()
         self._in_vain_s[found.deepest.id] = self._master.clock.monotonic_s()
 
 

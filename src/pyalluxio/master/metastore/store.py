@@ -17,7 +17,6 @@ import fcntl
 import os
 import struct
 import threading
-from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator
 from contextlib import asynccontextmanager, closing, suppress
 from itertools import islice
@@ -27,6 +26,7 @@ from typing import Any, TypeVar
 
 import lmdb
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import DataLoss, InvariantViolated
 from pyalluxio.master.metastore.inode_codec import is_persisted_as, may_be_unpersisted
 from pyalluxio.master.metastore.store_reserve import StoreReserve
@@ -74,10 +74,7 @@ class LmdbStore:
         self._open()
         # Held by other threads than the event loop's while they use the environment.
         self._in_use = threading.Lock()
-        self._cached_inodes_max = cached_inodes_max
-        # Ordered: a plain dict finds its first key only after skipping all deleted ones, which takes 100 us at this
-        # size.
-        self._cache: OrderedDict[int, Any] = OrderedDict()
+        self._cache: BoundedMap[int, Any] = BoundedMap(cached_inodes_max, self._count_eviction)
         # For metrics. Threads that read at the same moment may miss a count.
         self.cache_hits = self.cache_misses = self.cache_evictions = 0
         self._mounts: tuple[Any] | None = None  # the decoded mount table, if known
@@ -325,9 +322,6 @@ class LmdbStore:
                         cache.pop(key, None)
                     else:
                         cache[key] = value
-                while len(cache) > self._cached_inodes_max:
-                    cache.popitem(last=False)
-                    self.cache_evictions += 1
                 self._counters = known[COUNTERS.name]
                 self._edges = known[EDGES.name] if len(known[EDGES.name]) < CACHED_EDGES_MAX else {}
                 if 0 in (mounts := known[MOUNTS.name]):
@@ -342,12 +336,12 @@ class LmdbStore:
         with self._lock:
             if version != self._version:
                 return False
-            is_full = len(self._cache) >= self._cached_inodes_max
-            if is_full:
-                self._cache.popitem(last=False)
-                self.cache_evictions += 1
+            is_full = len(self._cache) >= self._cache.limit
             self._cache[key] = value
             return is_full
+
+    def _count_eviction(self, inode_id: int, inode: Any) -> None:
+        self.cache_evictions += 1
 
 
 class LmdbReadTx:

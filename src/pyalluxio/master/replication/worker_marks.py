@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from pyalluxio.bounded_map import BoundedMap
+
 BLOCKS_MAX = 10_000
 
 
@@ -11,16 +13,11 @@ class WorkerMarks:
     """Marks of one kind."""
 
     def __init__(self) -> None:
-        self._until_ms: dict[int, dict[int, int]] = {}  # block -> worker -> until when
+        self._until_ms: BoundedMap[int, dict[int, int]] = BoundedMap(BLOCKS_MAX)  # block -> worker -> until when
 
     def add(self, block_id: int, worker_ids: Iterable[int], until_ms: int) -> None:
         """Mark workers for a block."""
-        marks = self._until_ms.get(block_id)
-        if marks is None:
-            while len(self._until_ms) >= BLOCKS_MAX:
-                del self._until_ms[next(iter(self._until_ms))]
-            marks = self._until_ms[block_id] = {}
-        marks.update(dict.fromkeys(worker_ids, until_ms))
+        self._until_ms.setdefault(block_id, {}).update(dict.fromkeys(worker_ids, until_ms))
 
     def of(self, block_id: int, now_ms: int) -> Mapping[int, int]:
         """Return the workers that are marked for a block, and until when."""

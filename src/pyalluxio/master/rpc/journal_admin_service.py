@@ -12,10 +12,10 @@ from __future__ import annotations
 import asyncio
 import logging
 import uuid
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Protocol
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.admin.problems import Problem
 from pyalluxio.errors import (
     AlluxioError,
@@ -98,7 +98,7 @@ class JournalMasterClientService:
         self._feature_level = feature_level
         self._feature_level_outlook = feature_level_outlook
         self._problems = problems
-        self._transfers: OrderedDict[str, str] = OrderedDict()
+        self._transfers: BoundedMap[str, str] = BoundedMap(TRANSFERS_KEPT_MAX)
         self._transfer: asyncio.Task[None] | None = None
 
     # --- status -----------------------------------------------------------------------------------------------------
@@ -224,9 +224,9 @@ class JournalMasterClientService:
         try:
             target = self._check_transfer(status, request.serverAddress)
         except AlluxioError as error:
-            self._keep(transfer_id, str(error))
+            self._transfers[transfer_id] = str(error)
         else:
-            self._keep(transfer_id, "")
+            self._transfers[transfer_id] = ""
             self._transfer = asyncio.create_task(self._hand_over(transfer_id, target))
         return pb.TransferLeadershipPResponse(transferId=transfer_id)
 
@@ -246,12 +246,7 @@ class JournalMasterClientService:
             log.info("The leadership was transferred to %s.", target)
         except AlluxioError as error:
             log.warning("The leadership was not transferred to %s: %s", target, error)
-            self._keep(transfer_id, str(error) or type(error).__name__)
-
-    def _keep(self, transfer_id: str, message: str) -> None:
-        self._transfers[transfer_id] = message
-        while len(self._transfers) > TRANSFERS_KEPT_MAX:
-            self._transfers.popitem(last=False)
+            self._transfers[transfer_id] = str(error) or type(error).__name__
 
     async def get_transfer_leader_message(
         self, request: pb.GetTransferLeaderMessagePRequest, call: Call

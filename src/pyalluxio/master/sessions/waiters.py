@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Callable
+
+from pyalluxio.bounded_map import BoundedMap
 
 RELEASES_MAX = 10_000
 
@@ -13,7 +14,7 @@ class Waiters:
     def __init__(self, now_s: Callable[[], float]) -> None:
         self._now_s = now_s
         self._waiting: dict[str, dict[asyncio.Future[None], None]] = {}  # by path, in the order of their arrival
-        self._released_s: OrderedDict[str, float] = OrderedDict()
+        self._released_s: BoundedMap[str, float] = BoundedMap(RELEASES_MAX, self._evicted)
         self._known_since_s = now_s()
 
     async def wait(self, path: str, timeout_s: float) -> None:
@@ -37,9 +38,9 @@ class Waiters:
     def note_release(self, path: str) -> None:
         """Note that an exclusive lock ends, whose holder may have changed any files."""
         self._released_s[path] = self._now_s()
-        self._released_s.move_to_end(path)
-        if len(self._released_s) > RELEASES_MAX:
-            self._known_since_s = self._released_s.popitem(last=False)[1]
+
+    def _evicted(self, path: str, released_s: float) -> None:
+        self._known_since_s = released_s
 
     def quiet_s(self, path: str) -> float:
         """Return for how long, at least, no exclusive lock of a path has ended."""

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import secrets
-from collections import Counter, OrderedDict
+from collections import Counter
 from collections.abc import Callable
 
 from msgspec import Struct, field
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.web.auth.accounts import Person
 
 SESSIONS_MAX = 1_000
@@ -50,7 +51,7 @@ class Sessions:
     def __init__(self, duration_s: float, monotonic_s: Callable[[], float]) -> None:
         self.duration_s = duration_s
         self._monotonic_s = monotonic_s
-        self._by_digest: OrderedDict[bytes, Session] = OrderedDict()
+        self._by_digest: BoundedMap[bytes, Session] = BoundedMap(SESSIONS_MAX)
 
     def __len__(self) -> int:
         return len(self._by_digest)
@@ -59,8 +60,7 @@ class Sessions:
         """Return the secret of a new session."""
         secret, now_s = secrets.token_urlsafe(32), self._monotonic_s()
         # All last equally long, so the first ones end first.
-        while self._by_digest and next(iter(self._by_digest.values())).ends_s <= now_s:
-            self._by_digest.popitem(last=False)
+        self._by_digest.evict_while(lambda session: session.ends_s <= now_s)
         if len(self._by_digest) >= SESSIONS_MAX:
             # One user who keeps logging in must not end the sessions of the others.
             ((busiest, _),) = Counter(each.user for each in self._by_digest.values()).most_common(1)

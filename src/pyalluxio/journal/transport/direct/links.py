@@ -19,6 +19,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import RemoteProtocolError
 from pyalluxio.ids import Term
 from pyalluxio.journal.transport.direct import append_codec
@@ -58,7 +59,7 @@ class Link(Struct, eq=False):
     sent_at_s: float
     unread: FrameReader
     unsent: bytearray = field(default_factory=bytearray)
-    unanswered: dict[int, Term] = field(default_factory=dict)
+    unanswered: BoundedMap[int, Term] = field(default_factory=lambda: BoundedMap(UNANSWERED_MAX))
     why_closed: str = ""
 
 
@@ -100,7 +101,7 @@ class Links:
                 if len(link.unsent) >= self._unsent_bytes_max:
                     self.unreachable.append(link.peer)
                 else:
-                    _expect(link, message)
+                    link.unanswered[message.call_id] = message.term
                     self._queue(link, append_codec.encode_request(message), now_s)
             elif type(message) is AppendReply and (link := self._asker_of(message)):
                 if len(link.unsent) >= self._unsent_bytes_max:
@@ -146,7 +147,7 @@ class Links:
                 del link.unanswered[reply.call_id]
             return reply
         request = append_codec.decode_request(content, link.peer, self._own_id)
-        _expect(link, request)
+        link.unanswered[request.call_id] = request.term
         return request
 
     # --- connections -----------------------------------------------------------------------------------------------
@@ -214,9 +215,3 @@ class Links:
         if now_s - link.opened_at_s >= STEADY_S and (dial := self._dials.get(link.peer)):
             dial.failures = 0
         self.dial_later(link.peer, now_s)
-
-
-def _expect(link: Link, request: AppendRequest) -> None:
-    link.unanswered[request.call_id] = request.term
-    if len(link.unanswered) > UNANSWERED_MAX:
-        del link.unanswered[next(iter(link.unanswered))]

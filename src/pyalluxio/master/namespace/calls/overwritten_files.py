@@ -14,10 +14,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import OrderedDict, defaultdict
+from collections import defaultdict
 from contextlib import suppress
 from functools import partial
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
@@ -48,7 +49,7 @@ class OverwrittenFiles:
         self._metadata = metadata
         # By the id of the new file: the fingerprint of the stored one as the namespace knew it, "" if there is none,
         # and the file that the storage has.
-        self._stored: OrderedDict[int, tuple[str, _Answer]] = OrderedDict()
+        self._stored: BoundedMap[int, tuple[str, _Answer]] = BoundedMap(FILES_MAX)
         self._clocks: dict[int, tuple[float, int]] = {}  # by mount id: at this monotonic time, at least this time there
         self._reading_clock: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
 
@@ -59,8 +60,6 @@ class OverwrittenFiles:
         known = "" if inode is None else older_version.stored_fingerprint(inode)
         stored: _Answer = asyncio.get_running_loop().create_future()
         self._stored[file_id] = known, stored
-        if len(self._stored) > FILES_MAX:
-            self._stored.popitem(last=False)
         self._master.run_in_background(self._ask(path, stored), f"overwritten-{file_id}")
 
     async def _ask(self, path: str, stored: _Answer) -> None:

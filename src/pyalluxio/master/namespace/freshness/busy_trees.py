@@ -25,13 +25,13 @@ For example, 100 new names in a folder cost 4 lookups and a page, and 2,000 out 
 from __future__ import annotations
 
 import sys
-from collections import OrderedDict
 from collections.abc import Callable
 from zlib import crc32
 
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ufs.key_order import END, just_before
 
 DENSE_SHARE = 1 / 30
@@ -147,18 +147,17 @@ class BusyTrees:
     def __init__(self, may_list: Callable[[str], bool]) -> None:
         self._may_list = may_list
         self.trees: dict[str, Tree] = {}
-        self._folders: OrderedDict[str, Account] = OrderedDict()
-        self._demands: OrderedDict[str, _Demand] = OrderedDict()
-        self._bars: OrderedDict[str, _Demand] = OrderedDict()  # the counts that directories need instead of FILES_MIN
+        self._folders: BoundedMap[str, Account] = BoundedMap(PATHS_MAX)
+        self._demands: BoundedMap[str, _Demand] = BoundedMap(PATHS_MAX)
+        # The counts that directories need instead of FILES_MIN.
+        self._bars: BoundedMap[str, _Demand] = BoundedMap(PATHS_MAX)
 
     def found(self, path: str, now_s: float, *, is_directory: bool) -> Account:
         """Count a path that a lookup has loaded, and return the account of its folder."""
-        folder = self._folders.pop(directory := paths.parent(path), None)
+        folder = self._folders.use(directory := paths.parent(path))
         if folder is None or now_s > folder.began_s + MEMORY_S:
-            folder = Account(directory, now_s)
-        self._folders[directory], folder.began_s = folder, now_s
-        if len(self._folders) > PATHS_MAX:
-            self._folders.popitem(last=False)
+            folder = self._folders[directory] = Account(directory, now_s)
+        folder.began_s = now_s
         folder.credit += 1
         folder.balance += 1 if is_directory else -1
         folder.needs(path)
@@ -214,7 +213,7 @@ class BusyTrees:
         """Begin the next round of a tree and return True, or end the tree."""
         has_paid = tree.use_count >= USES_PER_REQUEST * max(tree.spent, tree.price, FIRST_CREDIT)
         if not has_paid and tree.is_first_round:
-            self._bar(tree.path, _Demand(tree.began_s + MEMORY_S, 2 * (FILES_MIN + tree.use_count)))
+            self._bars[tree.path] = _Demand(tree.began_s + MEMORY_S, 2 * (FILES_MIN + tree.use_count))
         if not has_paid or tree.is_idle(now_s):
             self.end(tree)
             return False
@@ -230,14 +229,8 @@ class BusyTrees:
         tree.listing_s += took_s
         tree.pass_s += took_s
         if tree.pass_s > max(tree.round_s, PASS_S):
-            self._bar(tree.path, _Demand(now_s + MEMORY_S, sys.maxsize))
+            self._bars[tree.path] = _Demand(now_s + MEMORY_S, sys.maxsize)
             self.end(tree)
-
-    def _bar(self, path: str, bar: _Demand) -> None:
-        self._bars[path] = bar
-        self._bars.move_to_end(path)
-        if len(self._bars) > PATHS_MAX:
-            self._bars.popitem(last=False)
 
     def end(self, tree: Tree) -> None:
         """Remove a tree, unless another has taken its place."""
@@ -245,13 +238,10 @@ class BusyTrees:
             del self.trees[tree.path]
 
     def _add(self, path: str, count: int, now_s: float, age_s: float) -> int:
-        demand = self._demands.pop(path, None)
+        demand = self._demands.use(path)
         if demand is None or now_s >= demand.ends_s:
-            demand = _Demand(now_s + age_s)
+            demand = self._demands[path] = _Demand(now_s + age_s)
         demand.count = max(0, demand.count + count)
-        self._demands[path] = demand
-        if len(self._demands) > PATHS_MAX:
-            self._demands.popitem(last=False)
         return demand.count
 
 

@@ -13,7 +13,7 @@ Absent paths and pages of objects without inodes are not passed on.
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Hashable
 from itertools import islice
 
@@ -21,6 +21,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.journal.entries import AddMountPointEntry, Entry, LeaseEntry, RenameEntry
 from pyalluxio.master.namespace.freshness.path_times import NEVER_S, Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, Span, SyncTimes
@@ -70,7 +71,7 @@ class Inheritance:
         self._positions: dict[Hashable, int] = {}  # in the log, by subject
         self._logged_count = 0
         self._times = SyncTimes(capacity)
-        self._folders: OrderedDict[str, Evidence] = OrderedDict()
+        self._folders: BoundedMap[str, Evidence] = BoundedMap(capacity)
         self.clear(NEVER_S)
 
     def clear(self, now_s: float) -> None:
@@ -138,10 +139,7 @@ class Inheritance:
         path, asked_s = evidence.path, evidence.asked_s
         self._newest_s = max(self._newest_s, asked_s)
         if evidence.version:
-            self._folders.pop(path, None)
             self._folders[path] = evidence
-            if len(self._folders) > self._capacity:
-                self._folders.popitem(last=False)
         elif evidence.descendants:
             span = Span(evidence.after, evidence.upto, asked_s)
             self._times.listed(path, span, recursive=evidence.descendants is Descendants.ALL)

@@ -7,8 +7,7 @@ continue to write into its new output directory, although it asks for each name 
 
 from __future__ import annotations
 
-from collections import OrderedDict
-
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode_tree import Lookup, lookup
@@ -19,9 +18,8 @@ class KnownNames:
     """Remembers the directories that began empty, by inode id. In memory only, bounded, and pure."""
 
     def __init__(self, capacity: int) -> None:
-        self._capacity = capacity
-        self._began_empty: OrderedDict[int, None] = OrderedDict()
-        self._dropped: OrderedDict[str, None] = OrderedDict()  # stored paths that were removed from the namespace
+        self._began_empty: BoundedMap[int, None] = BoundedMap(capacity)
+        self._dropped: BoundedMap[str, None] = BoundedMap(capacity)  # stored paths that were removed from the namespace
 
     def has_all(self, found: Lookup) -> bool:
         """Return whether all names are known in a directory, or in the deepest one above a missing path."""
@@ -42,8 +40,6 @@ class KnownNames:
         for inode in lookup(context.tx, path).inodes[depth:]:
             if inode.is_directory:
                 self._began_empty[inode.id] = None
-        while len(self._began_empty) > self._capacity:
-            self._began_empty.popitem(last=False)
 
     def dropped(self, context: ReadContext, path: str) -> None:
         """Record that a path is removed from the namespace although the storage keeps it."""
@@ -51,8 +47,6 @@ class KnownNames:
         if inode is not None and inode.persistence_state == PERSISTED:
             self._began_empty.pop(inode.parent_id, None)
             self._dropped[path] = None
-            if len(self._dropped) > self._capacity:
-                self._dropped.popitem(last=False)
 
     def clear(self) -> None:
         """Forget everything."""

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections import OrderedDict
 from collections.abc import Iterator
 from enum import IntEnum
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 
 NEVER_S = -math.inf
 
@@ -28,19 +28,19 @@ class Marks:
     """
 
     def __init__(self, capacity: int) -> None:
-        self._capacity = capacity
-        self._times_s: OrderedDict[str, list[float]] = OrderedDict()  # indexed by `Descendants`
+        self._times_s: BoundedMap[str, list[float]] = BoundedMap(capacity, self._evicted)  # indexed by `Descendants`
         self.newest_s = self.dropped_s = NEVER_S
 
     def add(self, path: str, at_s: float) -> None:
         self.newest_s = max(self.newest_s, at_s)
         for height, at in enumerate(upwards(path, paths.ROOT)):
-            times_s = self._times_s.setdefault(at, [NEVER_S] * len(Descendants))
+            times_s = self._times_s.get(at) or [NEVER_S] * len(Descendants)
             depth = min(height, Descendants.ALL)
             times_s[depth] = max(times_s[depth], at_s)
-            self._times_s.move_to_end(at)
-        while len(self._times_s) > self._capacity:
-            self.dropped_s = max(self.dropped_s, *self._times_s.popitem(last=False)[1])
+            self._times_s[at] = times_s
+
+    def _evicted(self, path: str, times_s: list[float]) -> None:
+        self.dropped_s = max(self.dropped_s, *times_s)
 
     def latest_s(self, path: str, descendants: Descendants) -> float:
         """Return the time of the last event at or above a path, or among its `descendants`."""

@@ -31,6 +31,7 @@ from operator import attrgetter
 from msgspec import Struct
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.master.namespace.freshness.path_times import NEVER_S as NEVER_S
 from pyalluxio.master.namespace.freshness.path_times import Descendants, Marks, upwards
 from pyalluxio.master.ops.listed_page import ListedPage
@@ -123,8 +124,8 @@ class SyncTimes:
     def clear(self) -> None:
         """Forget everything."""
         self.version += 1
-        self._checked_s: OrderedDict[str, float] = OrderedDict()
-        self.absent_s: OrderedDict[tuple[str, int], float] = OrderedDict()  # by path and the id of its mount
+        self._checked_s: BoundedMap[str, float] = BoundedMap(self._capacity)
+        self.absent_s: BoundedMap[tuple[str, int], float] = BoundedMap(self._capacity)  # by path and mount id
         # By (directory, recursive); sorted, and without overlaps.
         self._spans: OrderedDict[tuple[str, bool], list[Span]] = OrderedDict()
         self._span_count = 0
@@ -148,16 +149,11 @@ class SyncTimes:
         """Record that the namespace was right about a path. Workers keep their own checks over a fail-over."""
         if not by_worker:
             self.on_checked(path, asked_s)
-        self._checked_s[path] = max(asked_s, self._checked_s.pop(path, NEVER_S))
-        if len(self._checked_s) > self._capacity:
-            self._checked_s.popitem(last=False)
+        self._checked_s[path] = max(asked_s, self._checked_s.get(path, NEVER_S))
 
     def lacked(self, path: str, mount_id: int, now_s: float) -> None:
         """Record that the storage lacks a path whose parent has an inode."""
-        self.absent_s.pop((path, mount_id), None)
         self.absent_s[path, mount_id] = self.stamp(now_s)
-        if len(self.absent_s) > self._capacity:
-            self.absent_s.popitem(last=False)
 
     def listed(self, directory: str, span: Span, *, recursive: bool) -> None:
         """Record a part of a listing; where it overlaps with others, the younger one counts."""

@@ -6,10 +6,10 @@ renamed before its upload, and the uploads of a log are merged. This is the lead
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from typing import NamedTuple
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 
 RECENT_S, REPORTED_S = 600.0, 3600.0
 FILES_MAX = 256
@@ -35,20 +35,18 @@ class CostlyWrites:
     """The files that were written through most recently."""
 
     def __init__(self) -> None:
-        self._files: OrderedDict[str, _Stored] = OrderedDict()
+        self._files: BoundedMap[str, _Stored] = BoundedMap(FILES_MAX)
         self._renames: Pattern | None = None
         self._appends: Pattern | None = None
 
     def stored(self, path: str, length_bytes: int, now_s: float) -> None:
         """Note a file that was written through. A longer version counts as an append, as older mounts make them."""
-        old = self._files.pop(path, None)
+        old = self._files.get(path)
         if old is not None and old.length_bytes < length_bytes and now_s - old.since_s < RECENT_S:
             new = _Stored(length_bytes, old.appends + 1, old.since_s)
         else:
             new = _Stored(length_bytes, 0, now_s)
         self._files[path] = new
-        if len(self._files) > FILES_MAX:
-            self._files.popitem(last=False)
         if new.appends >= APPENDS_MIN:
             self._appends = Pattern(paths.parent(path), new.appends, now_s)
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
 from functools import partial
@@ -19,6 +18,7 @@ from functools import partial
 from msgspec import Struct
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import PERSISTED
@@ -61,16 +61,14 @@ class NameClashes:
         self._view = view
         self._storages = storages
         self._now_s = now_s
-        self._suspects: OrderedDict[str, _Suspect] = OrderedDict()
+        self._suspects: BoundedMap[str, _Suspect] = BoundedMap(SUSPECTS_MAX)
 
     def clear(self) -> None:
         self._suspects.clear()
 
     def suspect(self, path: str) -> None:
         """Note that a path may hide something."""
-        self._suspects[path] = self._suspects.pop(path, _Suspect())
-        if len(self._suspects) > SUSPECTS_MAX:
-            self._suspects.popitem(last=False)
+        self._suspects[path] = self._suspects.get(path, _Suspect())
 
     def suspect_file_above(self, path: str) -> None:
         """Note that a client has asked for a path that leads through a file."""

@@ -7,10 +7,10 @@ and a rename would take it along. So both let the reconciler settle such a path 
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Kind, Publication, State
@@ -45,7 +45,7 @@ class PublishedFiles:
         self.open: dict[tuple[int, int], Publication] = {}
         self.lookups: dict[str, asyncio.Task[None]] = {}
         self._by_path: dict[str, list[Publication]] = {}
-        self._overwriting: OrderedDict[int, None] = OrderedDict()
+        self._overwriting: BoundedMap[int, None] = BoundedMap(OVERWRITING_MAX)
 
     def add(self, publication: Publication) -> None:
         if (earlier := self.open.get(publication.key)) is not None:
@@ -85,8 +85,6 @@ class PublishedFiles:
     def overwrite(self, file_id: int) -> None:
         """Let a new file replace any object at its path."""
         self._overwriting[file_id] = None
-        if len(self._overwriting) > OVERWRITING_MAX:
-            self._overwriting.popitem(last=False)
 
     def is_overwriting(self, file_id: int) -> bool:
         return file_id in self._overwriting

@@ -14,6 +14,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, InvalidPath
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -62,7 +63,7 @@ class KeyLookups:
     def __init__(self, master: FileSystemMaster, trees: TreeSync) -> None:
         self._master = master
         self._trees = trees
-        self._buckets: dict[int, Bucket] = {}  # by mount id, which changes with the mount's options
+        self._buckets: BoundedMap[int, Bucket] = BoundedMap(MOUNTS_MAX)  # by mount id, which changes with its options
 
     def is_new(self, mount_id: int) -> bool:
         """Return whether `bucket` has to ask the storage. Raises the error of a mount that cannot be opened."""
@@ -81,8 +82,6 @@ class KeyLookups:
             return None  # the usual lookup reports why
         if mount_id not in self._buckets and isinstance(ufs, ObjectUfs):
             folder = await storages.health(mount_id).ask(partial(ufs.status_of_directory, "/"), what)
-            if len(self._buckets) >= MOUNTS_MAX:
-                self._buckets.clear()
             self._buckets[mount_id] = Bucket(ufs, folder, found_status(ufs, folder, ""))
         return self._buckets.get(mount_id)
 

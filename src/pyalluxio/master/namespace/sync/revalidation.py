@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Collection, Hashable, Iterator
 from contextlib import suppress
 from functools import partial
@@ -20,6 +19,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, InvalidPath, NotLeader
 from pyalluxio.journal.entries import PERSISTED
@@ -140,7 +140,7 @@ class Revalidation:
         self._rules: MaxAges | None = None
         self._flights: dict[Hashable, _Flight] = {}
         self._sweeps: dict[str, asyncio.Event] = {}  # by directory; set and replaced after each page
-        self._folders: OrderedDict[str, _Folder] = OrderedDict()
+        self._folders: BoundedMap[str, _Folder] = BoundedMap(FOLDERS_MAX)
 
     # --- the rules -------------------------------------------------------------------------------------------------
 
@@ -484,9 +484,7 @@ class Revalidation:
                 raise  # after a refusal to list, the name itself may still be allowed
 
     def _folder(self, directory: str) -> _Folder:
-        folder = self._folders[directory] = self._folders.pop(directory, _Folder())
-        if len(self._folders) > FOLDERS_MAX:
-            self._folders.popitem(last=False)
+        folder = self._folders[directory] = self._folders.get(directory, _Folder())
         return folder
 
     def lists_pages(self, path: str) -> bool:

@@ -6,10 +6,10 @@ from. These are never changed in place, so comparing their identity is sufficien
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import file_info
 from pyalluxio.master.rpc.files.file_messages import file_info_message
@@ -31,9 +31,7 @@ class InfoBytes:
 
     def __init__(self, places: Callable[[int], Sequence[object]], capacity: int = CAPACITY) -> None:
         self._places = places
-        self._capacity = capacity
-        # Ordered: a plain dict finds its first key only after skipping all deleted ones.
-        self._kept: OrderedDict[int, tuple[Inode, str, object, bool, Any, bytes]] = OrderedDict()
+        self._kept: BoundedMap[int, tuple[Inode, str, object, bool, Any, bytes]] = BoundedMap(capacity)
 
     def make(self, context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
         """Return the status of an inode as one field of a response.
@@ -60,10 +58,10 @@ class InfoBytes:
             context.settings.note_use(inode.id)
             return kept[5]
         data = uncached(context, inode, path, exclude_mount_info=exclude_mount_info)
-        # Otherwise a small namespace whose files come and go would fill the cache with statuses of deleted ones.
-        if kept is None and len(self._kept) >= min(self._capacity, context.tx.get(COUNTERS, INODE_COUNT) or 1):
-            self._kept.popitem(last=False)
         self._kept[inode.id] = (inode, path, mounts, exclude_mount_info, places, data)
+        # Otherwise a small namespace whose files come and go would fill the cache with statuses of deleted ones.
+        if kept is None and len(self._kept) > (count := context.tx.get(COUNTERS, INODE_COUNT) or 1):
+            self._kept.evict_while(lambda _: len(self._kept) > count)
         return data
 
 

@@ -7,10 +7,9 @@ or a reconnect the master cannot know this, and allows the calls, as 2.9 does.
 
 from __future__ import annotations
 
-from collections import OrderedDict
-
 from msgspec import Struct
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.wire.server.handlers import Call
 
@@ -29,7 +28,7 @@ class Writers:
     """The writers of the latest incomplete files."""
 
     def __init__(self) -> None:
-        self._by_path: OrderedDict[str, _Writer] = OrderedDict()
+        self._by_path: BoundedMap[str, _Writer] = BoundedMap(PATHS_MAX)
 
     def created(self, path: str, call: Call) -> None:
         """Record that a client has created a file."""
@@ -39,8 +38,6 @@ class Writers:
             return
         earlier = () if before is None else (before.peer, *before.replaced)
         self._by_path[path] = _Writer(peer, tuple(each for each in earlier if each != peer)[:REPLACED_MAX])
-        if len(self._by_path) > PATHS_MAX:
-            self._by_path.popitem(last=False)
 
     def check(self, path: str, call: Call) -> None:
         """Refuse a call of a client whose file at the path was replaced.
