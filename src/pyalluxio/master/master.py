@@ -9,6 +9,7 @@ import uuid
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, NotLeader, Unavailable
@@ -337,8 +338,9 @@ class Master:
         )
         self.restore = Restore(conf, store, self.pipeline, user)
         self._drain = WorkerDrain(self.file_system, self.block_master, fetches.copy, self.persistence)
-        self._tasks: set[asyncio.Task[None]] = set()
-        self._leading_tasks: set[asyncio.Task[None]] = set()
+        # `_end_if_failed` logs their errors.
+        self._tasks = BackgroundTasks(expected=Exception)
+        self._leading_tasks = BackgroundTasks(expected=Exception)
         self._serving = asyncio.Event()
 
     def _supply_of_leases(self) -> Supply:
@@ -388,19 +390,16 @@ class Master:
         if self.audit is not None:
             await asyncio.to_thread(self.audit.close)
 
-    def _spawn(self, work: Coroutine[Any, Any, None], name: str, tasks: set[asyncio.Task[None]]) -> asyncio.Task[None]:
+    def _spawn(self, work: Coroutine[Any, Any, None], name: str, tasks: BackgroundTasks) -> asyncio.Task[None]:
         """Run a background task; if it fails, the process ends, since nothing else does its work."""
-        task = asyncio.create_task(work, name=name)
-        tasks.add(task)
-
-        def done(finished: asyncio.Task[None]) -> None:
-            tasks.discard(finished)
-            if not finished.cancelled() and (error := finished.exception()) is not None:
-                log.critical("The background task %s failed.", name, exc_info=error)
-                self._on_fatal(error)
-
-        task.add_done_callback(done)
+        task = tasks.start(work, name)
+        task.add_done_callback(self._end_if_failed)
         return task
+
+    def _end_if_failed(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and (error := task.exception()) is not None:
+            log.critical("The background task %s failed.", task.get_name(), exc_info=error)
+            self._on_fatal(error)
 
     # --- leadership ------------------------------------------------------------------------------------------------
 
@@ -418,7 +417,7 @@ class Master:
         reason = self.pipeline.not_leading()
         self.recalls.step_down(reason)
         self.leases.reset()
-        for task in list(self._leading_tasks):
+        for task in self._leading_tasks:
             task.cancel(reason)
         self.calls.end(reason, spared=self.pipeline.awaiting_outcome())
 

@@ -40,6 +40,7 @@ from functools import partial
 from types import GeneratorType
 from typing import Any, Protocol, TypeVar
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, Busy, DiskFull, Internal, InvalidArgument, InvariantViolated, NotLeader
 from pyalluxio.fairness.queue import FairQueue
 from pyalluxio.ids import Index, Term
@@ -156,7 +157,7 @@ class Pipeline:
         self.confirmation = Confirmation(journal)
         # The quorum's configuration as of the last entry seen, until the store holds it.
         self._unwritten_configuration: bytes | None = None
-        self._settling: set[asyncio.Task[None]] = set()
+        self._settling = BackgroundTasks()  # never cancelled: each owes a caller its answer
         self.leader = ""
         self._batch: Batch | None = None
         # Committed entries that are not applied yet: a long delivery takes several steps, and a store may fail.
@@ -421,9 +422,7 @@ class Pipeline:
         elif self.confirmation.holds() or isinstance(error, _Locked):
             settle(job, result, error)
         else:
-            settling = asyncio.create_task(self._settle_confirmed(job, result, error, self._term))
-            self._settling.add(settling)
-            settling.add_done_callback(self._settling.discard)
+            self._settling.start(self._settle_confirmed(job, result, error, self._term), "confirm-answer")
 
     async def _settle_confirmed(self, job: Job, result: Any, error: BaseException | None, term: Term) -> None:
         """Send an answer that was read from the state once this member is known to have been leading then."""

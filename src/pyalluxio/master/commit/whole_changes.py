@@ -27,6 +27,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import (
     AlluxioError,
     Busy,
@@ -165,7 +166,7 @@ class WholeChanges:
         pipeline: Pipeline,
         locks: PathLocks,
         carry_out: Callable[[Whole, PathLock], Awaitable[Any]],
-        at_work: set[asyncio.Future[Any]],
+        at_work: BackgroundTasks,
     ) -> None:
         """
         carry_out  runs the operation of an intent, under a lock that is held already
@@ -221,10 +222,7 @@ class WholeChanges:
         self._settle_later(whole, lock, fence, error)
 
     def _settle_later(self, whole: Whole, lock: PathLock, fence: Fence, error: BaseException) -> None:
-        task = asyncio.create_task(self._settle(whole, lock, fence, error), name="settle-intent")
-        self._at_work.add(task)
-        task.add_done_callback(self._at_work.discard)
-        lock.keep_for(task)
+        lock.keep_for(self._at_work.start(self._settle(whole, lock, fence, error), "settle-intent"))
 
     async def _end(self, whole: Whole, lock: PathLock, fence: Fence) -> None:
         fence.check()

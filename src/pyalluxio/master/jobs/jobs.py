@@ -17,6 +17,7 @@ from typing import Any, Protocol, TypeVar
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import (
     AccessDenied,
     AlluxioError,
@@ -167,7 +168,7 @@ class Jobs:
         self._is_known = asyncio.Event()
         self._mistake: BaseException | None = None  # what ended a task of a job
         self._changing = asyncio.Lock()  # held while the state of a job is journaled
-        self._changes: set[asyncio.Task[Any]] = set()
+        self._changes = BackgroundTasks(expected=AlluxioError)  # each ends with its commit, or with the leadership
         self._writing = asyncio.Lock()  # held while progress is journaled
         self._saving: asyncio.Task[None] | None = None
         self._saved_s = 0.0
@@ -214,19 +215,7 @@ class Jobs:
 
     async def _whole(self, change: Coroutine[Any, Any, T]) -> T:
         """Carry out a change even if its caller gives up meanwhile: the journal and this leader have to agree."""
-        return await shield(self._begin(change))
-
-    def _begin(self, change: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-        task = asyncio.create_task(change, name="change-job")
-        self._changes.add(task)
-
-        def done(finished: asyncio.Task[T]) -> None:
-            self._changes.discard(finished)
-            if not finished.cancelled() and (error := finished.exception()) is not None:
-                log.debug("A change of a job failed: %s", error)
-
-        task.add_done_callback(done)
-        return task
+        return await shield(self._changes.start(change, "change-job"))
 
     async def _submit(self, user: str, request: JobRequest, lineage: tuple[str, ...]) -> tuple[Job, bool]:
         async with self._changing:
@@ -557,7 +546,7 @@ class Jobs:
                 if now_s >= next_s:
                     self._save()
                     if self._master.settings.is_secure and (self._revoking is None or self._revoking.done()):
-                        self._revoking = self._begin(self._cancel_revoked())
+                        self._revoking = self._changes.start(self._cancel_revoked(), "cancel-revoked-jobs")
                     next_s = now_s + SAVE_INTERVAL_S
                 self._dispatcher.send_due()
                 await self._dispatcher.wait()

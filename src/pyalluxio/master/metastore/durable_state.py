@@ -24,7 +24,8 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
 
-from pyalluxio.errors import DataLoss, FailedPrecondition
+from pyalluxio.background import BackgroundTasks
+from pyalluxio.errors import AlluxioError, DataLoss, FailedPrecondition
 from pyalluxio.ids import Index
 from pyalluxio.master.commit.applied import read_applied
 from pyalluxio.master.metastore.paced_writes import BYTES_PER_S, Pace, write_paced
@@ -56,7 +57,7 @@ class DurableState:
         self.pace = Pace(bytes_per_s)
         # Held while the live state is copied or replaced.
         self._in_use = asyncio.Lock()
-        self._taking: set[asyncio.Task[Snapshot]] = set()
+        self._taking = BackgroundTasks(expected=(AlluxioError, OSError))  # they end when `close` stops the pace
         self._is_lost = False
         self.store: LmdbStore
 
@@ -151,10 +152,7 @@ class DurableState:
 
         Raises:   DiskFull.  OSError.  DataLoss: the state cannot be read.  Unavailable: this master stops.
         """
-        taking = asyncio.create_task(self._checkpoint(state_durable), name="snapshot")
-        self._taking.add(taking)
-        taking.add_done_callback(self._taking.discard)
-        return await shield(taking)
+        return await shield(self._taking.start(self._checkpoint(state_durable), "snapshot"))
 
     async def _checkpoint(self, state_durable: Callable[[Index], None]) -> Snapshot:
         async with self._in_use:

@@ -29,6 +29,7 @@ from typing import Any, Protocol, TypeVar
 
 from msgspec.structs import replace
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, FileAlreadyExists, NotLeader
 from pyalluxio.ids import ROOT_MOUNT_ID, first_block_id
@@ -167,7 +168,8 @@ class FileSystemMaster:
         self._locations = locations
         self._rng = rng or random.SystemRandom()
         self._ids: IdAllocator | None = None
-        self._at_work: set[asyncio.Future[Any]] = set()
+        self._at_work = BackgroundTasks(expected=(AlluxioError, OSError))
+        self.syncs = BackgroundTasks(expected=AlluxioError)  # comparisons with storages; a new term cancels them
         self.whole_changes = WholeChanges(pipeline, locks, self._carry_out_whole, self._at_work)
         # False until a new leader has prepared the state: an empty cluster has no root yet.
         self.is_serving = False
@@ -445,9 +447,7 @@ class FileSystemMaster:
         the leadership is lost the caller gets the error at once: the current step ends by itself, and no other follows
         it.
         """
-        task = asyncio.ensure_future(work)
-        self._at_work.add(task)
-        task.add_done_callback(self._at_work.discard)
+        task = self._at_work.start(work, "change-storage")
         try:
             with waiting_for(Wait.STORAGE):
                 return await shield(task)
@@ -465,16 +465,13 @@ class FileSystemMaster:
 
     def run_in_background(self, work: Coroutine[Any, Any, T], name: str) -> asyncio.Task[T]:
         """Run work in a separate task, which ends with this master at the latest."""
-        task = asyncio.create_task(work, name=name)
-        self._at_work.add(task)
-        task.add_done_callback(self._at_work.discard)
-        return task
+        return self._at_work.start(work, name)
 
     def give_up(self) -> None:
         """Cancel current changes of storages: the process ends, and a storage may not respond."""
         self.whole_changes.close()
-        for task in list(self._at_work):
-            task.cancel()
+        self._at_work.cancel()
+        self.syncs.cancel()
 
     async def write_long(
         self,

@@ -26,6 +26,7 @@ from typing import Any, Protocol
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, ReadOnly, UfsRefused, refusal_in
 from pyalluxio.journal.entries import TO_BE_PERSISTED, PublicationEntry
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
@@ -183,7 +184,7 @@ class Persistence:
         self._reasons: dict[int, str] = {}  # why files could not be persisted, each logged once
         self._began_ms = 0
         self._registrations: dict[int, int] = {}
-        self._own: set[asyncio.Task[None]] = set()
+        self._own = BackgroundTasks()  # if one fails, the assignment of its file expires, and it is tried again
         self._has_room = asyncio.Event()
         self._look_for_leftovers = asyncio.Event()
         # Ends the wait of files for the rename of their folder; the master sets it (`held_files`).
@@ -362,10 +363,8 @@ class Persistence:
         self._reasons.clear()
         self._began_ms = self._now_ms()
         self.history = PersistHistory()
-        sweeping = asyncio.create_task(
-            Leftovers(self._master, self.latest_of).run(self._look_for_leftovers), name="persist-leftovers"
-        )
-        sweeping.add_done_callback(_log_mistake)
+        sweeping = BackgroundTasks()
+        sweeping.start(Leftovers(self._master, self.latest_of).run(self._look_for_leftovers), "persist-leftovers")
         try:
             await self._find_waiting()
             while True:
@@ -380,8 +379,8 @@ class Persistence:
         except NotLeader:
             return  # the new leader finds the files itself
         finally:
-            for task in (sweeping, *self._own):
-                task.cancel()
+            sweeping.cancel()
+            self._own.cancel()
 
     async def _own_task_ended(self) -> None:
         """Wait until the master may write its next file itself, at most until the next check."""
@@ -630,14 +629,7 @@ class Persistence:
                 self._spawn_own(self._do_own(tasks[file_id]), f"persist-{file_id}")
 
     def _spawn_own(self, work: Coroutine[Any, Any, None], name: str) -> None:
-        task = asyncio.create_task(work, name=name)
-        self._own.add(task)
-        task.add_done_callback(self._own_ended)
-
-    def _own_ended(self, task: asyncio.Task[None]) -> None:
-        self._own.discard(task)
-        self._has_room.set()
-        _log_mistake(task)
+        self._own.start(work, name).add_done_callback(lambda _: self._has_room.set())
 
     def _is_left_to_workers(self, inode: Inode) -> bool:
         if not inode.block_ids:
@@ -821,12 +813,6 @@ def _run_publishing(context: OpContext, file_id: int, results: UfsResults) -> tu
     inode = context.tx.get(INODES, file_id)
     path = "" if inode is None else inode_tree.path_of(context.tx, inode)
     return persist_done.run(context, file_id, results), path, results.by_path.get(path)
-
-
-def _log_mistake(task: asyncio.Task[None]) -> None:
-    if not task.cancelled() and (error := task.exception()) is not None:
-        # A bug; the assignment of the file expires, and then it is tried again.
-        log.error("%s failed.", task.get_name(), exc_info=error)
 
 
 def _was_stored(inode: Inode | None) -> bool:

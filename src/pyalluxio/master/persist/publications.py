@@ -198,7 +198,6 @@ class Publications:
             lease = self._leases[key] = _Lease(publication, write, self._master.pipeline.fence())
             lease.expires, lease.is_small = expires, is_small
             lease.task = self._master.run_in_background(self._run(lease, asks_again), f"publish-{entry.file_id}")
-            lease.task.add_done_callback(lambda task: task.cancelled() or task.exception())
         elif asks_again and lease.publication.state is State.GRANTED:
             lease.granted = asyncio.get_running_loop().create_future()
             lease.on(Event.ASK_AGAIN)

@@ -14,7 +14,6 @@ from functools import partial
 from typing import Protocol
 
 from pyalluxio import path as paths
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import REFUSALS, AlluxioError, FileDoesNotExist
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.path_locks import PathLock
@@ -405,7 +404,7 @@ class Reconciler:
 
         digests = self._digests.setdefault(path, {})
         if key not in digests:
-            digests[key] = quiet_task(self._master.run_in_background(read_in_turn(), "compare"))
+            digests[key] = self._master.run_in_background(read_in_turn(), "compare")
         if not (reading := digests[key]).done():
             await asyncio.wait([reading], timeout=COMPARISON_WAIT_S)
         if not reading.done() or reading.cancelled():

@@ -18,6 +18,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
 from pyalluxio import path as paths
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.web.actions import job_actions
 from pyalluxio.web.actions.cluster_actions import CLUSTER_ACTIONS
@@ -81,7 +82,7 @@ def routes(site: Site, shown: Callable[[], Awaitable[MasterFacts]], sources: Mas
     if login is None:
         return []
     # Work that takes longer than its page waits.
-    under_way: set[asyncio.Task[str]] = set()
+    under_way = BackgroundTasks(expected=(AlluxioError, TimeoutError))
 
     async def ask(request: Request) -> Response:
         name = request.path_params["action"]
@@ -106,9 +107,7 @@ def routes(site: Site, shown: Callable[[], Awaitable[MasterFacts]], sources: Mas
             raise HTTPException(404)
         session, fields = await login.acting(request)
         call = call_of(request, session.person)
-        work = asyncio.create_task(_carried_out(sources, name, fields, call), name=f"page-{name}")
-        under_way.add(work)
-        work.add_done_callback(under_way.discard)
+        work = under_way.start(_carried_out(sources, name, fields, call), f"page-{name}")
         is_done = await _show_result(work, name, session)
         return RedirectResponse(_place(name, fields, is_done=is_done), 303)
 

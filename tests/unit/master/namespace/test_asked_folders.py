@@ -19,7 +19,7 @@ from tests.support.waiting import until
 async def ask_for(master: Harness, keys: list[str]) -> None:
     for key in keys:
         assert (await master.status(f"/{key}")).path == f"/{key}"
-        await asyncio.gather(*master.master.metadata.in_background)
+        await asyncio.gather(*master.master.file_system.syncs)
 
 
 async def test_a_folder_with_many_lookups_is_listed_once() -> None:
@@ -67,7 +67,7 @@ async def test_lookups_do_not_wait_for_the_listing(monkeypatch: pytest.MonkeyPat
             await master.status(f"/{key}")
         assert methods(bucket) == {"HEAD": 10, "LIST": 1}
         may_answer.set()
-        await until(lambda: not master.master.metadata.in_background)
+        await until(lambda: not master.master.file_system.syncs)
         await ask_for(master, keys[10:])
         assert not bucket.taken()
 

@@ -73,7 +73,7 @@ async def test_a_look_at_a_huge_folder_takes_its_page_and_leaves_nothing(age: st
         ):
             assert (next(iter(await look)), methods(bucket)) == (first, {"LIST": 1})
         assert len(master.disk.log) == commit_count
-        assert not master.master.metadata.in_background
+        assert not master.master.file_system.syncs
 
 
 async def test_a_folder_comes_before_the_many_files_that_begin_with_its_name() -> None:
@@ -112,7 +112,7 @@ async def test_a_listing_ends_with_its_last_caller(options: dict[str, bool]) -> 
             await until(lambda: len(bucket.requests) > 5)
             assert caller.cancel()
         bucket.taken()
-        await until(lambda: not master.master.metadata.in_background)
+        await until(lambda: not master.master.file_system.syncs)
         assert len(bucket.requests) <= 2
 
 
@@ -140,7 +140,7 @@ async def test_revalidation_creates_no_inodes() -> None:
             master.clock.ms += 60_000
             for key in used:
                 await master.status(f"/{key}")
-            await until(lambda: not master.master.metadata.in_background)
+            await until(lambda: not master.master.file_system.syncs)
             assert inode_count(master) == 2 + len(used)
         assert len(bucket.requests) <= len(used)
 

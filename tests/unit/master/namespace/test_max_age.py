@@ -523,8 +523,8 @@ async def use(master: Harness, paths: list[str], duration_s: int) -> None:
     for number, path in enumerate(paths, 1):
         master.clock.ms = began_ms + number * duration_s * 1000 // len(paths)
         await master.status(path)
-        if master.master.metadata.in_background:
-            await asyncio.wait(master.master.metadata.in_background)
+        if master.master.file_system.syncs:
+            await asyncio.wait(master.master.file_system.syncs)
 
 
 @pytest.mark.parametrize("order", ["shuffled", "sorted"])
@@ -562,7 +562,7 @@ async def test_an_epoch_after_a_fail_over_waits_for_one_listing() -> None:
         for key in random.Random(1).sample(files, 500):
             await master.status(f"/{key}")
         assert await length(master, f"/{files[-1]}") == new
-        await until(lambda: not master.master.metadata.in_background)
+        await until(lambda: not master.master.file_system.syncs)
     assert methods(bucket) == {"HEAD": 15, "LIST": 3}
 
 
@@ -674,7 +674,7 @@ async def confirm(master: Harness, paths: list[str]) -> None:
     for path in paths:
         with master.master.file_system.view() as context:
             metadata.revalidation.confirmed_by_workers(context, [(path, master.clock.monotonic_s(), True)])
-        await asyncio.gather(*metadata.in_background)
+        await asyncio.gather(*master.master.file_system.syncs)
 
 
 async def test_scattered_files_that_workers_confirm_cost_the_leader_a_few_pages_once() -> None:

@@ -107,8 +107,7 @@ class _Folder(Struct):
 class Revalidation:
     """Revalidates metadata while this master leads.
 
-    check_path     compares one path with the storage, records the evidence, and returns how many inodes changed
-    in_background  gets the tasks, which end with the leadership
+    check_path  compares one path with the storage, records the evidence, and returns how many inodes changed
     """
 
     def __init__(
@@ -118,14 +117,12 @@ class Revalidation:
         times: SyncTimes,
         trees: TreeSync,
         check_path: Callable[[str, Wanted], Awaitable[int]],
-        in_background: set[asyncio.Task[Any]],
     ) -> None:
         self._master = master
         self._conf = conf
         self._times = times
         self._trees = trees
         self._check_path = check_path
-        self._in_background = in_background
         self.inheritance = Inheritance(times, conf.integer("alluxio.master.ufs.path.cache.capacity"))
         times.on_checked = lambda path, asked_s: self.inheritance.log(Evidence(path, asked_s))
         times.on_compared = self._pass_on
@@ -596,17 +593,12 @@ class Revalidation:
         return result
 
     def _landed(self, key: Hashable, task: asyncio.Task[Any]) -> None:
-        if not task.cancelled():
-            task.exception()  # its callers may all be gone
         if key in self._flights and self._flights[key].task is task:
             del self._flights[key]
 
     def start(self, work: Any, name: str) -> asyncio.Task[Any]:
         """Run work in a task that outlives its caller, and ends with the leadership."""
-        task = self._master.run_in_background(work, name)
-        self._in_background.add(task)
-        task.add_done_callback(self._in_background.discard)
-        return task
+        return self._master.syncs.start(work, name)
 
     # --- listings in the background --------------------------------------------------------------------------------
 

@@ -98,9 +98,7 @@ class SyncTasks:
         task = SyncTask(self._next_id, path, descendants, time.monotonic(), user=user)
         self._next_id += 1
         self._tasks[task.id] = task
-        task.runner = asyncio.create_task(self._run(task), name=f"sync-{task.id}")
-        self._metadata.in_background.add(task.runner)
-        task.runner.add_done_callback(self._metadata.in_background.discard)
+        task.runner = self._metadata.revalidation.start(self._run(task), f"sync-{task.id}")
         return task
 
     async def _run(self, task: SyncTask) -> None:

@@ -6,13 +6,11 @@ Requests to the storage run outside transactions, with a lock on the paths that 
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from enum import Enum
 from functools import partial
-from typing import Any
 
 from msgspec import Struct
 
@@ -114,11 +112,10 @@ class Metadata:
         self.times = SyncTimes(capacity, conf.size_bytes("alluxio.master.ufs.listing.cache.size"))
         self.sync_counts = SyncCounts()
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
-        self.in_background: set[asyncio.Task[Any]] = set()  # syncs without a call that ends with the leadership
         trees = TreeSync(master, self.times, self._options, self._compare_path, self._report_conflict)
         self._trees, self.begin_loading = trees, trees.begin_loading
         self.in_use = trees.in_use
-        self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path, self.in_background)
+        self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path)
         self.stale = StaleMarks(master, self.times, self.revalidation)
         self.keys, self.until_returned = KeyLookups(master, trees), until_returned
         master.dropped = self.forget
@@ -133,8 +130,7 @@ class Metadata:
 
         Syncs in the background end, too: they may hold a listing that is older than what another leader has changed.
         """
-        for task in self.in_background:
-            task.cancel()
+        self._master.syncs.cancel()
         self._known.clear()
         self.times.clear()
         self.revalidation.reset()
