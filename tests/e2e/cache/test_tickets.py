@@ -291,6 +291,26 @@ def test_missing_and_large_files_go_back_to_the_leader(shared):
     assert tree.of_objects()["GET"] <= 3
 
 
+@pytest.mark.parametrize("way", ["read_bytes", "open", "damaged"])
+def test_the_first_bytes_of_a_longer_file_are_fetched_once(shared, way):
+    """A slow line carried up to twice the file. Those bytes must not escape the comparison with its MD5."""
+    tree, content, lengths = Tree(shared), bytes(range(251)) * 6000, []
+    path = tree.put(content=content)
+
+    def counted(request, answer):
+        lengths.append(len(answer.body))
+        return replace(answer, body=b"!" + answer.body[1:]) if way == "damaged" and len(lengths) == 1 else answer
+
+    tree.open()
+    tree.recorder.change(lambda request: (request.method, request.path) == ("GET", path), counted)
+    if way == "open":
+        with tree.ann.open_file(path) as file:
+            assert file.read() == content
+    else:
+        assert tree.ann.read_bytes(path) == content
+    assert lengths[0] < len(content) and sum(lengths) == len(content) * (2 if way == "damaged" else 1)
+
+
 def test_a_writer_in_the_folder_only_affects_its_own_file(shared):
     """Readers would get the object, which lacks the new bytes until they are persisted."""
     tree = Tree(shared)

@@ -360,6 +360,10 @@ class ObjectUfs(Ufs):
             raise await self._no_file(path)
         return reader, described
 
+    async def open_continued(self, found: Stored, start: bytes, offset: int, length: int) -> UfsReader | None:
+        """See `Objects.open_continued`."""
+        return await self._objects.open_continued(found, start, offset, length)
+
     async def fetch(self, path: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
         """Return the object at a path, with its content if that is short; see `Objects.fetch`."""
         return await self._objects.fetch(key_of(path), length_max, with_attributes=with_attributes)

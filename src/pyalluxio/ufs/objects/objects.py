@@ -40,11 +40,13 @@ class Fetched(Struct, frozen=True):
 
     content     None if the object is longer than was asked for
     attributes  None if they were not asked for, and the reply did not have all of them
+    start       the first bytes of such a longer object, for `Objects.open_continued`
     """
 
     found: Stored
     content: bytes | None
     attributes: Attributes | None = None
+    start: bytes = b""
 
 
 class Page(Struct, frozen=True):
@@ -153,6 +155,10 @@ class Objects(ABC):
     async def open_described(self, key: str, offset: int, length: int) -> tuple[UfsReader | None, Fetched | None]:
         """Return `open_reader`, and that version of the object with its attributes if the reply has all of them."""
         return await self.open_reader(key, offset, length), None
+
+    async def open_continued(self, found: Stored, start: bytes, offset: int, length: int) -> UfsReader | None:
+        """Open a range that begins in an object's first bytes, and request only the rest; None if that is gone."""
+        return None
 
     @abstractmethod
     async def put(

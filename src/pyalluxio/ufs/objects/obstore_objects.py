@@ -218,14 +218,23 @@ class ObstoreObjects(Objects):
             return None
         if with_attributes and attributes is None and reader.attributes is not None:
             attributes = self._attributes(reader.attributes)
-        return Fetched(reader.found, await self._content_if_short(reader, length_max), attributes)
+        content, start = await self._content_or_start(reader, length_max)
+        return Fetched(reader.found, content, attributes, start)
 
-    async def _content_if_short(self, reader: ObjectReader, length_max: int) -> bytes | None:
+    async def _content_or_start(self, reader: ObjectReader, length_max: int) -> tuple[bytes | None, bytes]:
         async with reader:
             if reader.file_bytes > length_max:
-                return None
+                return None, await reader.read(length_max)
             reader.is_compared = self._md5_check.applies_to(reader.found)
-            return await reader.read(reader.file_bytes)
+            return await reader.read(reader.file_bytes), b""
+
+    async def open_continued(self, found: Stored, start: bytes, offset: int, length: int) -> UfsReader | None:
+        reader = ObjectReader(self, found, None, offset, length)
+        try:
+            await reader.begin_with(memoryview(start)[offset : offset + length])
+        except UfsFileChanged:
+            return None
+        return self._compared(reader, offset, length)
 
     def _is_directory(self, attributes: Mapping[str, str]) -> bool:
         """Return whether an object with these attributes marks a directory, although its key has no slash."""
@@ -375,6 +384,13 @@ class ObjectReader(UfsReader):
 
     def distrust_md5(self) -> None:
         self._objects._md5_check.pause(self.found.key)
+
+    async def begin_with(self, received: memoryview) -> None:
+        """Take the first bytes of the range from an earlier request, and request the others. Raises UfsFileChanged."""
+        self._rest = received
+        self._received = self.paid_until = self._received + len(received)
+        if self._received < self._end:
+            self._stream = await self._request_rest(READ_BYTES)
 
     async def read(self, length: int) -> bytes:
         pieces = []

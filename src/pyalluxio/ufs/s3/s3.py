@@ -320,7 +320,7 @@ class S3Objects(ObstoreObjects):
         if reader is None:
             return None
         found, reply = reader.found, reader.stream
-        content = await self._content_if_short(reader, length_max)
+        content, start = await self._content_or_start(reader, length_max)
         if not isinstance(reply, Reply):  # obstore has repeated the request, and hides some headers
             described = await self.describe(key, with_tags=False)
             if described is None or described[0].content_hash != found.content_hash:
@@ -330,7 +330,7 @@ class S3Objects(ObstoreObjects):
             attributes = await self._with_tags(key, reply.without_tags(self.type_name))
         if (are_md5 := self._settings.are_etags_md5) is not None:
             found = replace(found, is_hash_opaque=not are_md5)
-        return Fetched(found, content, attributes)
+        return Fetched(found, content, attributes, start)
 
     async def _fetch_by_libraries(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
         # Only botocore's reply shows the encryption and the tags, but it takes much more processor time.
@@ -344,11 +344,12 @@ class S3Objects(ObstoreObjects):
         except _MaybeUnpacked:
             return await super().fetch(key, length_max, with_attributes=with_attributes)
         self._looked_up_etags.note(is_opaque=found.is_hash_opaque)
-        if content is not None and self._md5_check.applies_to(found):
+        is_whole = found.length_bytes <= length_max
+        if is_whole and self._md5_check.applies_to(found):
 
             async def fetch_again() -> bytes:
                 now, again, _ = await self._get_start(key, length_max)
-                if now.content_hash != found.content_hash or again is None:
+                if now.content_hash != found.content_hash:
                     raise UfsFileChanged(f"{key} was replaced while it was being read. Open it again.")
                 return again
 
@@ -356,7 +357,8 @@ class S3Objects(ObstoreObjects):
         if (are_md5 := self._settings.are_etags_md5) is not None:
             found = replace(found, is_hash_opaque=not are_md5)
         is_described = with_attributes or not reply.get("TagCount")
-        return Fetched(found, content, await self.attributes_of(key, reply, with_tags=False) if is_described else None)
+        attributes = await self.attributes_of(key, reply, with_tags=False) if is_described else None
+        return Fetched(found, content, attributes) if is_whole else Fetched(found, None, attributes, content)
 
     async def _open_described(
         self, key: str, offset: int, length: int, paid_bytes: int
@@ -406,25 +408,25 @@ class S3Objects(ObstoreObjects):
             head.cancel()
         return reader, reply.attributes(self.type_name) if reply and reply.found == reader.found else None
 
-    async def _get_start(self, key: str, length_max: int) -> tuple[Stored, bytes | None, Any]:
-        """Return an object, its content unless that has more than `length_max` bytes, and botocore's reply."""
+    async def _get_start(self, key: str, length_max: int) -> tuple[Stored, bytes, Any]:
+        """Return an object, its first `length_max` bytes, and botocore's reply."""
 
-        def get(connection: Connection) -> tuple[Stored, bytes | None, Any]:
+        def get(connection: Connection) -> tuple[Stored, bytes, Any]:
             reply = connection.client.get_object(Bucket=self._bucket, Key=key, Range=f"bytes=0-{length_max - 1}")
             with closing(reply["Body"]) as body:
                 if stored_length(headers_of(reply)) is None:
                     raise _MaybeUnpacked(f"{key} was not sent as it is stored. Read it again.")
                 found = headed_object(key, reply)
-                return found, body.read() if found.length_bytes <= length_max else None, reply
+                return found, body.read(None if reply["ContentLength"] <= length_max else length_max), reply
 
-        def attempt() -> Awaitable[tuple[Stored, bytes | None, Any]]:
+        def attempt() -> Awaitable[tuple[Stored, bytes, Any]]:
             return self._with_connection(lambda connection: in_thread(self._threads, lambda: get(connection)))
 
         try:
             found, content, reply = await self.sender.send("GET", attempt, 1)
         except Exception as error:
             raise await self._explained(error, key) from None
-        await self.limiter.transfer(len(content or b"") - 1)
+        await self.limiter.transfer(len(content) - 1)
         return found, content, reply
 
     async def _head(self, key: str) -> Stored | None:

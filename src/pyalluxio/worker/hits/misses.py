@@ -11,7 +11,7 @@ Rule 2: a ticket is returned in any case, also if its reader has left: others ma
 Rule 3: after any doubt the reader asks the leader. Only a final refusal of the bucket is its answer, and only if it is
         reading: an archived object can still be opened.
 Rule 4: a slow GET is not broken off. Its ticket is returned unused, and its reader comes back by way of the leader
-        for the same bytes (`ufs/late_objects.py`).
+        for the same bytes (`ufs/late_objects.py`). So does the reader of an object that is longer than the GET.
 """
 
 from __future__ import annotations
@@ -210,6 +210,7 @@ class Misses:
         is_expected = not ticket.HasField("contentHash") or ticket.contentHash == report.found.contentHash
         headers = _headers(report.found) if flags & frames.ONLY_HEADERS else b""
         report.wantsStatus = not (is_valid and is_expected and data and (headers or not flags & frames.WITH_STATUS))
+        content = content or (fetched.start if fetched else b"")
         arrival = Arrival(report.SerializeToString(), holder, call.identity.user, uri, content, part.start, part.stop)
         if not report.wantsStatus:
             self._main.hand_over(arrival)
@@ -234,8 +235,8 @@ class Misses:
 async def _late_object(request: Awaitable[tuple[Fetched | None, str]]) -> LateObject:
     with suppress(AlluxioError):  # the read of the block sends its own request, and reports the error of that
         fetched, _ = await request
-        if fetched is not None and fetched.content and fetched.found.content_hash:
-            return LateObject(fetched.content, fetched.found.content_hash)
+        if fetched is not None and (content_hash := (found := fetched.found).content_hash):
+            return LateObject(fetched.content or fetched.start, content_hash, found.length_bytes, found.is_hash_opaque)
     return LateObject()
 
 

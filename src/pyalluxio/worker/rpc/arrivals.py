@@ -24,6 +24,7 @@ from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.ufs.budget import Use
 from pyalluxio.worker.ufs.fetches import Fetches
+from pyalluxio.worker.ufs.late_objects import LateObject
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 
 log = logging.getLogger(__name__)
@@ -36,7 +37,7 @@ class Arrival(NamedTuple):
     """What became of a ticket.
 
     report      a serialized FetchedObject
-    content     empty unless it is all of the object
+    content     the object, or the first bytes of a longer one; empty if there was no room for it
     begin, end  the part that its reader gets
     """
 
@@ -138,10 +139,15 @@ class Arrivals:
             report.found.lengthBytes,
         )
         count_for(arrival.user)
+        if 0 < len(arrival.content) < length and report.found.contentHash:
+            late = LateObject(arrival.content, report.found.contentHash, length, report.found.isHashOpaque)
+            count = partial(fetches.metrics.count_fetch, block_id, mount_uri=arrival.mount_uri, user=arrival.user)
+            fetches.ufs_blocks.late.add((ticket.mountId, ticket.ufsPath), late, count)
+            return
         fetches.metrics.add(counters.BLOCKS_READ_UFS, length <= ticket.lengthMax)
         fetches.metrics.count_fetch(block_id, min(length, ticket.lengthMax), arrival.mount_uri)
         block = StoredBlock(block_id, ticket.mountId, ticket.ufsPath, 0, length)
-        fetch = fetches.hold(block, arrival.content) if adoption.isWanted and arrival.content else None
+        fetch = fetches.hold(block, arrival.content) if adoption.isWanted and len(arrival.content) == length else None
         begin, end, may_cache = arrival.begin, arrival.end, not report.question.flags & NO_CACHE
         if begin < end and (adoption.status.info or not report.wantsStatus):
             fetches.metrics.count_read(block_id, length, begin, 0, end - begin)

@@ -1,18 +1,21 @@
-"""Objects whose GET has outlasted its ticket, so that their readers do not request them a second time.
+"""Bytes that a miss has fetched but could not give to its reader, so that they are not requested a second time.
 
-A ticket is only good for seconds (`hits/misses.py`). On a slow line its GET goes on nevertheless, while the reader
-opens the file at the leader, and comes back for the block. That read then takes its bytes from here. The ticket no
-longer vouches for them, so `UfsBlocks` uses them only if they are the very version that the leader knows.
+A miss sends its GET before the length of the object is known, and has only seconds (`hits/misses.py`). If the line is
+slow, or the object longer than the GET, the reader opens the file at the leader and comes back for the block. That read
+then takes its first bytes from here, if `UfsBlocks` finds that they are of the very version that the leader knows.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
 from pyalluxio.shielding import shield
 from pyalluxio.ufs import UfsReader
+from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
+from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.ufs.patience import briefly
 
 HELD_S = 30.0  # for a reader that takes the object in several ranges, or whose lookup is slow as well
 HELD_BYTES_MAX = 64 << 20
@@ -21,42 +24,70 @@ ObjectPlace = tuple[int, str]  # the id of a mount, and a path in its storage
 
 
 class LateObject(NamedTuple):
-    """A whole object; both fields are empty if the request has not brought one."""
+    """An object, or its first bytes; `content` is empty if the request has not brought any."""
 
     content: bytes = b""
     content_hash: str = ""
+    length_bytes: int = 0
+    is_hash_opaque: bool = False
+
+
+class _Held:
+    def __init__(self) -> None:
+        self.result: asyncio.Future[LateObject] = asyncio.get_running_loop().create_future()
+        self.read_until = 0
 
 
 class LateObjects:
     """Those of one worker. `Misses` bounds the number of requests that are under way."""
 
     def __init__(self) -> None:
-        self._objects: dict[ObjectPlace, asyncio.Future[LateObject]] = {}
+        self._objects: dict[ObjectPlace, _Held] = {}
         self._held_bytes = 0
 
     async def receive(self, place: ObjectPlace, request: Awaitable[LateObject]) -> None:
         """Await a request that is under way, and let readers share its result."""
-        loop, late = asyncio.get_running_loop(), LateObject()
-        shared = self._objects[place] = loop.create_future()
+        held = self._objects[place] = _Held()
+        late = LateObject()
         try:
             late = await request
         finally:
-            shared.set_result(late)
-            self._held_bytes += len(late.content)
-            is_held = late.content and self._held_bytes <= HELD_BYTES_MAX
-            loop.call_later(HELD_S if is_held else 0, self._forget, place, shared)
+            self._keep(place, held, late, None)
 
-    def _forget(self, place: ObjectPlace, shared: asyncio.Future[LateObject]) -> None:
-        self._held_bytes -= len(shared.result().content)
-        if self._objects.get(place) is shared:
-            del self._objects[place]
+    def add(self, place: ObjectPlace, late: LateObject, count_unread: Callable[[int], None]) -> None:
+        """Keep bytes that have arrived. Readers count what they take as fetched, and `count_unread` gets the rest."""
+        held = self._objects[place] = _Held()
+        self._keep(place, held, late, count_unread)
 
-    async def open(self, place: ObjectPlace, offset: int) -> UfsReader | None:
-        """Wait for an object, and return a reader of it; None if it has to be requested."""
-        if (shared := self._objects.get(place)) is None:
+    def _keep(
+        self, place: ObjectPlace, held: _Held, late: LateObject, count_unread: Callable[[int], None] | None
+    ) -> None:
+        def forget() -> None:
+            self._held_bytes -= len(late.content)
+            if self._objects.get(place) is held:
+                del self._objects[place]
+            if count_unread is not None and held.read_until < len(late.content):
+                count_unread(len(late.content) - held.read_until)
+
+        held.result.set_result(late)
+        self._held_bytes += len(late.content)
+        is_held = late.content and self._held_bytes <= HELD_BYTES_MAX
+        asyncio.get_running_loop().call_later(HELD_S if is_held else 0, forget)
+
+    async def open(self, ufs: ObjectUfs, place: ObjectPlace, offset: int, length: int) -> UfsReader | None:
+        """Wait for an object, and return a reader of a range; None if all of that has to be requested."""
+        if (held := self._objects.get(place)) is None:
             return None
-        late = await shield(shared)
-        return _MemoryReader(late, offset) if late.content else None
+        late = await shield(held.result)
+        if 0 < len(late.content) == late.length_bytes:
+            return _MemoryReader(late, offset)
+        # A part of an object was not compared with its MD5. It is used once, so that a repair gets new bytes.
+        if not held.read_until <= offset < len(late.content):
+            return None
+        held.read_until = offset + length
+        found = Stored(key_of(place[1]), late.length_bytes, None, late.content_hash, late.is_hash_opaque)
+        with briefly():
+            return await ufs.open_continued(found, late.content, offset, length)
 
 
 class _MemoryReader(UfsReader):

@@ -14,7 +14,7 @@ from typing import TypeVar
 from pyalluxio.client.read.overflowed import open_verified
 from pyalluxio.errors import BlockDoesNotExist, UfsFileChanged, UfsFileDoesNotExist
 from pyalluxio.ids import BlockId, InodeId, file_id_of_block, sequence_number
-from pyalluxio.ufs import UfsReader
+from pyalluxio.ufs import Ufs, UfsReader
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Stored
@@ -22,7 +22,7 @@ from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 from pyalluxio.worker.ufs.known_files import Checked, KnownFiles
-from pyalluxio.worker.ufs.late_objects import LateObjects
+from pyalluxio.worker.ufs.late_objects import LateObjects, ObjectPlace
 from pyalluxio.worker.ufs.range_copy import (
     HOSTED_BYTES_MIN,
     HostedReader,
@@ -90,7 +90,7 @@ class UfsBlocks:
             self._files.ask_ahead(file_id, path)
         try:
             if ufs_path:
-                source = await self._open_late(file_id, mount_id, path, offset_in_file)
+                source = await self._open_late(mount.ufs, file_id, (mount_id, path), offset_in_file, length)
             else:
                 source = await open_verified(mount.ufs, path, offset_in_file, length)
             if source is None:
@@ -122,9 +122,11 @@ class UfsBlocks:
             raise
         return reader
 
-    async def _open_late(self, file_id: InodeId, mount_id: int, path: str, offset: int) -> UfsReader | None:
-        source = await self.late.open((mount_id, path), offset)
-        return source if source is not None and await self._files.is_version_of(file_id, path, source) else None
+    async def _open_late(
+        self, ufs: Ufs, file_id: InodeId, place: ObjectPlace, offset: int, length: int
+    ) -> UfsReader | None:
+        source = await self.late.open(ufs, place, offset, length) if isinstance(ufs, ObjectUfs) else None
+        return source if source is not None and await self._files.is_version_of(file_id, place[1], source) else None
 
 
 class UfsBlockReader:
