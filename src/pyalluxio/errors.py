@@ -9,6 +9,10 @@ Three kinds, never mixed:
 `status` is what travels over gRPC; `pyalluxio.wire.status` holds the one table that maps both ways. The text of an
 error is one sentence that names the value, the limit and the next action, since official shells print it unchanged.
 
+Code decides by an error's class, never by its text. But the protocol of 2.9 carries only a status and a text, so
+`from_status` restores the class where an error arrives, from fixed words in it: the class's `MARKS`. Released clients
+and servers send and look for the same words, so these must never change.
+
 Errors for which Python has a class of its own are of that class, too: `except FileNotFoundError` catches NotFound. So
 an `except OSError` or `except TimeoutError` around calls that raise errors of this module needs an
 `except AlluxioError` before it.
@@ -17,9 +21,9 @@ an `except OSError` or `except TimeoutError` around calls that raise errors of t
 from __future__ import annotations
 
 import errno
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Sequence
 from enum import IntEnum
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 from pyalluxio.passwords import without_passwords
 
@@ -58,7 +62,7 @@ class AlluxioError(Exception):
 
     status: ClassVar[Status] = Status.UNKNOWN
     exit_code: ClassVar[int] = 1
-    MARKS: ClassVar[tuple[str, ...]] = ()  # see `refusal_in`
+    MARKS: ClassVar[tuple[str, ...]] = ()  # each text of the class has one of these
     leaves_copies = False  # a rename in a bucket has failed after it copied objects to its target
     # What the client has removed from the traceback: see `client/tracebacks.py`. The first cause is the direct one.
     hidden_frames: tuple[Frame, ...] = ()
@@ -69,6 +73,10 @@ class AlluxioError(Exception):
         Exception.__init__(self, *(without_passwords(arg) if isinstance(arg, str) else arg for arg in args))
 
     __str__ = BaseException.__str__
+
+    @classmethod
+    def _matches(cls, text: str) -> bool:
+        return any(mark in text for mark in cls.MARKS)
 
     def full_traceback(self) -> str:
         """Return the traceback for a bug report: with the client's own frames, and the errors that led to this one."""
@@ -220,6 +228,22 @@ class FileDoesNotExist(NotFound):
         return cls(f'Path "{path}" does not exist.')
 
 
+class NothingStored(FileDoesNotExist):
+    """A worker was refused before its request to the under storage, so the writer may safely start over."""
+
+    MARKS = ("Nothing was stored.",)
+
+    @classmethod
+    def _matches(cls, text: str) -> bool:
+        return text.endswith(cls.MARKS)  # a path that contains these words must not count
+
+
+class PublishedElsewhere(FailedPrecondition):
+    """A worker may not store a file, since the leader has allowed another one to."""
+
+    MARKS = ("is being stored by another worker",)
+
+
 class FileAlreadyExists(AlreadyExists):
     pass
 
@@ -288,6 +312,12 @@ class AccessDenied(PermissionDenied):
         super().__init__(f"Permission denied: {text}")
 
 
+class UnlistedBlock(AccessDenied):
+    """A secure leader does not let a block be written that it has not added to its file."""
+
+    MARKS = ("ask the master for a new block first",)
+
+
 class DirectoryNotEmpty(FailedPrecondition):
     pass
 
@@ -296,6 +326,7 @@ class NewestVersionAway(FailedPrecondition):
     """A file was not deleted, because it has replaced a stored version and its worker may return."""
 
     MARK = '" was not deleted: no live worker has its newest version'
+    MARKS = (MARK,)
 
 
 class SafeMode(Unavailable):
@@ -313,12 +344,13 @@ class NoMajority(Unavailable):
 class NoLeader(Unavailable):
     """No address answered as the leader; the text says what each one answered.
 
-    `no_master_answered` is true when not even a standby did.
+    `no_master_answered` is true when not even a standby did. `answers` has the error of each address.
     """
 
-    def __init__(self, text: str, no_master_answered: bool) -> None:
+    def __init__(self, text: str, no_master_answered: bool, answers: Iterable[AlluxioError] = ()) -> None:
         super().__init__(text)
         self.no_master_answered = no_master_answered
+        self.answers = tuple(answers)
 
 
 class ReconfigurationInProgress(FailedPrecondition):
@@ -363,6 +395,12 @@ class FileUnreadable(Unavailable, _SystemError):
     errno = errno.EIO
 
 
+class TooManyOpenFiles(Unavailable):
+    """A process has failed with EMFILE or ENFILE. It is healthy otherwise, so waiting helps."""
+
+    MARKS = ("Too many open files", "too many open files")
+
+
 class BlockAlreadyExists(AlreadyExists):
     pass
 
@@ -396,6 +434,7 @@ class StorageUnavailable(Unavailable, _SystemError):
     status = Status.DEADLINE_EXCEEDED
     errno = errno.EIO
     MARK = "The under storage is unavailable"
+    MARKS = (MARK,)
 
     def __init__(self, text: str) -> None:
         super().__init__(text if self.MARK in text else f"{self.MARK}. {text}")
@@ -463,6 +502,41 @@ class RemoteProtocolError(InvalidArgument):
     """The peer sent a message that the protocol does not allow."""
 
 
+class Unreachable(Unavailable):
+    """No server has answered at `address`, as opposed to one that has answered with an error."""
+
+    PREFIX = "Cannot reach "
+    address = ""
+
+    @classmethod
+    def at(cls, address: str, why: str) -> Self:
+        error = cls(f"{cls.PREFIX}{address}: {why}")
+        error.address = address
+        return error
+
+
+class ConnectionRefused(Unreachable):
+    """The host has answered that nothing listens at the port."""
+
+    MARKS = ("refused",)
+
+
+class ConnectionDropped(Unreachable):
+    """The server has accepted the connection, and closed it without an answer."""
+
+    MARKS = ("Socket closed", "Connection reset", "Broken pipe")
+
+
+class OutOfSockets(Unreachable, TooManyOpenFiles):
+    """The caller has no file descriptor left for a connection."""
+
+
+class MethodNotFound(Unimplemented):
+    """An official server lacks a method, as its masters do until they lead. Our servers say so in other words."""
+
+    MARKS = ("Method not found: ",)
+
+
 class TlsRefused(Unavailable):
     """Client and server disagree on TLS or a certificate: the configuration is wrong, and retrying does not help."""
 
@@ -528,32 +602,53 @@ BY_STATUS: dict[Status, type[AlluxioError]] = {
 # The final answers of an under storage: they reach the caller at once, and keep their class on the way.
 REFUSALS = (ReadOnly, ObjectArchived, UfsAccessDenied, UfsRefused, StorageRefused)
 
-
-def refusal_in(text: str) -> AlluxioError | None:
-    """Return `text` as the final answer of an under storage that it quotes; None if it quotes none.
-
-    The protocol of 2.9 carries only a status and a text, and reports of failed steps only a text. So each class of
-    `REFUSALS` is recognized by its `MARKS`, one of which is in each of its sentences.
-    """
-    if StorageUnavailable.MARK in text:
-        return None  # it quotes the answer to an earlier probe
-    kind = next((kind for kind in REFUSALS if any(mark in text for mark in kind.MARKS)), None)
-    return None if kind is None else _with_args(kind, (without_passwords(text),))
-
-
-def reworded(error: AlluxioError, text: str) -> AlluxioError:
-    """Return an error of the same class with another text, which should quote the old one."""
-    return _with_args(type(error), (without_passwords(text),))
+# The other classes that `from_status` restores.
+_MARKED = (
+    StorageUnavailable,
+    NewestVersionAway,
+    NothingStored,
+    PublishedElsewhere,
+    UnlistedBlock,
+    TooManyOpenFiles,
+    MethodNotFound,
+)
 
 
 def from_status(status: Status, text: str) -> AlluxioError:
     """Return the error that stands for a status received from a peer; its text is kept."""
-    if status is StorageUnavailable.status and StorageUnavailable.MARK in text:
-        return _with_args(StorageUnavailable, (text,))
-    if status is NewestVersionAway.status and NewestVersionAway.MARK in text:
-        return _with_args(NewestVersionAway, (text,))
+    if status is Status.UNAVAILABLE and text.startswith(Unreachable.PREFIX) and ": " in text:
+        return unreachable(*text.removeprefix(Unreachable.PREFIX).split(": ", 1))
+    for kind in _MARKED:
+        if kind.status is status and kind._matches(text):
+            return _with_args(kind, (text,))
     refusal = refusal_in(text)
     return refusal if refusal is not None and refusal.status is status else _with_args(BY_STATUS[status], (text,))
+
+
+def unreachable(address: str, why: str) -> Unreachable:
+    """Return the error of a failed connection. gRPC reports the reason only in words, which are mostly the system's."""
+    kinds = (ConnectionRefused, ConnectionDropped, OutOfSockets)
+    return next((kind for kind in kinds if kind._matches(why)), Unreachable).at(address, why)
+
+
+def refusal_in(text: str) -> AlluxioError | None:
+    """Return a peer's report as the final answer of an under storage that it quotes; None if it quotes none."""
+    return refusal_among([kind for kind in (StorageUnavailable, *REFUSALS) if kind._matches(text)], text)
+
+
+def refusal_among(causes: Collection[type[AlluxioError]], text: str) -> AlluxioError | None:
+    """Return `text`, which quotes errors of these classes, as a storage's final answer; None if they include none."""
+    if any(issubclass(cause, StorageUnavailable) for cause in causes):
+        return None  # it quotes the answer to an earlier probe
+    kind = next((kind for kind in REFUSALS if any(issubclass(cause, kind) for cause in causes)), None)
+    return None if kind is None else _with_args(kind, (without_passwords(text),))
+
+
+def reworded(error: AlluxioError, text: str) -> AlluxioError:
+    """Return an error with the same class and attributes but another text, which should quote the old one."""
+    copy = _with_args(type(error), (without_passwords(text),))
+    vars(copy).update({name: value for name, value in vars(error).items() if name != "__notes__"})
+    return copy
 
 
 def raise_all(failures: Sequence[AlluxioError]) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import grpc
 
-from pyalluxio.errors import AlluxioError, InvariantViolated, Status, from_status
+from pyalluxio.errors import AlluxioError, InvariantViolated, Status, from_status, unreachable
 from pyalluxio.obs.request_id import current_id
 
 log = logging.getLogger(__name__)
@@ -79,8 +79,8 @@ def from_rpc_error(error: Any, peer: str) -> AlluxioError:
     text = error.details() or ""
     status = Status(code.value[0])
     if status is Status.UNAVAILABLE and _is_transport_text(text):
-        text = f"Cannot reach {peer}: {_last_cause(text)}"
-    elif status is Status.UNIMPLEMENTED and text == _OF_NO_HANDLER:
+        return unreachable(peer, _last_cause(text))
+    if status is Status.UNIMPLEMENTED and text == _OF_NO_HANDLER:
         text = f"{peer} does not know this call. A master's RPC port is 19998 by default, a worker's 29999."
     elif not text:
         text = f"{peer} replied {code.name} without a message."

@@ -12,7 +12,7 @@ import pytest
 from pyalluxio.cli import master_calls
 from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.client.masters.outage import Outage, Search
-from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.errors import AlluxioError, Unavailable, Unreachable
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
 
@@ -84,7 +84,7 @@ async def test_a_leader_that_serves_no_one_is_named(*, is_serving: bool, expecte
         await asyncio.Event().wait()
 
     async def look() -> QuorumView:
-        return QuorumView({"m1:19998": answer}, {"m2:19998": Unavailable("Cannot reach m2:19998")})
+        return QuorumView({"m1:19998": answer}, {"m2:19998": Unreachable("Cannot reach m2:19998")})
 
     with pytest.raises(Unavailable) as caught:
         await master_calls.patiently(work(), outage, look, gives_up_after_s=4.0, prints_wait=False)

@@ -10,7 +10,7 @@ import pytest
 from pyalluxio.cli import forms
 from pyalluxio.cli.reports import quorum_report
 from pyalluxio.client.admin.quorum import QuorumView
-from pyalluxio.errors import Unavailable
+from pyalluxio.errors import Unreachable
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
 from tests.unit.cli.conftest import Run
@@ -66,7 +66,7 @@ def test_a_stalled_member_that_answers_is_unavailable_to_the_leader() -> None:
 
 
 def test_python_masters_report_more_behind_the_columns_of_2_9() -> None:
-    view = QuorumView({"m1:19998": answer("m1")}, {"m3:19998": Unavailable("Cannot reach m3")})
+    view = QuorumView({"m1:19998": answer("m1")}, {"m3:19998": Unreachable("Cannot reach m3")})
     assert quorum_report.as_text(quorum_report.content("MASTER", view)).splitlines() == [
         "Journal domain\t: MASTER",
         "Quorum size\t: 3",
@@ -101,7 +101,7 @@ def test_the_feature_level_has_its_own_line() -> None:
 
 def test_without_a_leader_the_reason_is_the_last_line() -> None:
     reason = "No leader: 1 of 3 members can be reached, 2 are needed; m1:19200, m3:19200 do not answer."
-    view = QuorumView({"m2:19998": answer("", reason=reason)}, {"m1:19998": Unavailable("Cannot reach m1")})
+    view = QuorumView({"m2:19998": answer("", reason=reason)}, {"m1:19998": Unreachable("Cannot reach m1")})
     found = quorum_report.content("MASTER", view)
     lines = quorum_report.as_text(found).splitlines()
     assert lines[2] == "Quorum leader\t: UNKNOWN"
@@ -125,7 +125,7 @@ def recovering_quorum(heard_ms: int | None) -> QuorumView:
         row.ClearField("lastContactMs")
     if heard_ms is not None:
         healthy.serverInfo[0].lastContactMs = heard_ms
-    return QuorumView({"m2:19998": healthy, "m3:19998": wiped}, {"m1:19998": Unavailable("Cannot reach m1")})
+    return QuorumView({"m2:19998": healthy, "m3:19998": wiped}, {"m1:19998": Unreachable("Cannot reach m1")})
 
 
 def test_without_enough_votes_the_members_that_have_none_are_named() -> None:

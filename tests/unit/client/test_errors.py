@@ -59,6 +59,37 @@ def test_errors_pass_between_processes(kind: type[AlluxioError]) -> None:
     assert getattr(copy, "filename", None) == ("/f" if isinstance(error, OSError) else None)
 
 
+@pytest.mark.parametrize(
+    ("kind", "text"),
+    [
+        (errors.NothingStored, 'Path "/f" does not exist. Nothing was stored.'),
+        (errors.NotFound, 'Path "/Nothing was stored." does not exist.'),
+        (errors.PublishedElsewhere, '"/f" is being stored by another worker. If that one has failed, write it again.'),
+        (errors.NotFound, 'Path "/is being stored by another worker" does not exist.'),
+        (errors.UnlistedBlock, "Block 1 does not belong to its file: ask the master for a new block first."),
+        (errors.TooManyOpenFiles, "Block file /b: this worker has too many open files; raise `ulimit -n`."),
+        (errors.TooManyOpenFiles, "java.io.FileNotFoundException: /b (Too many open files)"),
+        (errors.MethodNotFound, "Method not found: alluxio.grpc.file.FileSystemMasterClientService/Exists"),
+        (errors.ConnectionRefused, "Cannot reach [::1]:1: Connection refused"),
+        (errors.ConnectionDropped, "Cannot reach m:1: Socket closed"),
+        (errors.OutOfSockets, "Cannot reach m:1: Too many open files"),
+        (errors.Unreachable, "Cannot reach refused:1: it does not answer"),
+        (errors.Unavailable, "Failed after 3 attempts in 1 s: Cannot reach m:1: Connection refused"),
+    ],
+)
+def test_the_texts_of_released_servers_become_classes(kind: type[AlluxioError], text: str) -> None:
+    """With other words, a writer in a mixed cluster would give up, or repeat a write that may have been stored."""
+    error = errors.from_status(kind.status, text)
+    assert (type(error), str(error)) == (kind, text)
+
+
+def test_a_reworded_error_still_names_its_server() -> None:
+    """A writer waits for a restart only if it is its own worker that cannot be reached."""
+    error = errors.reworded(errors.unreachable("[::1]:1", "Connection refused"), "Cannot write /f.")
+    assert isinstance(error, errors.ConnectionRefused)
+    assert error.address == "[::1]:1"
+
+
 def test_the_text_is_made_once() -> None:
     """A constructor that adds to the text must not add to it again in the other process."""
     for error in (errors.AccessDenied("user=a"), errors.Busy()):

@@ -8,7 +8,7 @@ import gc
 import pytest
 
 from pyalluxio.client.masters.leader import ClusterInfo, LeaderFinder, StandsBy
-from pyalluxio.errors import AlluxioError, NoLeader, NotFound, Unavailable
+from pyalluxio.errors import AlluxioError, NoLeader, NotFound, Unavailable, Unreachable
 from tests.support.waiting import until
 
 MASTERS = ("m1:1", "m2:2", "m3:3")
@@ -34,7 +34,7 @@ class Masters:
 
 
 STANDBY = Unavailable("GetServiceVersion is not supported on standby master")
-DEAD = Unavailable("Cannot reach m1:1: failed to connect")
+DEAD = Unreachable("Cannot reach m1:1: failed to connect")
 
 
 async def test_a_single_address_is_never_asked() -> None:

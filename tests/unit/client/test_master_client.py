@@ -12,7 +12,17 @@ import pytest
 from pyalluxio.client.masters import master_client
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import FILES, MasterClient
-from pyalluxio.errors import AlluxioError, Cancelled, NotFound, NotLeader, Unavailable, Unimplemented
+from pyalluxio.errors import (
+    AlluxioError,
+    Cancelled,
+    NotFound,
+    NotLeader,
+    Status,
+    Unavailable,
+    Unimplemented,
+    Unreachable,
+    from_status,
+)
 from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
@@ -82,7 +92,7 @@ async def test_a_new_leader_is_called_while_the_old_channel_still_hangs(opened: 
     "answer",
     [
         Unavailable("GetServiceVersion is not supported on standby master"),
-        Unavailable("Cannot reach m1:1: refused"),
+        Unreachable("Cannot reach m1:1: refused"),
         NotFound("Service META_MASTER_CLIENT_SERVICE is not found."),
     ],
 )
@@ -98,7 +108,9 @@ async def test_a_single_official_master_is_awaited_until_it_leads(
 
     async def unary(*_: Any, **__: Any) -> Any:
         if next(standby_answers, None) is not None or not is_known:
-            raise Unimplemented("Method not found: alluxio.grpc.file.FileSystemMasterClientService/Exists")
+            raise from_status(
+                Status.UNIMPLEMENTED, "Method not found: alluxio.grpc.file.FileSystemMasterClientService/Exists"
+            )
         return pb.ExistsPResponse(exists=True)
 
     monkeypatch.setattr(SlowToHangUp, "unary", unary)

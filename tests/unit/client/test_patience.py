@@ -12,7 +12,7 @@ from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.masters.patience import Patience
 from pyalluxio.client.read.fallback_rules import is_same_service
-from pyalluxio.errors import Unavailable
+from pyalluxio.errors import Unavailable, unreachable
 from pyalluxio.retry import now_s
 from pyalluxio.wire.client.channel import ChannelOptions
 from tests.sim.loop import VirtualLoop
@@ -41,7 +41,7 @@ def test_only_a_running_job_outwaits_an_outage(
         waits.note_answer()
 
     async def probe(address: str) -> None:
-        raise Unavailable(f"Cannot reach {address}: {why}")
+        raise unreachable(address, why)
 
     async def waited_s() -> float:
         master, began_s = MasterClient(LeaderFinder(MASTERS, probe), ChannelOptions(), patience=waits), now_s()

@@ -138,7 +138,7 @@ def test_the_cause_stays_reachable_for_a_bug_report() -> None:
     assert ", in begin\n" in error.full_traceback()
     for report in (error.full_traceback(), pickle.loads(pickle.dumps(error)).full_traceback()):
         causes, _, own = report.rpartition("The above error led to the following one:")
-        assert "Unavailable: " in causes
+        assert "ConnectionRefused: Cannot reach " in causes
         assert own.index("blocking/session.py") < own.index("client/masters/") < own.index(str(error))
 
 

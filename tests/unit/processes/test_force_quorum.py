@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pyalluxio.client.admin.quorum import QuorumView
-from pyalluxio.errors import Unavailable, Unimplemented
+from pyalluxio.errors import Unimplemented, Unreachable
 from pyalluxio.journal.quorum.survivors import Answer
 from pyalluxio.processes.setup.force_quorum import answers_of, witnesses
 from pyalluxio.wire.gen import journal_master_pb2 as pb
@@ -32,7 +32,7 @@ def test_rpc_ports_report_who_lives() -> None:
         },
         {
             "standby-of-java:19998": Unimplemented("Method not found"),
-            "dead:19998": Unavailable("Cannot reach dead:19998: refused"),
+            "dead:19998": Unreachable("Cannot reach dead:19998: refused"),
         },
     )
     assert answers_of(view) == [

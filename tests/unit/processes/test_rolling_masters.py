@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.admin.quorum import QuorumView
-from pyalluxio.errors import AlluxioError, FailedPrecondition, NoLeader, Unavailable
+from pyalluxio.errors import AlluxioError, FailedPrecondition, NoLeader, Unreachable
 from pyalluxio.processes.hosts.host_files import Host
 from pyalluxio.processes.hosts.rolling_masters import LiveQuorum, Master, RollingRestart, Stopped
 from pyalluxio.wire.gen import journal_master_pb2 as pb
@@ -56,7 +56,7 @@ class PlayedQuorum:
             if member.up:
                 view.answers[f"{name}:19998"] = self._answer(name)
             else:
-                view.errors[f"{name}:19998"] = Unavailable(f"Cannot reach {name}")
+                view.errors[f"{name}:19998"] = Unreachable(f"Cannot reach {name}")
         return view
 
     def _answer(self, name: str) -> Any:

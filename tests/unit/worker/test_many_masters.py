@@ -16,7 +16,7 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio.client.masters.leader import ClusterInfo, LeaderFinder, StandsBy
-from pyalluxio.errors import NotLeader, Unavailable
+from pyalluxio.errors import NotLeader, Unavailable, Unreachable
 from pyalluxio.processes.worker.worker import _reported_masters, _same_master
 from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.channel import ChannelOptions
@@ -96,7 +96,7 @@ class Masters:
     async def probe(self, address: str) -> None:
         master = self.masters.get(address)
         if master is None or not master.leads or master.asleep is not None:
-            raise Unavailable(f"Cannot reach {address} as a leader")
+            raise Unreachable(f"Cannot reach {address} as a leader")
 
     @property
     def addresses(self) -> list[str]:
@@ -357,7 +357,7 @@ async def test_a_commit_leaves_a_dead_leader_for_one_that_is_not_reported_to(
 
         async def probe(address: str) -> ClusterInfo:
             if address == dead:
-                raise Unavailable(f"Cannot reach {address}")
+                raise Unreachable(f"Cannot reach {address}")
             if address != new:
                 raise StandsBy(new, told)
             return told

@@ -20,7 +20,7 @@ from pyalluxio.errors import (
     LoginRefused,
     NoLeader,
     NotFound,
-    Unavailable,
+    Unreachable,
 )
 from pyalluxio.retry import is_retryable
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
@@ -230,7 +230,7 @@ class QuorumAdministration:
         except AlluxioError:
             raise
         except TimeoutError:
-            raise Unavailable(f"Cannot reach {address}: no answer within {timeout_s:g} s") from None
+            raise Unreachable.at(address, f"no answer within {timeout_s:g} s") from None
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, masters_in
-from pyalluxio.errors import AlluxioError, NoLeader, NotLeader, Status, TlsRefused, Unavailable
+from pyalluxio.errors import AlluxioError, NoLeader, NotLeader, Status, TlsRefused, Unavailable, Unreachable
 from pyalluxio.retry import JITTER
 from pyalluxio.shielding import shield
 
@@ -297,7 +297,7 @@ def _no_leader(addresses: Sequence[str], answers: dict[str, AlluxioError]) -> Al
 
     is_silent = all(is_unreachable(error) for error in answers.values())
     text = "; ".join(f"{address}: {answer_of(address)}" for address in dict.fromkeys((*addresses, *answers)))
-    return NoLeader(f"Cannot find the leading master. Asked {text}", is_silent)
+    return NoLeader(f"Cannot find the leading master. Asked {text}", is_silent, answers.values())
 
 
 def _brief(error: AlluxioError) -> str:
@@ -309,9 +309,7 @@ def is_unreachable(error: AlluxioError) -> bool:
     """Say whether an error means that no server answered, as opposed to one that answered with a refusal."""
     if isinstance(error, NoLeader):
         return error.no_master_answered
-    if error.status is Status.DEADLINE_EXCEEDED:
-        return True
-    return error.status is Status.UNAVAILABLE and str(error).startswith("Cannot reach ")
+    return isinstance(error, Unreachable) or error.status is Status.DEADLINE_EXCEEDED
 
 
 class VersionProbe:

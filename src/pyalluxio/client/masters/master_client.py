@@ -19,7 +19,16 @@ from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreac
 from pyalluxio.client.masters.outage import Outage, Search
 from pyalluxio.client.masters.worker_list import WorkerList
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import AlluxioError, DeadlineExceeded, FileDoesNotExist, Status, Unavailable
+from pyalluxio.errors import (
+    AlluxioError,
+    ConnectionDropped,
+    DeadlineExceeded,
+    FileDoesNotExist,
+    MethodNotFound,
+    NoLeader,
+    Status,
+    Unavailable,
+)
 from pyalluxio.forks import cached_property
 from pyalluxio.path import has_prefix
 from pyalluxio.retry import JITTER, Retry, RetryPolicy, now_s
@@ -314,8 +323,7 @@ class MasterClient:
     ) -> None:
         search.looks()
         has_refused = not is_unreachable(error)
-        # An official master knows no methods until it leads. Our workers, which never will, say so in other words.
-        if error.status is Status.UNIMPLEMENTED and str(error).startswith("Method not found: "):
+        if isinstance(error, MethodNotFound):  # an official master knows no methods until it leads
             error = self.finder.refusal or error
         if self.patience is not None:
             self.patience.note_failure(retry, error, is_change=rpc.name not in _READS)
@@ -711,9 +719,9 @@ class _Yielded:
 def _final(error: AlluxioError, retry: Retry) -> AlluxioError:
     seconds = retry.elapsed_s()
     fix = ". Start a master there, or name another address" if is_unreachable(error) else ""
-    text = str(error)
-    is_local = any(f"Cannot reach {host}:" in text for host in ("127.0.0.1", "localhost"))
-    if is_local and any(words in text for words in ("Socket closed", "Connection reset", "Broken pipe")):
+    answers = error.answers if isinstance(error, NoLeader) else (error,)
+    dropping_hosts = {each.address.rpartition(":")[0] for each in answers if isinstance(each, ConnectionDropped)}
+    if dropping_hosts & {"127.0.0.1", "localhost"}:
         fix = (
             ". A server runs there, but closes the connection, as the `alluxio up` of another user does. Ask its owner "
             "for `alluxio up --share`, or start your own with `alluxio up --port PORT`"

@@ -14,7 +14,7 @@ import logging
 import math
 import os
 
-from pyalluxio.errors import AlluxioError, NoLeader, Status
+from pyalluxio.errors import AlluxioError, ConnectionRefused, NoLeader, Status
 from pyalluxio.retry import Retry, now_s
 
 log = logging.getLogger(__name__)
@@ -58,4 +58,6 @@ class Patience:
 
 def _are_masters_down(error: AlluxioError) -> bool:
     """Return whether a master's host has answered, and has no leader to offer."""
-    return (isinstance(error, NoLeader) and not error.no_master_answered) or "refused" in str(error).lower()
+    if isinstance(error, NoLeader):
+        return not error.no_master_answered or any(map(_are_masters_down, error.answers))
+    return isinstance(error, ConnectionRefused)

@@ -18,7 +18,14 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 from pyalluxio.client.policy import LocalFirst, PathOwner, Policy, worker_for_block
-from pyalluxio.errors import AlluxioError, Status, StorageUnavailable, from_status
+from pyalluxio.errors import (
+    AlluxioError,
+    Status,
+    StorageUnavailable,
+    TooManyOpenFiles,
+    Unreachable,
+    reworded,
+)
 from pyalluxio.retry import RESTARTING, TRANSIENT, Retry, RetryPolicy, is_retryable
 
 if TYPE_CHECKING:
@@ -39,15 +46,6 @@ PATIENCE_S = 15.0
 def _is_fault_of_worker(error: AlluxioError) -> bool:
     """Return whether another worker may do better. For a storage that is away, the leader has waited already."""
     return is_retryable(error, RESTARTING | TRANSIENT) and not isinstance(error, StorageUnavailable)
-
-
-def lacks_descriptors(error: AlluxioError) -> bool:
-    """Return whether a worker has failed with EMFILE or ENFILE.
-
-    The status is that of a dead worker, too. The text tells them apart: it has the system's own words for these errors,
-    whether the worker opened a block or a file of the under storage, and whatever its version is.
-    """
-    return error.status is Status.UNAVAILABLE and "too many open files" in str(error).lower()
 
 
 class Placement:
@@ -124,7 +122,7 @@ class Placement:
                 restarts = restarts or Retry(RESTARTS)
                 if not (is_needed and await self._wait(failure, restarts if survives_restart else None)):
                     # A worker knows only blocks, so its error does not name the file.
-                    raise from_status(failure.status, f"Cannot write {self._path}: {failure}") from none_left
+                    raise reworded(failure, f"Cannot write {self._path}: {failure}") from none_left
                 self.forget_failures()
                 continue
             try:
@@ -135,7 +133,7 @@ class Placement:
                     raise
                 log.info("The worker at %s cannot take %s: %s", address, self._path, error)
                 # Of the errors in one round, a lack of descriptors counts most: it is the one that will pass.
-                if failure is None or self.failed <= self._avoided or not lacks_descriptors(failure):
+                if failure is None or self.failed <= self._avoided or not isinstance(failure, TooManyOpenFiles):
                     failure = error
                 self.failed.add(address)
                 if error.status is Status.RESOURCE_EXHAUSTED:
@@ -152,7 +150,7 @@ class Placement:
 
     async def _wait(self, failure: AlluxioError, restarts: Retry | None) -> bool:
         """Pause before all workers are tried again; return False at once if that cannot help."""
-        if lacks_descriptors(failure):
+        if isinstance(failure, TooManyOpenFiles):
             if self._shortage is None:
                 log.warning("%s waits for a worker that has too many open files: %s", self._path, failure)
                 self._shortage = self._context.master.retry()
@@ -172,7 +170,7 @@ class Placement:
         return self._context.master.patience is not None and self._is_unreachable(error)
 
     def _is_unreachable(self, error: AlluxioError) -> bool:
-        return any(f"Cannot reach {each.target}" in str(error) for each in self.failed)
+        return isinstance(error, Unreachable) and any(each.target == error.address for each in self.failed)
 
     def may_recover(self, error: AlluxioError) -> bool:
         """Return whether waiting may help against this error of a worker.
@@ -180,7 +178,7 @@ class Placement:
         For a restart, the other workers need not have failed: one that is about to stop leaves the master's list first.
         An only worker that has answered with an error is not restarting.
         """
-        if lacks_descriptors(error) or self._is_outage(error):
+        if isinstance(error, TooManyOpenFiles) or self._is_outage(error):
             return self._shortage is None  # otherwise this file has waited until its deadline
         context = self._context
         is_away = not context.workers_known or self._is_unreachable(error)

@@ -19,11 +19,19 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from pyalluxio.client import options as request_options
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.block_writer import greet, put_block, put_file
-from pyalluxio.client.write.placement import lacks_descriptors
-from pyalluxio.errors import AlluxioError, AlreadyExists, NotFound, PermissionDenied, Unimplemented
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    NotFound,
+    NothingStored,
+    PermissionDenied,
+    PublishedElsewhere,
+    TooManyOpenFiles,
+    Unimplemented,
+    UnlistedBlock,
+)
 from pyalluxio.ids import first_block_id
 from pyalluxio.shielding import shield
-from pyalluxio.wire.blocks.small_blocks import NOTHING_STORED, PUBLISHED_ELSEWHERE, UNLISTED_BLOCK
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockRequest
 
 if TYPE_CHECKING:
@@ -77,13 +85,12 @@ class SmallWrite:
             await self._ask_for_block()
         try:
             return await self._send()
-        except (NotFound, PermissionDenied) as error:
-            is_missing = isinstance(error, NotFound)
-            if is_missing and attempt.file.is_deferred:
-                attempt.is_refused = True
+        except NotFound:
+            attempt.is_refused = attempt.file.is_deferred
+            if attempt.is_refused or self.may_be_stored or not attempt.file.takes_only_block:
                 raise
-            may_help = not self.may_be_stored if is_missing else UNLISTED_BLOCK in str(error)
-            if not (may_help and attempt.file.takes_only_block):
+        except UnlistedBlock:
+            if not attempt.file.takes_only_block:
                 raise
         await self._ask_for_block()
         return await self._send()
@@ -116,7 +123,7 @@ class SmallWrite:
 
     def _has_stored_nothing(self, error: NotFound) -> bool:
         """Return whether the only worker that was asked has been refused before its request to the storage."""
-        return len(self._calls) == 1 and str(error).endswith(NOTHING_STORED)
+        return len(self._calls) == 1 and isinstance(error, NothingStored)
 
     async def _put(self, address: WorkerAddress, block_id: int, command: Any = None) -> Any:
         """Send the block to a worker; with a command, it stores the file, too."""
@@ -179,8 +186,8 @@ class SmallWrite:
                 survives_restart=not workers.can_start_over,
                 timeout_s=attempt.limits.close_timeout_s,
             )
-        except AlluxioError as error:
-            if PUBLISHED_ELSEWHERE not in str(error) or len(self._calls) < 2:
+        except PublishedElsewhere:
+            if len(self._calls) < 2:
                 raise
             self._calls.pop()  # an earlier call decides: one that has not failed, if there is any
             self._calls.sort(key=lambda each: not each[1].done() or each[1].exception() is None)
@@ -188,8 +195,8 @@ class SmallWrite:
         try:
             with attempt.publishing(address, attempt.limits.close_timeout_s):
                 return await call
-        except AlluxioError as error:
-            if lacks_descriptors(error) and not may_ask_several:
+        except TooManyOpenFiles as error:
+            if not may_ask_several:
                 raise NeedsStream from error  # which waits for them
             raise
 

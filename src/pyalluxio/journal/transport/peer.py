@@ -25,7 +25,14 @@ from collections.abc import Callable
 
 import grpc
 
-from pyalluxio.errors import ConfigurationError, RemoteProtocolError
+from pyalluxio.errors import (
+    AlluxioError,
+    ConfigurationError,
+    PermissionDenied,
+    RemoteProtocolError,
+    TlsRefused,
+    Unavailable,
+)
 from pyalluxio.ids import Index
 from pyalluxio.journal.transport.admission import Admission
 from pyalluxio.journal.transport.interface import Receiver
@@ -201,11 +208,11 @@ class AppendStream:
                 self._wake.wait(self._pause_s(attempt))
             self._wake.clear()
 
-    def _log_refusal(self, why: str) -> None:
+    def _log_refusal(self, why: AlluxioError) -> None:
         """Log problems between two members that only a person can solve: they are not reported elsewhere."""
-        if why.startswith("PERMISSION_DENIED: "):
-            log.warning("%s refuses this master: %s", self.peer.address, why.partition(": ")[2])
-        if "failed to connect" in why and may_be_tls(why):
+        if isinstance(why, PermissionDenied):
+            log.warning("%s refuses this master: %s", self.peer.address, why)
+        if isinstance(why, TlsRefused):
             sentence = why_refused(self.peer.address, self._options.tls)
             if sentence is not None:
                 log.warning("%s", sentence)
@@ -214,26 +221,28 @@ class AppendStream:
         options = self._options
         return RetryPolicy.endless(options.backoff_min_ms, options.backoff_max_ms).pause_s(attempt)
 
-    def _why_untrusted(self) -> str:
-        """Look at the peer's certificate; return why no stream may be opened, "" if one may."""
+    def _why_untrusted(self) -> AlluxioError | None:
+        """Look at the peer's certificate; return why no stream may be opened, None if one may."""
         if self._admission is None:
-            return ""
+            return None
         address, options = self.peer.address, self._options
         try:
             self._serial = self._admission.serial_at(address, options.tls, options.connect_timeout_ms / 1000)
         except (ssl.SSLError, ConfigurationError) as error:
-            return f"failed to connect: the handshake failed: {error}"
+            return TlsRefused(f"failed to connect: the handshake failed: {error}")
         except OSError as error:
-            return f"failed to connect: {error}"
+            return (TlsRefused if isinstance(error, ConnectionResetError) else Unavailable)(
+                f"failed to connect: {error}"
+            )
         if not self.is_revoked:
-            return ""
+            return None
         why = f"its certificate {self._serial} was revoked"
         if self._logged_serial != self._serial:
             self._logged_serial = self._serial
             log.warning("%s gets no %s of the journal: %s. Give that master a new one.", address, self._kind, why)
-        return why
+        return Unavailable(why)
 
-    def _converse(self, requests: Requests) -> str:
+    def _converse(self, requests: Requests) -> AlluxioError:
         """Open a stream and deliver its replies until it ends; return the reason."""
         self._answered_count = 0
         if why := self._why_untrusted():
@@ -250,12 +259,12 @@ class AppendStream:
                 reply = self._wire.read_append_reply(data, self.peer.id)
                 self.commit_index = reply.follower_commit
                 self._receiver.received(reply)
-            return "the peer closed it"
+            return Unavailable("the peer closed it")
         except grpc.RpcError as error:
-            return reason_of(error)
+            return _decoded(error)
         except RemoteProtocolError as error:
             log.warning("%s at %s: %s", self.peer.id, self.peer.address, error)
-            return str(error)
+            return error
         finally:
             self._call = None
             channel.close()
@@ -408,3 +417,11 @@ def reason_of(error: BaseException) -> str:
     if isinstance(error, grpc.Call):
         return f"{error.code().name}: {error.details()}"
     return str(error) or type(error).__name__
+
+
+def _decoded(error: grpc.RpcError) -> AlluxioError:
+    """Return why a stream has ended. TlsRefused is only a suspicion here, since gRPC has no status for it."""
+    if isinstance(error, grpc.Call) and error.code() is grpc.StatusCode.PERMISSION_DENIED:
+        return PermissionDenied(error.details())
+    why = reason_of(error)
+    return TlsRefused(why) if "failed to connect" in why and may_be_tls(why) else Unavailable(why)

@@ -11,6 +11,7 @@ leader can continue with that request, and Ratis' class name if there is one.
 from __future__ import annotations
 
 import contextlib
+import errno
 import logging
 import queue
 import socket
@@ -331,13 +332,13 @@ def _fail(context: grpc.ServicerContext, error: BaseException, call: tuple[int, 
 
 def _cannot_listen(host: str, port: int, error: RuntimeError, holder_of: Callable[[int], str] | None) -> str:
     """Return the message for a port that cannot be opened; gRPC gives no reason, so this tries again to find it."""
-    why = str(error)
+    why, is_in_use = str(error), False
     with contextlib.suppress(OSError), socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
         try:
             probe.bind((host, port))
         except OSError as problem:
-            why = problem.strerror or str(problem)
-    holder = f" It is in use by {holder_of(port)}." if holder_of is not None and "in use" in why else ""
+            why, is_in_use = problem.strerror or str(problem), problem.errno == errno.EADDRINUSE
+    holder = f" It is in use by {holder_of(port)}." if holder_of is not None and is_in_use else ""
     return (
         f"Cannot listen on {host}:{port} for the journal's quorum: {why}.{holder} Stop that process, or set "
         "alluxio.master.embedded.journal.port to another port on every master."

@@ -20,13 +20,14 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.errors import (
     AccessDenied,
+    AlluxioError,
     DirectoryNotEmpty,
     FailedPrecondition,
     FileDoesNotExist,
     InvalidPath,
     ReadOnly,
     StorageUnavailable,
-    refusal_in,
+    refusal_among,
 )
 from pyalluxio.ids import first_block_id
 from pyalluxio.journal.entries import (
@@ -101,6 +102,7 @@ class UfsOutcome(Struct):
     deleted: set[str] = field(default_factory=set)  # a directory includes everything below it in its mount
     failed: dict[str, str] = field(default_factory=dict)
     kept: set[str] = field(default_factory=set)
+    error_classes: dict[str, type[AlluxioError]] = field(default_factory=dict)  # of the errors that `failed` quotes
 
     def covers(self, path: str) -> bool:
         """Return whether nothing of a path is left in the under storage that this deletion has to delete."""
@@ -194,7 +196,7 @@ class DeletePlan(Struct):
             if result.error is None or (found is not None and found.error is None and not found.names):
                 prepared.deleted.add(path)
                 continue
-            prepared.failed[path] = result.error
+            prepared.failed[path], prepared.error_classes[path] = result.error, result.error_class
             if found is None or not self.nodes[path].is_directory:
                 is_silent = is_silent or (found is not None and found.error is not None)
             elif found.error is not None:
@@ -364,9 +366,9 @@ def run(context: OpContext, request: DeleteRequest, outcome: UfsOutcome = NO_UFS
     deletion.delete(context, request.path, top)
     if deletion.failure_count:
         text = deletion.describe_failures()
-        if any(StorageUnavailable.MARK in reason for reason in outcome.failed.values()):
+        if any(issubclass(kind, StorageUnavailable) for kind in outcome.error_classes.values()):
             raise StorageUnavailable(text)
-        raise refusal_in(text) or FailedPrecondition(text)
+        raise refusal_among(deletion.shown_classes, text) or FailedPrecondition(text)
     if (
         request.alluxio_only
         and request.sync_parent_next_time is not None
@@ -383,6 +385,7 @@ class _Deletion(Struct):
     outcome: UfsOutcome
     failure_count: int = 0
     shown: list[str] = field(default_factory=list)
+    shown_classes: list[type[AlluxioError]] = field(default_factory=list)
     _is_closed: dict[int, bool] = field(default_factory=dict)  # directories by id, until everything below was visited
 
     def delete(self, context: OpContext, path: str, inode: Inode) -> None:
@@ -400,8 +403,10 @@ class _Deletion(Struct):
             self.failure_count += 1
             if len(self.shown) < FAILURES_SHOWN_MAX:
                 self.shown.append(f"{path} ({reason})")
+                if kind := type(reason) if isinstance(reason, AlluxioError) else self.outcome.error_classes.get(path):
+                    self.shown_classes.append(kind)
 
-    def _reason_to_keep(self, context: OpContext, path: str, inode: Inode) -> str | None:
+    def _reason_to_keep(self, context: OpContext, path: str, inode: Inode) -> AlluxioError | str | None:
         """Return why the inode stays, "" if the reason is reported for an ancestor; None if it is deleted.
 
         The plan has permitted deletions that the under storage has carried out, whatever changed meanwhile.
@@ -414,7 +419,7 @@ class _Deletion(Struct):
             if self._is_directory_closed(context, paths.parent(path), inode.parent_id):
                 return ""
             if refusal := _refusal(context, self.request, path, inode):
-                return str(refusal)
+                return refusal
         if inode.is_directory:
             now = again(context, inode)
             if now is not None and now.child_count:

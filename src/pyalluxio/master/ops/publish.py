@@ -8,7 +8,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FailedPrecondition, FileDoesNotExist, InvalidPath
+from pyalluxio.errors import FileDoesNotExist, InvalidPath, PublishedElsewhere
 from pyalluxio.journal.entries import (
     PERSISTED,
     TO_BE_PERSISTED,
@@ -39,7 +39,6 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import INODES, PUBLICATIONS
 from pyalluxio.wire import appends
-from pyalluxio.wire.blocks.small_blocks import PUBLISHED_ELSEWHERE
 
 
 def is_journaled(context: ReadContext) -> bool:
@@ -86,7 +85,9 @@ def check_first(context: ReadContext, entry: PublicationEntry, inode: Inode, *, 
     is_repeated = context.tx.get(PUBLICATIONS, (entry.file_id, entry.number)) is not None
     was_granted = has_rival or intents.TARGET in (inode.xattr or ()) or inode.persistence_state != PERSISTED
     if was_granted and not is_repeated and entry.kind != Kind.PERSISTED and is_journaled(context):
-        raise FailedPrecondition(f'"{entry.path}" {PUBLISHED_ELSEWHERE}. If that one has failed, write the file again.')
+        raise PublishedElsewhere(
+            f'"{entry.path}" {PublishedElsewhere.MARKS[0]}. If that one has failed, write the file again.'
+        )
 
 
 def grant(

@@ -12,7 +12,7 @@ from collections.abc import Generator, Mapping
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, Internal, ReadOnly, Unknown, refusal_in
+from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, Internal, ReadOnly, Unknown
 from pyalluxio.journal.entries import (
     PERSISTED,
     OperationId,
@@ -195,7 +195,7 @@ def _refusal(path: str, top: Inode, ufs_path: str, result: StepResult) -> Alluxi
             f'Sync the metadata of "{path}".'
         )
     # As in tests with 2.9.6: a mode that cannot be set, for example since the file has vanished, is UNKNOWN.
-    kind = Unknown if result.is_of_mode and not isinstance(refusal_in(str(result.error)), ReadOnly) else AccessDenied
+    kind = Unknown if result.is_of_mode and not issubclass(result.error_class, ReadOnly) else AccessDenied
     return kind(
         f"the under storage did not change the attributes of {ufs_path} ({str(result.error).rstrip('.')}). "
         "Nothing after it was changed."

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct, field
 
-from pyalluxio.errors import AlluxioError, Unavailable, Unknown, refusal_in
+from pyalluxio.errors import AlluxioError, Unavailable, Unknown, refusal_among
 from pyalluxio.schemes import is_bucket
 
 
@@ -247,6 +247,7 @@ class StepResult(Struct, frozen=True):
     group         of a new path: the one inherited from its folder; "" if it is the requested one
     length_bytes  ReadFingerprint: of the file; -1 if unknown
     error         a failure that the operation handles, as a readable reason
+    error_class   of the error that `error` quotes
     may_pass      the storage itself failed, and may succeed at another attempt
     is_of_mode    SetAttributes: the storage refused the mode, not the owner or group
     has_vanished  SetAttributes: it failed because the storage no longer has the path
@@ -265,6 +266,7 @@ class StepResult(Struct, frozen=True):
     directories: frozenset[str] = frozenset()
     length_bytes: int = -1
     error: str | None = None
+    error_class: type[AlluxioError] = Unknown
     may_pass: bool = False
     is_of_mode: bool = False
     has_vanished: bool = False
@@ -274,9 +276,9 @@ class StepResult(Struct, frozen=True):
     new_hashes: Sequence[NewHash] = ()  # Rename
 
 
-def failure(text: str) -> AlluxioError:
-    """Return the error of a failed step: the storage's final answer if `text` quotes one, else Unknown as in 2.9."""
-    return refusal_in(text) or Unknown(text)
+def failure(cause: type[AlluxioError], text: str) -> AlluxioError:
+    """Return the error of a failed step: the storage's final answer if the cause is one, else Unknown as in 2.9."""
+    return refusal_among([cause], text) or Unknown(text)
 
 
 class PathVanished(Unknown):
@@ -326,7 +328,7 @@ class UfsResults(Struct):
         """
         result = self.at(path)
         if result.error is not None:
-            raise failure(f'The under storage of "{path}" could not be changed: {result.error}')
+            raise failure(result.error_class, f'The under storage of "{path}" could not be changed: {result.error}')
         return result
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileDoesNotExist
+from pyalluxio.errors import FileDoesNotExist, NothingStored
 from pyalluxio.journal.entries import NOT_PERSISTED, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import OpContext, ReadContext
@@ -16,7 +16,6 @@ from pyalluxio.master.state.mount_table import MountInfo, normalise_uri
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
 from pyalluxio.ufs.reserved_paths import persist_path
-from pyalluxio.wire.blocks.small_blocks import NOTHING_STORED
 
 
 def path_at(context: ReadContext, mount_id: int, ufs_path: str) -> str:
@@ -72,9 +71,9 @@ def file_at(context: ReadContext, path: str, file_id: int | None = None) -> Inod
     return inode
 
 
-def before_storing(error: FileDoesNotExist) -> FileDoesNotExist:
+def before_storing(error: FileDoesNotExist) -> NothingStored:
     """Return the refusal of a worker that has sent nothing to the storage, so that its client may safely start over."""
-    return FileDoesNotExist(f"{error} {NOTHING_STORED}")
+    return NothingStored(f"{error} {NothingStored.MARKS[0]}")
 
 
 def leave_stored(context: OpContext, path: str, file_id: int) -> None:

@@ -37,6 +37,10 @@ KEY: Final = "alluxio.network.tls.key.path"
 DAY_S: Final = 86_400.0
 REMINDED_DAYS: Final = 14
 
+# OpenSSL's codes for a refused certificate (X509_V_ERR_*), which the ssl module does not name.
+NOT_YET_VALID, HAS_EXPIRED = 9, 10
+NAME_MISMATCHES = (62, 64)  # of a host name, and of an IP address
+
 
 class Tls(NamedTuple):
     """The TLS settings of one side.
@@ -362,7 +366,7 @@ def _prove(tls: Tls, client: ssl.SSLContext) -> float:
         try:
             ends_s = _shake_hands(client, server, host)
         except ssl.SSLCertVerificationError as error:
-            raise ConfigurationError(_why_refused(tls, host, error.verify_message)) from None
+            raise ConfigurationError(_why_refused(tls, host, error)) from None
         except ssl.SSLError as error:
             raise ConfigurationError(
                 f"{tls.certificate} ({CERTIFICATE}) cannot be used: {error.reason or error}."
@@ -398,12 +402,12 @@ def _shake_hands(client: ssl.SSLContext, server: ssl.SSLContext, host: str) -> f
     return float(ssl.cert_time_to_seconds(str(shown["notAfter"]))) if shown else 0.0
 
 
-def _why_refused(tls: Tls, host: str, why: str) -> str:
+def _why_refused(tls: Tls, host: str, error: ssl.SSLCertVerificationError) -> str:
     which = f"The certificate {tls.certificate} ({CERTIFICATE})"
-    if "expired" in why:
+    if error.verify_code == HAS_EXPIRED:
         return f"{which} has expired: renew it."
-    if "not yet valid" in why:
+    if error.verify_code == NOT_YET_VALID:
         return f"{which} is not valid yet: correct this machine's clock, or create a new certificate."
-    if "match" in why:
+    if error.verify_code in NAME_MISMATCHES:
         return f"{which} is not valid for {host}, the name of this node: create one with that name."
-    return f"{which} is not accepted by the authority {tls.ca} ({CA}): {why}."
+    return f"{which} is not accepted by the authority {tls.ca} ({CA}): {error.verify_message}."

@@ -10,7 +10,17 @@ import ssl
 from typing import Final
 
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.wire.auth.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, client_context, complaint
+from pyalluxio.wire.auth.tls import (
+    CA,
+    CERTIFICATE,
+    ENABLED,
+    HAS_EXPIRED,
+    KEY,
+    NAME_MISMATCHES,
+    Tls,
+    client_context,
+    complaint,
+)
 
 LOOK_TIMEOUT_S: Final = 2.0
 _SIGNS: Final = ("andshake", "Verification", "peer certificate", "Socket closed", "reset by peer")
@@ -40,7 +50,7 @@ def why_refused(address: str, tls: Tls | None, timeout_s: float = LOOK_TIMEOUT_S
         return str(error)
     except ssl.SSLCertVerificationError as error:
         assert tls is not None
-        return _of_their_certificate(address, tls, error.verify_message)
+        return _of_their_certificate(address, tls, error)
     except ssl.SSLError as error:
         return _of_an_alert(address, tls, error.reason or "")
     except (OSError, ValueError):
@@ -78,12 +88,12 @@ def _speaks_tls(address: str) -> str:
     return f"{address} speaks TLS only: set {ENABLED}=true and {CA} here, as there."
 
 
-def _of_their_certificate(address: str, tls: Tls, why: str) -> str:
-    if "expired" in why:
+def _of_their_certificate(address: str, tls: Tls, error: ssl.SSLCertVerificationError) -> str:
+    if error.verify_code == HAS_EXPIRED:
         return f"The certificate of {address} has expired: renew it there."
-    if "match" in why:
+    if error.verify_code in NAME_MISMATCHES:
         return f"The certificate of {address} is not valid for that name: use a name that it has, or create a new one."
-    return f"The certificate of {address} is not accepted by the authority {tls.ca} ({CA}): {why}."
+    return f"The certificate of {address} is not accepted by the authority {tls.ca} ({CA}): {error.verify_message}."
 
 
 def _of_an_alert(address: str, tls: Tls | None, reason: str) -> str | None:

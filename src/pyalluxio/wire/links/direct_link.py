@@ -21,7 +21,15 @@ import ssl
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from pyalluxio.errors import AlluxioError, DeadlineExceeded, ResourceExhausted, Status, Unavailable, from_status
+from pyalluxio.errors import (
+    AlluxioError,
+    DeadlineExceeded,
+    ResourceExhausted,
+    Status,
+    Unavailable,
+    from_status,
+    unreachable,
+)
 from pyalluxio.portable import IS_WINDOWS
 from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.links import call_frames
@@ -232,7 +240,7 @@ class Connection(asyncio.Protocol):
             transport.abort()
 
     def _broken(self, why: str) -> Unavailable:
-        return Unavailable(f"Cannot reach {self._address}: {why}")
+        return unreachable(self._address, why)
 
     # --- the socket ------------------------------------------------------------------------------------------------
 

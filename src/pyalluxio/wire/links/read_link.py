@@ -18,7 +18,7 @@ from time import monotonic
 
 from google_crc32c import extend
 
-from pyalluxio.errors import DeadlineExceeded, Status, Unavailable, from_status
+from pyalluxio.errors import DeadlineExceeded, Status, Unreachable, from_status
 from pyalluxio.wire.blocks import read_frames
 from pyalluxio.wire.blocks.buffers import blank
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
@@ -37,7 +37,7 @@ _NOTHING = memoryview(b"")
 WhenLate = Callable[[], AbstractContextManager[object]]
 
 
-class LinkFailed(Unavailable):
+class LinkFailed(Unreachable):
     """A link has broken. Its worker may only have closed it while it was idle, or have found a file too short."""
 
 
@@ -293,7 +293,7 @@ class ReadLink:
     def _failed(self, why: str) -> LinkFailed:
         """Return the error, and close the idle links to this worker: they have probably ended, too."""
         close_all(self.idle or [])
-        return LinkFailed(f"Cannot reach {self._address}: {why}")
+        return LinkFailed.at(self._address, why)
 
 
 def close_all(idle: list[ReadLink]) -> None:

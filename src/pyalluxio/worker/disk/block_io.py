@@ -12,7 +12,16 @@ from contextlib import closing
 from typing import NamedTuple, TypeVar
 
 from pyalluxio import system_calls
-from pyalluxio.errors import AlluxioError, DataLoss, DiskFull, InvariantViolated, OutOfRange, OutOfSpace, Unavailable
+from pyalluxio.errors import (
+    AlluxioError,
+    DataLoss,
+    DiskFull,
+    InvariantViolated,
+    OutOfRange,
+    OutOfSpace,
+    TooManyOpenFiles,
+    Unavailable,
+)
 from pyalluxio.wire.blocks.buffers import blank
 from pyalluxio.wire.blocks.checksums import Checksums, Mismatch, chunk_checksum
 from pyalluxio.wire.blocks.frames import TRAILER_BYTES, read_response, read_response_header, read_response_trailer
@@ -211,5 +220,5 @@ def failed(error: OSError, path: str) -> AlluxioError:
     if error.errno == errno.EROFS:
         return OutOfSpace(f"The file system of {path} is read-only. Repair it, or write with CACHE_THROUGH.")
     if error.errno == errno.EMFILE:
-        return Unavailable(f"Block file {path}: this worker has too many open files; raise `ulimit -n`.")
+        return TooManyOpenFiles(f"Block file {path}: this worker has too many open files; raise `ulimit -n`.")
     return Unavailable(f"Block file {path}: {error.strerror or error}.")

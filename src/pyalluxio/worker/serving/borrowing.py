@@ -13,7 +13,7 @@ from contextlib import aclosing, asynccontextmanager, closing
 from functools import partial
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.errors import AlluxioError, TooManyOpenFiles
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.passed_parts import KnownSums
 from pyalluxio.wire.auth.sasl import ANONYMOUS
@@ -167,7 +167,7 @@ class Borrower:
     def _lent(self, message: Message) -> tuple[LentFile, Disk, int]:
         lent = LentFile(*unpacked(message.payload))
         if message.descriptor is None or message.descriptor < 0:
-            raise Unavailable(f"Block file {lent.path}: this worker has too many open files; raise `ulimit -n`.")
+            raise TooManyOpenFiles(f"Block file {lent.path}: this worker has too many open files; raise `ulimit -n`.")
         disk = self.disks.get(lent.directory)
         if disk is None:
             disk = self.disks[lent.directory] = Disk(lent.directory, is_in_memory=lent.is_in_memory)

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import TypeVar
 
-from pyalluxio.errors import AlluxioError, StorageUnavailable, UfsError, UfsFileDoesNotExist, refusal_in
+from pyalluxio.errors import REFUSALS, AlluxioError, StorageUnavailable, UfsError, UfsFileDoesNotExist
 from pyalluxio.retry import RetryPolicy, now_s
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.interface import UnsortedListing
@@ -69,6 +69,7 @@ class StorageHealth:
         self._wait_s = wait_s
         self.away_since_s: float | None = None  # by the event loop's clock
         self.reason = ""  # why it is away
+        self._is_refused = False  # that reason is a final answer
         self._is_back = asyncio.Event()
         self._silence_s = SILENCE_S
         self._answered_s = float("-inf")
@@ -153,7 +154,7 @@ class StorageHealth:
 
     def _deadline_s(self, began_s: float, failure: StorageFailed) -> float:
         soonest_s = began_s + min(self._wait_s, LATE_WAIT_S)
-        if self.is_away and refusal_in(self.reason):
+        if self.is_away and self._is_refused:
             return soonest_s  # only for the next probe: credentials may just have been renewed
         if self._is_busy if self.is_away else isinstance(failure.__cause__, (Throttled, MaybeThrottled)):
             return began_s + self._busy_wait_s
@@ -188,7 +189,7 @@ class StorageHealth:
             self._suspect_in(max(SLOW_S - waited_s, 0.01))
 
     async def _probe_until_answered(self) -> None:
-        probes: list[asyncio.Task[str]] = []
+        probes: list[asyncio.Task[Exception | None]] = []
         try:
             while True:
                 began_s = now_s()
@@ -198,9 +199,10 @@ class StorageHealth:
                 done, _ = await asyncio.wait(probes, timeout=self._silence_s, return_when=asyncio.FIRST_COMPLETED)
                 problems = [probe.result() for probe in probes if probe in done]
                 probes = [probe for probe in probes if probe not in done]
-                if self._answered_s >= began_s or "" in problems:
+                if self._answered_s >= began_s or None in problems:
                     break
-                self._went_away(problems[0] if problems else f"it has not answered for {self._silence_s:.0f} s.")
+                silence = TimeoutError(f"it has not answered for {self._silence_s:.0f} s.")
+                self._went_away(next(filter(None, problems), silence))
                 await asyncio.sleep(PROBE_PAUSE_S)
         finally:
             for probe in probes:
@@ -213,23 +215,24 @@ class StorageHealth:
         if self._pending:
             self._suspect_in(SLOW_S)
 
-    async def _one_probe(self) -> str:
-        """Return why the storage does not answer, "" if it does."""
+    async def _one_probe(self) -> Exception | None:
+        """Return why the storage does not answer, None if it does."""
         began_s = now_s()
         try:
             with briefly():
                 await self._probe()
         except Exception as error:
             self._is_busy = isinstance(error, Throttled)
-            return str(error) or type(error).__name__
+            return error
         self._is_busy = False
         self._answered()
         # Otherwise the requests to a slow storage would all be cancelled before their replies.
         self._silence_s = max(SILENCE_S, min(3 * (now_s() - began_s), self._wait_s))
-        return ""
+        return None
 
-    def _went_away(self, reason: str) -> None:
-        self.reason = reason
+    def _went_away(self, error: Exception) -> None:
+        self.reason = reason = str(error) or type(error).__name__
+        self._is_refused = isinstance(error, REFUSALS)
         if self.away_since_s is not None:
             return
         self.away_since_s = now_s()

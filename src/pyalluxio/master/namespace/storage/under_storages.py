@@ -26,7 +26,6 @@ from pyalluxio.errors import (
     UfsRefused,
     Unavailable,
     Unknown,
-    refusal_in,
 )
 from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.loop_budget import LoopBudget
@@ -210,7 +209,7 @@ class UnderStorages:
             except (UfsError, Unknown, *REFUSALS):
                 self.health(step.mount_id).note_failure()
                 raise
-            if result.may_pass or refusal_in(result.error or ""):
+            if result.may_pass or issubclass(result.error_class, REFUSALS):
                 self.health(step.mount_id).note_failure()
             if is_retried and result.may_pass:
                 raise UfsError(str(result.error))
@@ -238,14 +237,16 @@ class UnderStorages:
                 raise
             if result.may_pass:
                 await health.check_now(what)
-            # A refusal says nothing about the attempt before.
-            return StepResult(error=result.error, may_pass=True) if is_again and result.error else result
+            if is_again and result.error:  # a refusal says nothing about the attempt before
+                return StepResult(error=result.error, error_class=result.error_class, may_pass=True)
+            return result
 
         try:
             return await health.insist(attempt, began_s)
         except StorageFailed as error:
             if isinstance(step, steps.DeleteFile | steps.DeleteDirectory | steps.DeleteKnownDirectory):
-                return StepResult(error=str(error), may_pass=True)  # a part may be gone, which the operation handles
+                # A part may be gone, which the operation handles.
+                return StepResult(error=str(error), error_class=StorageFailed, may_pass=True)
             raise
 
     async def _publish_together(self, step: steps.PublishTogether) -> dict[str, StepResult]:
@@ -413,7 +414,7 @@ class UnderStorages:
             raise
         except AlluxioError as error:
             failure = steps.failure(
-                f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error}"
+                type(error), f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error}"
             )
             failure.leaves_copies = error.leaves_copies
             raise failure from error
@@ -448,7 +449,7 @@ class UnderStorages:
             finally:
                 await ufs.close()
         except AlluxioError as error:
-            return StepResult(error=str(error))
+            return StepResult(error=str(error), error_class=type(error))
 
 
 def _is_change_of_client(step: UfsStep) -> bool:
@@ -479,7 +480,9 @@ async def _make_directory(ufs: Ufs, step: steps.MakeDirectory, names: CurrentNam
     except NotLeader:
         raise
     except AlluxioError as error:
-        raise steps.failure(f"Cannot create directory {step.ufs_path} in the under storage: {error}") from error
+        raise steps.failure(
+            type(error), f"Cannot create directory {step.ufs_path} in the under storage: {error}"
+        ) from error
     status = await ufs.status(step.ufs_path)
     if made or status is None:
         group = await _given_group(ufs, step.ufs_path, status, step.group)
@@ -771,6 +774,7 @@ def _failed(error: AlluxioError, *, is_of_mode: bool = False) -> StepResult:
     """Return the result of a step whose failure the operation handles."""
     return StepResult(
         error=str(error),
+        error_class=type(error),
         may_pass=isinstance(error, UfsError),
         is_of_mode=is_of_mode,
         is_refused=isinstance(error, (UfsRefused, ReadOnly)),
@@ -779,6 +783,7 @@ def _failed(error: AlluxioError, *, is_of_mode: bool = False) -> StepResult:
 
 def _merged(earlier: StepResult, later: StepResult) -> StepResult:
     """Merge the results of two steps for one path; the later one takes precedence."""
-    if later.error is not None or earlier.error is not None:
-        return StepResult(error=later.error or earlier.error)
+    for result in (later, earlier):
+        if result.error is not None:
+            return StepResult(error=result.error, error_class=result.error_class)
     return later if later.fingerprint or not earlier.fingerprint else earlier

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from typing import Any
 
 from pyalluxio import path as paths
-from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, InvalidArgument
+from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, InvalidArgument, UnlistedBlock
 from pyalluxio.ids import file_id_of_block, sequence_number
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.blocks.holds import Holds
@@ -33,7 +33,7 @@ from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import KEY_BYTES, NEW_BLOCK_VALID_MS, QUESTIONS_MAX, VALID_MS, GrantKey
 from pyalluxio.wire.blocks.frames import varint
-from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX, UNLISTED_BLOCK
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.gen.grant_pb2 import AuthorizeResponse, Grant, Question
 from pyalluxio.wire.server.handlers import Call
@@ -172,7 +172,7 @@ class GrantService:
             old = _extended(context, inode.xattr)
             length_bytes = 0 if old is None else sum(context.tx.get(BLOCKS, each) or 0 for each in inode.block_ids)
         if sequence_number(block_id) >= block_count:
-            raise AccessDenied(f"Block {block_id} does not belong to its file: {UNLISTED_BLOCK}.")
+            raise UnlistedBlock(f"Block {block_id} does not belong to its file: {UnlistedBlock.MARKS[0]}.")
         mount = context.mounts.mount_of(path)
         grant = Grant(fileId=file_id, mountId=mount.mount_id, mayOverflow=not mount.read_only)
         if old is not None:
