@@ -26,10 +26,10 @@ from pyalluxio.ufs.attributes import NO_ATTRIBUTES
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, PartWriter, PassedParts, StoredPart
-from pyalluxio.ufs.s3.known_hash import UNSIGNED
 from pyalluxio.ufs.s3.multipart import crc_in_base64
 from pyalluxio.ufs.s3.passed_parts import takes_all_parts
 from pyalluxio.ufs.s3.services import service_at
+from pyalluxio.ufs.s3.signing import UNSIGNED
 
 __all__ = ["google"]
 

@@ -20,7 +20,8 @@ import google_crc32c
 from pyalluxio.proxy.chunked_body import ChunkedBody
 from pyalluxio.proxy.exchange import Exchange
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.signatures import UNSIGNED, Chain
+from pyalluxio.proxy.signatures import Chain
+from pyalluxio.ufs.s3.signing import UNSIGNED
 
 BODY_BYTES_MAX = 5 << 40  # the largest object of S3
 # A multiple of the chunks that writers send, which they would otherwise copy once more.

@@ -23,9 +23,8 @@ from botocore.credentials import Credentials
 from pyalluxio.proxy.access_keys import Key
 from pyalluxio.proxy.exchange import S3_OF_2_9, Exchange
 from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.ufs.s3.signing import ALGORITHM, UNSIGNED, Signer
 
-ALGORITHM = "AWS4-HMAC-SHA256"
-UNSIGNED = "UNSIGNED-PAYLOAD"
 OF_NOTHING = hashlib.sha256().hexdigest()
 SKEW_MAX_S = 15 * 60
 EXPIRES_MAX_S = 7 * 86_400
@@ -41,9 +40,8 @@ KeyOf = Callable[[str], Key | None]
 class Chain:
     """The signatures of a body's chunks: each one signs its chunk and the signature before it."""
 
-    def __init__(self, signing_key: bytes, time_and_scope: str, first: str) -> None:
-        self._signing_key = signing_key
-        self._time_and_scope = time_and_scope
+    def __init__(self, signer: Signer, first: str) -> None:
+        self._signer = signer
         self._previous = first
 
     def check_chunk(self, sha256: str, signature: str) -> None:
@@ -55,8 +53,7 @@ class Chain:
         self._check("TRAILER", sha256, signature)
 
     def _check(self, kind: str, hashes: str, signature: str) -> None:
-        text = f"{ALGORITHM}-{kind}\n{self._time_and_scope}\n{self._previous}\n{hashes}"
-        self._previous = hmac.digest(self._signing_key, text.encode(), "sha256").hex()
+        self._previous = self._signer.sign(f"{ALGORITHM}-{kind}", f"{self._previous}\n{hashes}")
         if not _is_same(self._previous, signature):
             raise Refusal("SignatureDoesNotMatch", "A chunk of the body does not match its signature: send it again.")
 
@@ -71,7 +68,7 @@ class Caller(NamedTuple):
 _ANONYMOUS = Caller(None)
 
 
-class _Signer(NamedTuple):
+class _Credential(NamedTuple):
     """What the requests of one client have in common. `scope` is DATE/REGION/SERVICE/aws4_request."""
 
     access_key: str
@@ -79,8 +76,8 @@ class _Signer(NamedTuple):
     signed_names: str
 
 
-# What a request says about its signature of version 4: the signer, the time, the hash of the body, the signature.
-_Claim = tuple[_Signer, str, str, str]
+# What a request says about its signature of version 4: the credential, the time, the hash of the body, the signature.
+_Claim = tuple[_Credential, str, str, str]
 
 
 def is_signed(exchange: Exchange) -> bool:
@@ -119,25 +116,15 @@ def checked(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
     (access_key, scope, signed_names), time, payload, signature = claim
     key = _key(key_of, access_key)
     _require_signed(signed_names, "\n".join(exchange.headers))
-    signing_key, time_and_scope = _signing_key(key.secret, scope), f"{time}\n{scope}"
-    rest = f"{_canonical_query(exchange)}\n{_canonical_headers(exchange, signed_names)}\n{signed_names}\n{payload}"
+    signer = Signer(key.secret, time, scope)
+    query, header_lines = _canonical_query(exchange), _canonical_headers(exchange, signed_names)
     # Clients sign the path as they send it, or as Amazon spells it.
     for is_as_sent in (True, False):
         path = exchange.raw_path if is_as_sent else _quoted(exchange.path, "/")
-        sha256 = hashlib.sha256(f"{exchange.method}\n{path}\n{rest}".encode()).hexdigest()
-        text = f"{ALGORITHM}\n{time_and_scope}\n{sha256}"
-        if _is_same(hmac.digest(signing_key, text.encode(), "sha256").hex(), signature):
+        if _is_same(signer.sign_request(exchange.method, path, query, header_lines, signed_names, payload), signature):
             _take_headers_of_query(exchange)
-            return Caller(key.user, Chain(signing_key, time_and_scope, signature))
+            return Caller(key.user, Chain(signer, signature))
     raise _mismatch(access_key)
-
-
-@lru_cache(SIGNERS_KEPT)
-def _signing_key(secret: str, scope: str) -> bytes:
-    key = f"AWS4{secret}".encode()
-    for part in scope.split("/"):
-        key = hmac.digest(key, part.encode(), "sha256")
-    return key
 
 
 @lru_cache(SIGNERS_KEPT)
@@ -238,21 +225,21 @@ def _fields_of(header: str) -> tuple[str, str, str]:
 
 
 @lru_cache(SIGNERS_KEPT)
-def _signer(credential: str, names: str, date: str) -> _Signer | None:
+def _parsed(credential: str, names: str, date: str) -> _Credential | None:
     access_key, *scope = credential.split("/")
     is_whole = len(scope) == 4 and scope[0] == date and scope[3] == "aws4_request" and names
-    return _Signer(access_key, "/".join(scope), names) if is_whole and (credential + names).isascii() else None
+    return _Credential(access_key, "/".join(scope), names) if is_whole and (credential + names).isascii() else None
 
 
 def _claim(credential: str, names: str, signature: str, time: str, payload: str, code: str) -> _Claim:
-    signer = _signer(credential, names, time[:8])
-    if signer is None or not signature or not payload.isascii():
+    parsed = _parsed(credential, names, time[:8])
+    if parsed is None or not signature or not payload.isascii():
         raise Refusal(
             code,
             "A signature needs SignedHeaders, Signature, and Credential=KEY/DATE/REGION/s3/aws4_request with the date "
             "of the request.",
         )
-    return signer, time, payload, signature
+    return parsed, time, payload, signature
 
 
 def _of_version_2(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from typing import Any
 
-# An argument of `upload_part`: the SHA-256 of its body in hex, or UNSIGNED.
+from pyalluxio.ufs.s3.signing import UNSIGNED
+
+# An argument of `upload_part`: the SHA-256 of its body in hex, or UNSIGNED. That only counts over HTTPS, and the
+# signature then covers the body through the header with its checksum.
 KNOWN_HASH = "KnownHash"
-# It only counts over HTTPS. The signature then covers the body through the header with its checksum.
-UNSIGNED = "UNSIGNED-PAYLOAD"
 _SIGNER = "s3v4-known-hash"
 
 

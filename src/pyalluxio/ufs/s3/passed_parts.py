@@ -18,9 +18,10 @@ from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, Original
 from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, StoredPart, ending_if_refused, object_is_gone
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
-from pyalluxio.ufs.s3.known_hash import KNOWN_HASH, UNSIGNED
+from pyalluxio.ufs.s3.known_hash import KNOWN_HASH
 from pyalluxio.ufs.s3.multipart import PartLimits, PartSums, S3Requests, UploadConflict, crc_in_base64, hash_of_parts
 from pyalluxio.ufs.s3.originals import copy_equal_part
+from pyalluxio.ufs.s3.signing import UNSIGNED
 
 
 def takes_all_parts(limits: PartLimits) -> bool:
