@@ -13,13 +13,13 @@ from collections.abc import Awaitable, Callable
 
 from pyalluxio.errors import AlreadyExists, InvalidArgument, NotFound, OutOfSpace
 from pyalluxio.ids import BlockId
-from pyalluxio.ufs import ABSENT, CreateOptions, UfsWriter
+from pyalluxio.ufs import ABSENT, CreateOptions
 from pyalluxio.ufs.digest import Digest, digest_of
 from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX
 from pyalluxio.wire.blocks.checksums import Checksums
-from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.ufs.ufs_mounts import Mount
+from pyalluxio.worker.uploads.transfer import Destination
+from pyalluxio.worker.uploads.upload import Upload, Uploader
 
 CommitInUfs = Callable[[BlockId, int], Awaitable[None]]
 # Gets the path, length and digest of an object; see `Publisher.announce_overflowed`.
@@ -36,44 +36,39 @@ class OverflowedBlock:
 
     def __init__(
         self,
+        uploader: Uploader,
+        mount_id: int,
         mount: Mount,
         block_id: BlockId,
         full_bytes: int | None,
         commit: CommitInUfs,
-        metrics: WorkerMetrics,
-        *,
-        is_private: bool = False,
-        announce: Announce | None = None,
+        announce: Announce | None,
     ) -> None:
-        """
-        full_bytes  the block size of its file, if that is known
-        is_private  only the worker's user may read it, in a storage that has modes
-        """
-        self._options = CreateOptions(mode=0o600) if is_private else CreateOptions()
+        """full_bytes  the block size of its file, if that is known"""
+        self._options = CreateOptions(mode=0o600) if uploader.blocks.files.is_private else CreateOptions()
+        self._uploader = uploader
+        self._mount_id = mount_id
         self._mount = mount
         self._block_id = block_id
         self._path = mount.block_path(block_id)
         self._full_bytes = full_bytes
         self._commit = commit
-        self._metrics = metrics
-        self._writer: UfsWriter | None = None
+        self._upload: Upload | None = None
         self._is_committed = False
         self._announce = announce
-        self._digest = Digest()
         self._checksums = Checksums()
         self.position = 0
 
     async def open(self) -> None:
-        self._writer = await self._mount.ufs.create(self._path, self._options)
+        destination = Destination(self._mount_id, self._path, self._options, needs_digest=True)
+        self._upload = await self._uploader.open(destination, self._uploader.local_transfer())
 
     async def write(self, data: bytes | memoryview) -> None:
-        if self._writer is None:
+        if self._upload is None:
             raise InvalidArgument(f"Block {self._block_id} is full: its file has blocks of {self.position} bytes.")
-        await self._writer.write(data)
-        await self._digest.write(data)
+        await self._upload.transfer.write(data)
         self._checksums.append(data)
         self.position += len(data)
-        self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), self._mount.uri)
         # Clients end the streams of all blocks when they close the file. Each upload would keep its memory until then.
         if self.position == self._full_bytes:
             await self.commit()
@@ -82,17 +77,19 @@ class OverflowedBlock:
         """Store the block and report it to the master, unless that is done."""
         if self._is_committed:
             return
-        assert self._writer is not None, "a stream ends with its first error"
-        is_journaled = await self._announced(self._path, self.position, self._digest)
+        assert self._upload is not None, "a stream ends with its first error"
+        digest = self._upload.transfer.digest
+        assert digest is not None, "its destination asks for one"
+        is_journaled = await self._announced(self._path, self.position, digest)
         try:
-            await self._writer.close(condition=ABSENT)
+            await self._upload.transfer.close(condition=ABSENT)
         except AlreadyExists:
-            if not await self._is_stored():
+            if not await self._is_stored(digest):
                 raise OutOfSpace(
                     f"The cache has no space for block {self._block_id}, and {self._path} is a block of another "
                     "cluster that uses the same under storage. Write the file again."
                 ) from None
-        self._writer = None
+        await self.discard()  # frees the buffers of an upload that has found its bytes stored
         if is_journaled:  # other masters would never delete the checksums
             await self._store_checksums()
         try:
@@ -112,15 +109,15 @@ class OverflowedBlock:
         await self._announced(path, len(record), digest)
         await self._mount.ufs.write(path, record, self._options)
 
-    async def _is_stored(self) -> bool:
+    async def _is_stored(self, digest: Digest) -> bool:
         """Return whether the path has these bytes, from a repeated call or from the worker of another copy."""
         try:
-            return (await digest_of(self._mount.ufs, self._path))[0] == str(self._digest)
+            return (await digest_of(self._mount.ufs, self._path))[0] == str(digest)
         except NotFound:
             return False
 
     async def discard(self) -> None:
         """Drop the block, unless it is stored."""
-        if self._writer is not None:
-            writer, self._writer = self._writer, None
-            await writer.abort()
+        if self._upload is not None:
+            upload, self._upload = self._upload, None
+            await upload.discard()

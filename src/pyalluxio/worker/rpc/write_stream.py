@@ -286,15 +286,7 @@ class WriteStreams:
         mount, full_bytes = await self._mounts.get(mount_id), None if info is None else info.blockSizeBytes
         publisher, file_id = self._publisher, file_id_of_block(block_id)
         announce = None if publisher is None else partial(publisher.announce_overflowed, mount_id, file_id)
-        return OverflowedBlock(
-            mount,
-            block_id,
-            full_bytes,
-            self._commit_in_ufs,
-            self._metrics,
-            is_private=self._blocks.files.is_private,
-            announce=announce,
-        )
+        return OverflowedBlock(self._uploader, mount_id, mount, block_id, full_bytes, self._commit_in_ufs, announce)
 
 
 def _is_whole_file(command: pb.WriteRequestCommand) -> bool:

@@ -42,7 +42,11 @@ class Parts(NamedTuple):
 
 
 class Destination(NamedTuple):
-    """Where a file goes; `part_bytes` is the size of its client's parts, if it has sent any."""
+    """Where a file goes.
+
+    part_bytes    the size of its client's parts, if it has sent any
+    needs_digest  its transfer computes one outside of buckets, too
+    """
 
     mount_id: int
     path: str
@@ -50,6 +54,7 @@ class Destination(NamedTuple):
     part_bytes: int | None = None
     parts: Parts | None = None
     original: Original | None = None
+    needs_digest: bool = False
 
 
 class Transfer(UfsWriter):
@@ -113,7 +118,7 @@ class LocalTransfer(Transfer):
         self._writer = await _writer_for(mount.ufs, destination)
         self._ufs, self._uri, self._is_open = mount.ufs, mount.uri, True
         self._path = destination.path
-        self.digest = Digest() if mount.ufs.is_object_store else None
+        self.digest = Digest() if mount.ufs.is_object_store or destination.needs_digest else None
         if self._on_parts is not None:
             self._writer.watch_parts(self._on_parts)
         if destination.original is not None:
