@@ -229,7 +229,7 @@ class ErrorReply(Exception):
         }
 
 
-class _Failure(Struct, frozen=True):
+class Failure(Struct, frozen=True):
     """The parts of a library's error; `cause` is set if the service has not sent an error reply."""
 
     code: str = ""
@@ -251,7 +251,7 @@ def translated(error: BaseException, place: Place, what: str, permission: str = 
     for own in (UfsError, StorageMisconfigured):
         if provider and provider[1] == own.__name__:
             return own(provider[2])
-    failure = _taken_apart(error)
+    failure = decoded(error)
     reason = _worded(failure, place, what, permission)
     vars(reason).update(service_code=failure.code, follows_lost_reply=follows_lost_reply(error))
     return reason
@@ -261,7 +261,7 @@ def judged(error: BaseException, service: str) -> Verdict:
     """Return the verdict on an error of a library. Our own errors come from before a request, such as for its token."""
     if isinstance(error, AlluxioError):
         return Verdict(may_pass=isinstance(error, UfsError), is_throttled=isinstance(error, Throttled))
-    failure = _taken_apart(error)
+    failure = decoded(error)
     cause, signs = failure.cause or cause_of(service, failure.code, failure.status), {failure.code, failure.status}
     return Verdict(
         may_pass=cause in _REPEATED and not signs & _LEFT_TO_CALLER,
@@ -281,17 +281,12 @@ def follows_lost_reply(error: BaseException) -> bool:
     return bool(getattr(error, "follows_lost_reply", False))
 
 
-def status_of(error: BaseException) -> int:
-    """Return the HTTP status in an error of a library; 0 if there was no reply."""
-    return _taken_apart(error).status
-
-
 def error_of(cause: Cause, place: Place, what: str) -> AlluxioError:
     """Return the error for a request that is not sent, since its answer is known."""
-    return _worded(_Failure(cause=cause), place, what)
+    return _worded(Failure(cause=cause), place, what)
 
 
-def _worded(failure: _Failure, place: Place, what: str, permission: str = "") -> AlluxioError:
+def _worded(failure: Failure, place: Place, what: str, permission: str = "") -> AlluxioError:
     kind, sentence = _SENTENCES[failure.cause or cause_of(place.service, failure.code, failure.status)]
     name, message = failure.code or failure.status, without_secrets(failure.message)
     through = f" (through the proxy {place.proxy})" if place.proxy else ""
@@ -329,7 +324,7 @@ def code_of(error: BaseException) -> str:
     """Return the store's code for a failure, else the usual one for its HTTP status; "" if there was no reply."""
     if isinstance(error, AlluxioError):
         return str(getattr(error, "service_code", ""))
-    failure = _taken_apart(error)
+    failure = decoded(error)
     return failure.code or _CODE_OF_STATUS.get(failure.status, str(failure.status or ""))
 
 
@@ -339,7 +334,8 @@ def without_secrets(message: str) -> str:
     return _LIKE_A_SECRET.sub(lambda word: word[1] or "…", line)[:MESSAGE_CHARACTERS_MAX].rstrip(".\r")
 
 
-def _taken_apart(error: BaseException) -> _Failure:
+def decoded(error: BaseException) -> Failure:
+    """Return the parts of a library's error, so that no caller has to read its text."""
     response = getattr(error, "response", None)
     if isinstance(response, dict):
         details, about = response.get("Error", {}), response.get("ResponseMetadata", {})
@@ -349,33 +345,33 @@ def _taken_apart(error: BaseException) -> _Failure:
     text = str(error)
     summary = text.partition("\n\nDebug source:")[0]
     if (at := summary.find(_OF_CONTAINER_AGENT)) >= 0:
-        return _Failure(message=f"it gets no {summary[at:]}", cause=Cause.PASSING)
+        return Failure(message=f"it gets no {summary[at:]}", cause=Cause.PASSING)
     if provider := _OF_PROVIDER.search(summary):
         return _of_provider(provider[1], provider[2])
     if reply := _REPLY.match(summary):
         body = reply[2]
         return _of_reply(_first(_CODE, body), int(reply[1] or 0), _message_in(body), _first(_REGION, body))
     if "Received redirect without LOCATION" in summary:
-        return _Failure(status=301)
+        return Failure(status=301)
     text += str(getattr(error, "kwargs", {}).get("error", ""))  # botocore hides the reason there
     causes = [cause for pattern, cause in _BY_TEXT.items() if pattern.search(text)]
     causes += [_BY_CLASS[kind.__name__] for kind in type(error).__mro__ if kind.__name__ in _BY_CLASS]
-    return _Failure(message=re.sub(r"Generic \w+ error: ", "", summary), cause=next(iter(causes), Cause.UNKNOWN))
+    return Failure(message=re.sub(r"Generic \w+ error: ", "", summary), cause=next(iter(causes), Cause.UNKNOWN))
 
 
-def _of_reply(code: str, status: int, message: str, region: str = "") -> _Failure:
+def _of_reply(code: str, status: int, message: str, region: str = "") -> Failure:
     """botocore uses the status as the code of a reply that has none."""
-    return _Failure("", int(code), message, region) if code.isdecimal() else _Failure(code, status, message, region)
+    return Failure("", int(code), message, region) if code.isdecimal() else Failure(code, status, message, region)
 
 
-def _of_provider(class_name: str, text: str) -> _Failure:
+def _of_provider(class_name: str, text: str) -> Failure:
     """Return why botocore could not renew the credentials that obstore has asked for. That is never an absence."""
     if class_name == UfsError.__name__ or "Connect" in class_name or "Timeout" in class_name:
-        return _Failure(message=f"its credentials cannot be renewed: {text}", cause=Cause.PASSING)
+        return Failure(message=f"its credentials cannot be renewed: {text}", cause=Cause.PASSING)
     reply = _of_reply(_first(_CODE_IN_BOTOCORE_TEXT, text), 0, text)
     cause = _BY_CLASS.get(class_name) or cause_of("S3", reply.code, reply.status)
     is_about_login = cause in (Cause.PASSING, Cause.THROTTLED, Cause.EXPIRED, Cause.DENIED, Cause.UNKNOWN_CREDENTIALS)
-    return _Failure(message=text, cause=cause if is_about_login else Cause.NO_CREDENTIALS)
+    return Failure(message=text, cause=cause if is_about_login else Cause.NO_CREDENTIALS)
 
 
 def _message_in(body: str) -> str:

@@ -13,7 +13,7 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, StorageMisconfigured, UfsError, reworded
 from pyalluxio.ufs.objects.error_tables import Cause, cause_of
-from pyalluxio.ufs.objects.object_errors import Place, without_secrets
+from pyalluxio.ufs.objects.object_errors import Place, decoded, without_secrets
 
 log = logging.getLogger(__name__)
 
@@ -101,7 +101,7 @@ def login_reply(send: Send, method: str, url: str, **options: Any) -> Any:
     try:
         reply = send(method, url, timeout=LOGIN_TIMEOUT_S, **options)
     except urllib3.exceptions.HTTPError as error:
-        if "CERTIFICATE_VERIFY_FAILED" in str(error):
+        if decoded(error).cause is Cause.UNTRUSTED:
             raise AlluxioError(f"{host} has no certificate that this machine trusts") from None
         raise UfsError(f"{host} cannot be reached") from None
     if cause_of("", "", reply.status) in (Cause.PASSING, Cause.THROTTLED):

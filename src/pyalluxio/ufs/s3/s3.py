@@ -41,9 +41,9 @@ from pyalluxio.ufs.objects.object_errors import (
     ErrorReply,
     NotOffered,
     code_of,
+    decoded,
     foreign_reply,
     listed,
-    status_of,
     translated,
 )
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Page, Permissions, Stored, is_marker
@@ -270,7 +270,7 @@ class S3Objects(ObstoreObjects):
                 if not await self._is_listed(key) and code == "AccessDenied":
                     return self._reason(FileNotFoundError(), key)
             except UfsAccessDenied as reason:
-                has_own_reason = "AccessDenied" in str(error)
+                has_own_reason = decoded(error).code == "AccessDenied"
                 return self._reason(error, key) if has_own_reason else reason
             except AlluxioError as reason:
                 return reason
@@ -597,7 +597,7 @@ class S3Objects(ObstoreObjects):
                 self._asks_for_owner = False
             except Exception as error:
                 # A refusal is final; a service that does not respond is asked again.
-                self._asks_for_owner = not status_of(error)
+                self._asks_for_owner = not decoded(error).status
                 why = self._reason(error, "")
                 log.warning("Objects of %s have no owner, since its access list cannot be read: %s", self._bucket, why)
         return self._permissions
@@ -775,7 +775,7 @@ class S3Objects(ObstoreObjects):
         try:
             begun = await self._ask("create_multipart_upload", Key=key, **arguments, **_WHOLE_CRC32C)
         except Exception as error:
-            if self._stores_crc32c or status_of(error) not in (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_IMPLEMENTED):
+            if self._stores_crc32c or decoded(error).status not in (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_IMPLEMENTED):
                 raise self._reason(error, key) from None
             return None  # not remembered: the reason may be this object's
         self._stores_crc32c = _WHOLE_CRC32C.items() <= begun.items()
