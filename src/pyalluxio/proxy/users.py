@@ -9,6 +9,7 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
 from functools import lru_cache
 from typing import NamedTuple
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.read.fallback import Gateway
@@ -82,7 +83,7 @@ class Users:
         verifies_users = conf.boolean(tls.SECURE) or conf.enum("alluxio.security.authentication.type") == "CUSTOM"
         self.gateway = None if verifies_users else Gateway(conf)
         self._clients: OrderedDict[Account, _Client] = OrderedDict()
-        self._closing: set[asyncio.Task[None]] = set()
+        self._closing = BackgroundTasks()
 
     def client(self, account: Account | None = None) -> AbstractAsyncContextManager[AsyncFileSystem, None]:
         """Provide the client of a user, by default the proxy's own.
@@ -164,9 +165,7 @@ class Users:
     def _drop(self, account: Account) -> None:
         connecting = self._clients.pop(account).connecting
         if not connecting.cancel() and not connecting.cancelled() and connecting.exception() is None:
-            closing = asyncio.create_task(_close(connecting.result()))
-            self._closing.add(closing)
-            closing.add_done_callback(self._closing.discard)
+            self._closing.start(_close(connecting.result()), "close-client")
 
 
 async def _close(fs: AsyncFileSystem) -> None:

@@ -10,6 +10,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
@@ -71,7 +72,7 @@ class Streams:
         self._users = users
         self._idle_s = idle_s
         self._streams: dict[int, _Stream] = {}
-        self._ending: set[asyncio.Task[None]] = set()
+        self._ending = BackgroundTasks()
 
     async def open(self, account: Account, opening: Callable[[AsyncFileSystem], Awaitable[File]]) -> int:
         """Return the id of a new stream."""
@@ -148,9 +149,7 @@ class Streams:
         if stream is not None:
             if stream.expiry is not None:
                 stream.expiry.cancel()
-            task = asyncio.create_task(_discard(stream))
-            self._ending.add(task)
-            task.add_done_callback(self._ending.discard)
+            self._ending.start(_discard(stream), "discard-stream")
 
 
 async def _discard(stream: _Stream) -> None:

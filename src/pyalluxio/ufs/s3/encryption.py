@@ -8,10 +8,10 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, UfsFileDoesNotExist
 
 log = logging.getLogger(__name__)
@@ -45,7 +45,7 @@ class KeptKeys:
 
     def __init__(self, head: Callable[[str], Awaitable[Any]]) -> None:
         self._head = head
-        self._stored: OrderedDict[tuple[str, str], Mapping[str, str | bool]] = OrderedDict()
+        self._stored: BoundedMap[tuple[str, str], Mapping[str, str | bool]] = BoundedMap(GROWING_MAX)
 
     async def of(self, key: str, content_hash: str) -> Mapping[str, str | bool]:
         """Return the arguments that encrypt the next version of an object with its KMS key; empty if it has none."""
@@ -59,8 +59,6 @@ class KeptKeys:
 
     def note(self, key: str, content_hash: str, arguments: Mapping[str, str | bool]) -> None:
         self._stored[key, content_hash] = arguments
-        if len(self._stored) > GROWING_MAX:
-            self._stored.popitem(last=False)
 
 
 class LookedUpEtags:

@@ -14,6 +14,7 @@ import os
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing, suppress
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.crc import joined
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId, file_id_of_block
@@ -66,16 +67,14 @@ class EarlyUploads:
         self._place_of = place_of
         self._on_committed = on_committed
         self._files: dict[int, _Followed] = {}
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = BackgroundTasks()
 
     def follow(self, first_block_id: int) -> None:
         """Follow a file whose first block was just begun here."""
         file_id = file_id_of_block(first_block_id)
         if file_id not in self._files and len(self._tasks) < FILES_MAX:
             file = self._files[file_id] = _Followed(first_block_id)
-            file.task = asyncio.create_task(self._run(file_id, file), name=f"early-upload-{file_id}")
-            self._tasks.add(file.task)
-            file.task.add_done_callback(self._tasks.discard)
+            file.task = self._tasks.start(self._run(file_id, file), f"early-upload-{file_id}")
 
     async def take(self, file_id: int, destination: Destination, block_ids: Sequence[int]) -> tuple[Upload | None, int]:
         """Return the upload of a complete file and how many whole blocks it has, if it can be continued."""
@@ -115,8 +114,7 @@ class EarlyUploads:
     async def close(self) -> None:
         for file_id in list(self._files):
             self._drop(file_id)
-        if self._tasks:
-            await asyncio.wait(self._tasks, timeout=CLOSE_WITHIN_S)
+        await self._tasks.wait(CLOSE_WITHIN_S)
 
     def _drop(self, file_id: int) -> None:
         self._files.pop(file_id).task.cancel()
