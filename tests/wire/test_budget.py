@@ -112,17 +112,16 @@ def test_first_windows_and_padded_frames_take_no_more_than_the_pool() -> None:
 def test_calls_without_a_login_give_way_and_expire() -> None:
     """Otherwise anyone could keep the pool, and the port's connections, for ever."""
     budget, ended = Budget(100), []
-    accounts = [Account(budget) for _ in range(3)]
+    accounts = [Account(budget, lambda error, at=at: ended.append(accounts[at])) for at in range(3)]
     for account in accounts:
-        account.on_evicted = lambda error, account=account: ended.append(account)  # type: ignore[misc]
         account.set_anonymous(account is not accounts[0])
         assert account.hold_small(30)
-    assert Account(budget).hold_small(30)
+    assert Account(budget, ended.append).hold_small(30)
     assert ended == accounts[1:2]
     for _ in range(limits.ANONYMOUS_TICKS_MAX + 1):
         budget.tick()
     assert ended == accounts[1:]
-    assert not Account(budget).hold_small(41)
+    assert not Account(budget, ended.append).hold_small(41)
 
 
 @pytest.fixture

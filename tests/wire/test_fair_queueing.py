@@ -238,10 +238,9 @@ def test_user_who_fills_the_budget_gives_way() -> None:
     """Open calls and unread replies of one user would make the calls of all others fail or wait."""
     budget, evicted = Budget(100 * CALL_BYTES), []
     for _ in range(100):
-        account = Account(budget, "bob")
-        account.on_evicted = evicted.append
+        account = Account(budget, evicted.append, user="bob")
         assert account.hold_small(CALL_BYTES) and account.hold_reply(3 * CALL_BYTES)
-    bobs, anns = Account(budget, "bob"), Account(budget, "ann")
+    bobs, anns = Account(budget, evicted.append, user="bob"), Account(budget, evicted.append, user="ann")
     assert not (bobs.hold_small(CALL_BYTES) or bobs.may_reply() or bobs.hold_reply(1))
     assert anns.may_reply() and anns.hold_reply(CALL_BYTES) and anns.hold_small(CALL_BYTES)
     assert len(evicted) == 1 and "User bob has the most open calls" in str(evicted[0])
@@ -250,14 +249,13 @@ def test_user_who_fills_the_budget_gives_way() -> None:
 def test_callers_without_a_login_displace_no_user() -> None:
     """Anyone who reaches the port could end the calls of its busiest user."""
     budget, evicted = Budget(100 * CALL_BYTES), []
-    anns = Account(budget, "ann")
-    anns.on_evicted = evicted.append
+    anns = Account(budget, evicted.append, user="ann")
     assert anns.hold_small(10 * CALL_BYTES)
     for _ in range(200):
-        handshake = Account(budget)
+        handshake = Account(budget, lambda error: None)
         handshake.set_anonymous(True)
         assert handshake.hold_small(CALL_BYTES)
-    assert Account(budget, "ann").hold_small(CALL_BYTES) and not evicted
+    assert Account(budget, evicted.append, user="ann").hold_small(CALL_BYTES) and not evicted
 
 
 def test_labels_of_waits_are_bounded() -> None:

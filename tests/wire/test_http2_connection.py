@@ -219,7 +219,7 @@ def test_the_text_of_an_error_stays_text(text: str) -> None:
 
 def test_streams_beyond_the_limit_and_after_goaway_are_refused() -> None:
     """Clients repeat a refused call; one that was dropped silently would hang."""
-    server = Connection(MB, 1, Budget())
+    server = Connection(MB, 1, Budget(), {})
     client = Client()
     first, second = client.begin(), client.begin()  # before it has seen the limit
     assert [stream.id for stream in server.receive(memoryview(client.h2.data_to_send()))] == [first]

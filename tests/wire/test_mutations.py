@@ -90,7 +90,7 @@ def test_http2_raises_only_violations_however_the_bytes_are_cut() -> None:
     budget = Budget(MB)
     for mutant in mutants(conversations("abc"), usual=500, full=100_000):
         with mutant as data:
-            connection = Connection(MB, 4, budget)
+            connection = Connection(MB, 4, budget, {})
             with suppress(frames.Violation):
                 for piece in pieces(frames.PREFACE + data):
                     for stream in connection.receive(memoryview(piece)):

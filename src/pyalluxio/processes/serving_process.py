@@ -111,10 +111,10 @@ async def _serve(link: Link, reporter: Reporter) -> None:
         group_mapping(conf),
         verifier,
         reporter.times,
+        logins.keep_silent,
         shared_logins=logins,
         pass_link=hits.pass_link,
     )
-    server.keep_silent = logins.keep_silent
     if settings.offer is not None:
         server.announce(settings.offer)
 
@@ -125,7 +125,7 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     parts = [asyncio.create_task(part) for part in (reporter.run(borrower.disks), stop.wait())]
     parts.append(asyncio.create_task(transfers.run(borrower.open_lent)))
     parts.append(asyncio.create_task(_fetch_ranges(link, mounts, borrower, conf)))
-    if (read_port := server.serve_reads(replies.answer)) is not None:
+    if (read_port := server.serve_reads(replies.answer, replies.is_cached)) is not None:
         parts.append(asyncio.create_task(hits.take_links(read_port)))
     for ended in (await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED))[0]:
         ended.result()

@@ -156,7 +156,7 @@ class _Holdings:
 
 
 def _ignore(*arguments: object) -> None:
-    """Do nothing: the account has no call yet, or not any more."""
+    """Do nothing: the account never waits, or is closed."""
 
 
 class Account:
@@ -184,10 +184,16 @@ class Account:
         "wake",
     )
 
-    def __init__(self, budget: Budget, user: str = "") -> None:
+    def __init__(
+        self,
+        budget: Budget,
+        on_evicted: Callable[[Unavailable], None],
+        wake: Callable[[], None] = _ignore,
+        user: str = "",
+    ) -> None:
         self.user = user
-        self.wake: Callable[[], None] = _ignore
-        self.on_evicted: Callable[[Unavailable], None] = _ignore
+        self.wake = wake
+        self.on_evicted = on_evicted
         self.small_bytes = self.large_bytes = self.reply_bytes = self.asked_bytes = 0
         self.is_receiving = self.has_turn = False
         self.moved_bytes = self._stalled_ticks = 0

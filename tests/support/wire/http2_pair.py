@@ -22,7 +22,7 @@ class Pair:
         budget: Budget | None = None,
     ) -> None:
         self.client = client or Client()
-        self.server = Connection(8 * MB, streams_max, budget or Budget(), {"/open/Call"})
+        self.server = Connection(8 * MB, streams_max, budget or Budget(), {}, {"/open/Call"})
         self._rng = rng
         self.exchange()
         self.exchange()

@@ -243,10 +243,18 @@ async def running_worker(
             leases, borrower, Misses(leases, None, mounts, borrower), borrower.disks
         )
         handlers, borrower.replies = borrower.handlers(calls), replies
-    server = Server("127.0.0.1", 0, handlers, engine=ASYNCIO, options=options, direct_port=0 if has_links else None)
-    server.keep_silent = LinkedLogins(links[1]).keep_silent if is_lent else service.writes.paused.keep
+    keep_silent = LinkedLogins(links[1]).keep_silent if is_lent else service.writes.paused.keep
+    server = Server(
+        "127.0.0.1",
+        0,
+        handlers,
+        engine=ASYNCIO,
+        options=options,
+        direct_port=0 if has_links else None,
+        keep_silent=keep_silent,
+    )
     await server.start()
-    if server.direct is not None and (read_port := server.serve_reads(replies.answer)) is not None:
+    if server.direct is not None and (read_port := server.serve_reads(replies.answer, replies.is_cached)) is not None:
         server.direct.pass_links(read_port.adopt, read_port.adopt)
     caching.start()
     channel = Channel(f"127.0.0.1:{server.port}", ChannelOptions(user="tester", tls=options.tls if options else None))

@@ -60,7 +60,7 @@ from pyalluxio.wire.server.access import Access
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.wire.server.handlers import Handler, handlers_of
 from pyalluxio.wire.server.options import direct_port, group_mapping
-from pyalluxio.wire.server.server import Server
+from pyalluxio.wire.server.server import KeepSilent, Server
 from pyalluxio.wire.server.version_service import SERVICE as VERSION_SERVICE
 from pyalluxio.wire.server.version_service import ServiceVersionService
 from pyalluxio.worker.disk import index_file
@@ -295,9 +295,8 @@ async def _serve(conf: Configuration) -> None:
         port = Port(conf.integer("alluxio.worker.rpc.port"), process_count > 1, tls)
         hits = SharedHits(blocks, service.reads, metrics, leases, access.guard if access else None, renewals, mounts)
         on_exit.callback(hits.close)
-        server = await _listen(conf, port, handlers, groups, verifier, times)
+        server = await _listen(conf, port, handlers, groups, verifier, times, service.writes.paused.keep)
         hits.serve_links(server)
-        server.keep_silent = service.writes.paused.keep
         service.writes.paused.is_in_service = reporting.is_in_service
         settings = _settings(conf, port._replace(number=server.port), server.offer, handlers)
         lender = Lender(
@@ -521,12 +520,15 @@ async def _listen(
     groups: GroupMapping,
     verifier: Verifier | None,
     times: CallTimes,
+    keep_silent: KeepSilent,
 ) -> Server:
     direct = direct_port(conf, "worker")
     if not port.is_shared:
-        return await worker_port.listen(conf, port, handlers, groups, verifier, times, direct)
+        return await worker_port.listen(conf, port, handlers, groups, verifier, times, keep_silent, direct)
     with worker_port.claimed(conf.text("alluxio.worker.bind.host"), port.number) as number:
-        return await worker_port.listen(conf, port._replace(number=number), handlers, groups, verifier, times, direct)
+        return await worker_port.listen(
+            conf, port._replace(number=number), handlers, groups, verifier, times, keep_silent, direct
+        )
 
 
 def _settings(conf: Configuration, port: Port, offer: Offer | None, handlers: Sequence[Handler]) -> Settings:

@@ -25,7 +25,7 @@ from pyalluxio.wire.server.first_bytes import TakeLink
 from pyalluxio.wire.server.handlers import Handler
 from pyalluxio.wire.server.options import authenticator, server_options
 from pyalluxio.wire.server.sasl_service import SharedLogins
-from pyalluxio.wire.server.server import Server
+from pyalluxio.wire.server.server import KeepSilent, Server
 from pyalluxio.worker.leases.table import Shared
 
 log = logging.getLogger(__name__)
@@ -75,6 +75,7 @@ async def listen(
     groups: GroupMapping,
     verifier: Verifier | None,
     times: CallTimes,
+    keep_silent: KeepSilent,
     direct_port: int | None = None,
     shared_logins: SharedLogins | None = None,
     pass_link: TakeLink | None = None,
@@ -95,6 +96,7 @@ async def listen(
         direct_port=direct_port,
         shared_logins=shared_logins,
         pass_link=pass_link,
+        keep_silent=keep_silent,
         access=Access(superusers_of_worker(conf, groups)),
     )
     await server.start()

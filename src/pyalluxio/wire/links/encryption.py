@@ -141,13 +141,13 @@ def accept(contexts: ServerContexts, budget: Budget, drop: Callable[[str], None]
     drop  ends the connection for the given reason. It must forget the session at once: another handshake may get the
           memory in the same step.
     """
-    context, account = contexts.current(), Account(budget)
+    context = contexts.current()
+    account = Account(budget, lambda error: drop("its TLS handshake is unfinished, and its memory is needed"))
     if not account.hold_small(HANDSHAKE_BYTES):
         account.close()
         drop("other clients have filled the server's buffers, so there is no memory for its TLS handshake")
         return None
     account.set_anonymous(True)
-    account.on_evicted = lambda error: drop("its TLS handshake is unfinished, and its memory is needed")
     session = TlsSession(context)
     session.handshake = account
     return session

@@ -201,8 +201,7 @@ class _Link(asyncio.Protocol):
         if (shares := port.dispatcher.shares) is not None:
             self._intake = Intake(shares.of_host(self), self._take_frame, attrgetter("is_full"), self._follow_intake)
         self._slot.attach(transport.abort)
-        self._account = Account(port.budget)
-        self._account.on_evicted = lambda error: transport.abort()
+        self._account = Account(port.budget, lambda error: transport.abort())
         if port.is_stopping:
             transport.abort()
         else:

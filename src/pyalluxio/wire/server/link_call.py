@@ -43,18 +43,20 @@ class Link(Protocol):
 class LinkCall:
     """The `CallStream` of one call. It watches the link's socket until the link does that again."""
 
-    def __init__(self, link: Link, connection: socket.socket, account: Account, message_bytes_max: int) -> None:
+    def __init__(
+        self, link: Link, connection: socket.socket, account: Account, wake: asyncio.Event, message_bytes_max: int
+    ) -> None:
+        """Take the socket for one call; the account sets `wake` when a wait for memory is over."""
         self._link = link
         self._socket = connection
         self._account = account
         self._message_bytes_max = message_bytes_max
         self._loop = asyncio.get_running_loop()
-        self._wake = asyncio.Event()
+        self._wake = wake
         self._is_watching = self._has_all_requests = self._has_succeeded = False
         self._ahead = _NOTHING  # decrypted, and not yet asked for
         self._hang_up = select.poll()
         self._hang_up.register(connection, select.POLLRDHUP)
-        account.wake, account.on_evicted = self._wake.set, lambda error: link.drop(str(error))
         self._watch()
 
     def check_client(self) -> None:

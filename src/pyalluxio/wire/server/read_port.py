@@ -86,9 +86,17 @@ class ReadPort:
     """The read links of one process."""
 
     def __init__(
-        self, answer: Answer, secret: bytes, dispatcher: Dispatcher, gate: Gate, options: ServerOptions, budget: Budget
+        self,
+        answer: Answer,
+        is_cached: Callable[[int], bool],
+        secret: bytes,
+        dispatcher: Dispatcher,
+        gate: Gate,
+        options: ServerOptions,
+        budget: Budget,
     ) -> None:
         self.answer = answer
+        self._is_cached = is_cached
         self.secret = secret
         self.dispatcher = dispatcher
         self.gate = gate
@@ -152,7 +160,7 @@ class ReadPort:
                 self.calls[link].check_client()
             elif (rested_s := at_s - link.used_s) < 2 * SWEEP_S:
                 self.gate.note_use(link.channel_id)
-            elif rested_s > self._idle_s or (link.may_rest is not None and not link.may_rest()):
+            elif rested_s > self._idle_s or (link.locked_id is not None and not self._is_cached(link.locked_id)):
                 link.drop(f"its client has rested for {rested_s:.0f} s")
         self._sweep_timer = self.loop.call_later(SWEEP_S, self._sweep) if self.links or self.ungreeted else None
 
@@ -162,7 +170,7 @@ class ReadLink:
 
     is_busy     a request waits for its turn, or its reply is postponed or has a task
     is_stopped  the client wants no further frames of this reply
-    may_rest    returns whether the client of this reply may still pause
+    locked_id   the block that this reply keeps open; its client may pause only while that is cached
     call        of the reply that has a task
     """
 
@@ -172,7 +180,7 @@ class ReadLink:
         self.identity = ANONYMOUS
         self.channel_id = ""  # until the greeting
         self.is_busy = self.is_stopped = False
-        self.may_rest: Callable[[], bool] | None = None
+        self.locked_id: int | None = None
         self.used_s = port.ungreeted[self] = now_s()
         self._port = port
         self._must_move = must_move
@@ -189,9 +197,7 @@ class ReadLink:
         self._wake = asyncio.Event()
         self._leave_login: Callable[[], None] | None = None
         self._peer = peer
-        self._account = Account(port.budget)
-        self._account.wake = self._wake.set
-        self._account.on_evicted = lambda error: self.drop(str(error))
+        self._account = Account(port.budget, self._evict, self._wake.set)
         self._listen()
         try:
             connection.setblocking(False)
@@ -210,6 +216,9 @@ class ReadLink:
 
     def auth_context(self) -> Any:
         return {} if self._session is None else self._session.auth_context
+
+    def _evict(self, error: Exception) -> None:
+        self.drop(str(error))
 
     def drop(self, why: str) -> None:
         """Disconnect, which cancels the reply under way; may be repeated."""
@@ -410,12 +419,13 @@ class ReadLink:
             self.drop("its calls belong to another process")
             return
         port, (path, headers) = self._port, parse_head(head)
-        handler, account = port.dispatcher.handlers.get(path), Account(port.budget, self._account.user)
+        handler, wake = port.dispatcher.handlers.get(path), asyncio.Event()
+        account = Account(port.budget, self._evict, wake.set, self._account.user)
         held_bytes = 2 * CALL_BYTES + len(head) + (DECRYPTED_AHEAD_BYTES if self.is_encrypted else 0)
         has_room = len(port.calls) < _links_max() // 2 and account.hold_small(held_bytes)
         if handler and handler.authenticated and handler.method.client_streaming and has_room:
             self.call = Call(self.identity, self.channel_id, headers, self)
-            port.calls[self] = LinkCall(self, self._socket, account, port.message_bytes_max)
+            port.calls[self] = LinkCall(self, self._socket, account, wake, port.message_bytes_max)
             self._start(self._serve(handler, account))
             self.send(read_frames.head(0))
         else:
@@ -458,7 +468,7 @@ class ReadLink:
 
     def _task_ended(self, task: asyncio.Task[None]) -> None:
         self._port.tasks.discard(task)
-        self._task = self.may_rest = None
+        self._task = self.locked_id = None
         self._go_on(has_turn=False)
 
     def _go_on(self, *, has_turn: bool) -> None:

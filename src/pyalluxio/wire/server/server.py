@@ -40,12 +40,12 @@ NATIVE = "native"
 STALE_CHECK_INTERVAL_S = 3600.0
 BUDGET_TICK_S = 1.0
 
+# The `Grace` for a peer with some channel ids.
+KeepSilent = Callable[[str, Collection[str]], Awaitable[None]]
+
 
 class Server:
-    """One RPC port, and the links that it offers.
-
-    keep_silent  the `Grace` for a peer with some channel ids; by default there is none, as always with `grpcio`
-    """
+    """One RPC port, and the links that it offers."""
 
     def __init__(
         self,
@@ -62,6 +62,7 @@ class Server:
         shared_logins: SharedLogins | None = None,
         access: Access | None = None,
         pass_link: TakeLink | None = None,
+        keep_silent: KeepSilent | None = None,
     ) -> None:
         """
         times        counts the calls
@@ -69,13 +70,14 @@ class Server:
         shared_logins  those of other processes on the same port
         access       enforces the rules of the RPCs in secure mode; without it, no caller is a superuser
         pass_link    gets the links that arrive here, if another process on the same port serves them
+        keep_silent  by default a silent peer is dropped at once, as always with `grpcio`
         """
         self._take_link = pass_link
         self._direct_port = direct_port
         self.direct: DirectPort | None = None
         self.reads: ReadPort | None = None
         self.offer: Offer | None = None
-        self.keep_silent: Callable[[str, Collection[str]], Awaitable[None]] | None = None
+        self._keep_silent = keep_silent
         self._host = host
         self._requested_port = port
         self.port = 0
@@ -137,10 +139,12 @@ class Server:
         if self._sasl is not None:
             self._sasl.offer = offer
 
-    def serve_reads(self, answer: Answer) -> ReadPort | None:
+    def serve_reads(self, answer: Answer, is_cached: Callable[[int], bool]) -> ReadPort | None:
         """Offer read links with the direct port, if one is announced; return what serves those of this process."""
         if self.offer is not None and self._sasl is not None:
-            self.reads = ReadPort(answer, self.offer.secret, self._dispatcher, self._gate, self._options, self.budget)
+            self.reads = ReadPort(
+                answer, is_cached, self.offer.secret, self._dispatcher, self._gate, self._options, self.budget
+            )
             self._sasl.offers_reads = True
         return self.reads
 
@@ -187,9 +191,9 @@ class Server:
             await stopping
 
     async def _grace(self, caller: Caller) -> None:
-        if self.keep_silent is not None:
+        if self._keep_silent is not None:
             callers = {"": caller} if self._sasl is None else self._sasl.callers
-            await self.keep_silent(caller.peer(), [key for key, each in callers.items() if each is caller])
+            await self._keep_silent(caller.peer(), [key for key, each in callers.items() if each is caller])
 
     async def _end_stalled_calls(self) -> None:
         while True:

@@ -318,13 +318,16 @@ class Replies:
             self._cached.close(block)
             self._unlock(link, number)
 
+    def is_cached(self, block_id: int) -> bool:
+        return self._cached.index.find(block_id) != 0
+
     def _lock(self, link: ReadLink, block: CachedBlock, begin: int, end: int, may_cache: bool) -> int:
         """Apply rule 3, and return the number of the reply in the log."""
-        link.may_rest = lambda: self._cached.index.find(block.block_id) != 0
+        link.locked_id = block.block_id
         return self._log.begin(link.identity.user, block.block_id, block.length_bytes, begin, end, may_cache)
 
     def _unlock(self, link: ReadLink, number: int) -> None:
-        link.may_rest = None
+        link.locked_id = None
         self._log.end(number)
 
     # --- other bytes ------------------------------------------------------------------------------------------------
@@ -356,7 +359,7 @@ class Replies:
 
     async def _send_from_main(self, link: ReadLink, request: Any, *, is_checked: bool) -> None:
         """Send what ReadBlock would. The last frame waits until the read is counted, and its block committed."""
-        link.may_rest = None
+        link.locked_id = None
         request.chunk_size, request.wantsChunkChecksums = await link.until_memory(), False
         left_bytes, finishes, due_s = request.length, _awaits_commit(request), self._next_check_s()
         last: Bytes = b""

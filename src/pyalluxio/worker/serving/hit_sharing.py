@@ -100,7 +100,10 @@ class SharedHits:
     def serve_links(self, server: Server) -> None:
         """Have the direct port of the main process's server take links, if there is one."""
         self._direct = server.direct
-        if server.direct is not None and (port := server.serve_reads(self.replies.answer)) is not None:
+        if (
+            server.direct is not None
+            and (port := server.serve_reads(self.replies.answer, self.replies.is_cached)) is not None
+        ):
             server.direct.pass_links(partial(self._hand_out, port), partial(self._queue_call_link, port))
 
     def _take_new_link(self, descriptor: int) -> None:

@@ -82,7 +82,6 @@ class ServedCall:
         timeout_s = stream.headers.timeout_s
         self._deadline = None if timeout_s is None else loop.call_later(timeout_s, self._expire, timeout_s)
         self.task = loop.create_task(self._run())
-        stream.account.wake, stream.account.on_evicted = self.wake, self._evict
         self._is_login, self._is_open_rpc = False, stream.headers.path in services.open_paths
         if self._is_open_rpc:
             stream.account.set_anonymous(True)
@@ -108,7 +107,7 @@ class ServedCall:
         self.end(Status.CANCELLED, CANCELLED_TEXT)
         self.wake()
 
-    def _evict(self, error: AlluxioError) -> None:
+    def evict(self, error: AlluxioError) -> None:
         is_in_socket = self._stream.account.reply_bytes and not self._socket.has_room.is_set()
         self.fail(error.status, str(error))
         if is_in_socket:  # which would keep the response in memory

@@ -13,11 +13,11 @@ Rule 5: a stream begins with a small window. A larger one opens only after its h
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Mapping
 from functools import cache
-from typing import Final
+from typing import Final, Protocol
 
-from pyalluxio.errors import Status
+from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.wire.budget import CALL_BYTES, OPEN_MESSAGE_BYTES_MAX, Account, Budget
 from pyalluxio.wire.server.http2 import frames, headers, messages
 from pyalluxio.wire.server.http2.frames import (
@@ -93,13 +93,29 @@ class Stream:
         self.has_replied = False
 
 
+class StreamCall(Protocol):
+    """The call of a stream, to which the budget reports; see `Account`."""
+
+    def wake(self) -> None: ...
+    def evict(self, error: AlluxioError) -> None: ...
+
+
 class Connection:
     """The owner sends and empties `output` after every method that it calls."""
 
     def __init__(
-        self, message_bytes_max: int, streams_max: int, budget: Budget, open_paths: Container[str] = ()
+        self,
+        message_bytes_max: int,
+        streams_max: int,
+        budget: Budget,
+        calls: Mapping[int, StreamCall],
+        open_paths: Container[str] = (),
     ) -> None:
-        """open_paths  the RPCs that need no login, and take only small messages"""
+        """
+        calls       by the id of their stream; the owner adds one for each new stream
+        open_paths  the RPCs that need no login, and take only small messages
+        """
+        self._calls = calls
         self.streams: dict[int, Stream] = {}
         self.user = ""  # of its latest call; new streams count for him in the budget until their own is known
         self.has_settings = False  # of the client: it speaks HTTP/2
@@ -302,7 +318,7 @@ class Connection:
         if request.path in self._open_paths:
             bytes_max = min(bytes_max, OPEN_MESSAGE_BYTES_MAX)
         stream = Stream(
-            stream_id, request, MessageReader(bytes_max), self._initial_window, Account(self._budget, self.user)
+            stream_id, request, MessageReader(bytes_max), self._initial_window, self._new_account(stream_id)
         )
         stream.is_half_closed = bool(flags & END_STREAM)
         self.streams[stream_id] = stream
@@ -311,6 +327,17 @@ class Connection:
             self._make_room(stream)
         else:
             self._finish(stream, headers.NOT_GRPC)
+
+    def _new_account(self, stream_id: int) -> Account:
+        def evict(error: AlluxioError) -> None:
+            if call := self._calls.get(stream_id):
+                call.evict(error)
+
+        def wake() -> None:
+            if call := self._calls.get(stream_id):
+                call.wake()
+
+        return Account(self._budget, evict, wake, self.user)
 
     def _take_trailer(self, stream_id: int, flags: int, trailer: RequestHeaders) -> None:
         """Handle headers on a stream that is not new. A valid trailer ends a request, and its fields are not used."""

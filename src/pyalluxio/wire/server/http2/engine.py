@@ -117,8 +117,13 @@ class _Client(asyncio.BufferedProtocol):
 
     def __init__(self, engine: AsyncioEngine, loop: asyncio.AbstractEventLoop, slot: Slot) -> None:
         options, services = engine.options, engine.services
+        self._calls: dict[int, ServedCall] = {}
         self.connection = Connection(
-            options.inbound_message_bytes_max, options.concurrent_streams_max, services.budget, services.open_paths
+            options.inbound_message_bytes_max,
+            options.concurrent_streams_max,
+            services.budget,
+            self._calls,
+            services.open_paths,
         )
         self.turn = asyncio.Lock()
         self.has_room = asyncio.Event()
@@ -127,7 +132,6 @@ class _Client(asyncio.BufferedProtocol):
         self._engine = engine
         self._loop = loop
         self._slot = slot
-        self._calls: dict[int, ServedCall] = {}
         self._peer = ""
         self._gathered_bytes = 0
         self._flushing: asyncio.Handle | None = None
@@ -233,7 +237,7 @@ class _Client(asyncio.BufferedProtocol):
 
     def _hold_answers(self, answer_bytes: int) -> None:
         if self._answers is None:
-            self._answers = Account(self._engine.services.budget)
+            self._answers = Account(self._engine.services.budget, lambda error: self.drop(str(error)))
         unsent_bytes = self._transport.get_write_buffer_size()
         # Each write that waits has objects of its own.
         held_bytes = self._answers.small_bytes + (answer_bytes and answer_bytes + WRITE_BYTES)
