@@ -13,7 +13,7 @@ import pytest
 
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.fuse.kernel.protocol import MKDIR_IN, ROOT_ID, Op
-from pyalluxio.fuse.write.draft import Draft
+from pyalluxio.fuse.write.working_copy import WorkingCopy
 from tests.sim.cluster.kernel import Descriptor, Mount
 from tests.sim.cluster.mounts import APPENDING, MountedCluster
 
@@ -166,13 +166,13 @@ def test_a_late_release_leaves_the_next_lock_of_its_process() -> None:
 
 def test_deleting_a_lock_file_waits_for_the_files_that_were_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     """In a pod, a file is committed only after its close has returned."""
-    commit = Draft._commit
+    commit = WorkingCopy.commit
 
-    async def commit_slowly(draft: Draft) -> None:
+    async def commit_slowly(copy: WorkingCopy) -> None:
         await asyncio.sleep(1)
-        await commit(draft)
+        await commit(copy)
 
-    monkeypatch.setattr(Draft, "_commit", commit_slowly)
+    monkeypatch.setattr(WorkingCopy, "commit", commit_slowly)
 
     async def script(here: Mount, there: Mount) -> None:
         async def read_as_next_holder() -> bytes:

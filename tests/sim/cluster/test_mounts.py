@@ -46,7 +46,7 @@ BUGS: dict[str, tuple[system.Change, str]] = {
     "never overtaken": ((Log, "note_stored", _never_overtaken), "were read have changed"),
     "readers do not follow": ((Version, "is_continued_by", lambda *_: False), "follow fails|not reached its reader"),
     "every file is a log": ((Files, "is_log_name", lambda *_: True), "appeared in part"),
-    "no draft is blank": ((Draft, "_commit_blank", Draft._commit), "lock file cannot be used"),
+    "no draft is blank": ((Draft, "_commit_blank", lambda draft: draft.copy.commit()), "lock file cannot be used"),
     "a lock keeps the old version": ((versions, "after_lock", lambda *_, **__: AfterLock.STAY), "holder reads"),
 }
 QUICK = ("a lock keeps the old version", "a crash forgets the mark", "every file is a log")

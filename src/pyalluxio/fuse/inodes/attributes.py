@@ -100,6 +100,12 @@ class Attributes(Struct, array_like=True, gc=False):
         """Is equal for the versions that would be one file on a local disk: appends and changes in place keep it."""
         return self.xattr.get(LINEAGE) or b"%d" % self.version.origin_id
 
+    def touch(self, now_ns: int) -> None:
+        """Note a change of the content, which ends a modification time that a program has set."""
+        self.modified_ms = now_ns // 1_000_000
+        if MTIME in self.xattr:
+            self.xattr = {name: value for name, value in self.xattr.items() if name != MTIME}
+
     def set_lineage(self, lineage: bytes | None) -> None:
         """Make this a version of another file; with None, the first one of its own."""
         self.xattr = {name: value for name, value in {**self.xattr, LINEAGE: lineage}.items() if value is not None}

@@ -309,7 +309,7 @@ class Files:
         node.read_bytes += count
         if node not in self._drafts and await handle.reading.send_hit(self.cached_reads, request.id, offset, count):
             return SENT
-        if node in self._drafts and self._drafts[node].is_new_stream and self._belongs_to_writer(handle):
+        if node in self._drafts and self._drafts[node].copy.is_new_stream and self._belongs_to_writer(handle):
             # Git reads a pack before it closes it. If this reader is killed, another process may still want the file.
             await shield(quiet_task(self.sync(node)))
         async with self._tree.gate.using(node):

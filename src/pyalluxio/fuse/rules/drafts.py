@@ -163,6 +163,11 @@ class DraftState:
         self.has_committed = self.is_copy = True
         self.is_new = self.is_blank = self.is_sequential = self.is_sized_ahead = False
 
+    def start_over(self) -> None:
+        """Forget all but a failure and a link, since the draft goes on with another version."""
+        self.is_new = self.is_blank = self.is_copy = self.may_replace = self.has_committed = self.is_sized_ahead = False
+        self.is_sequential, self.closed_in_doubt_s, self.refusal = True, None, None
+
     def note_error(self, number: int, *, is_dirty: bool, leaves_gap: bool) -> None:
         """Note the errno of a change. `leaves_gap`: later changes would make a file with a part missing."""
         if is_dirty:  # the file exists for the program, so "no such file" would mislead it

@@ -95,6 +95,11 @@ class Streamed:
             await self._append(bytes(min(CHUNK_BYTES, offset - self.length)))
         await self._append(data)
 
+    async def catch_up(self, content: Local, end: int) -> None:
+        """Send the bytes of local content that the stream lacks, up to `end`."""
+        async for chunk in chunks(content, self.length, end):
+            await self.write(self.length, chunk)
+
     async def make_room(self, offset: int, count: int) -> None:
         """Wait for the workers now, so that a write of `count` bytes at this offset will not have to."""
         if offset > self.length:

@@ -1,0 +1,100 @@
+"""The stored version that a draft replaces.
+
+While a file is being written here, another client may change its mode or owner, and the commit must not undo that. So
+the attributes are merged three ways: those that the draft began with, those of its node, and those in the cluster.
+"""
+
+from __future__ import annotations
+
+import copy
+import time
+from typing import Any
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.fuse.inodes.attributes import MTIME, Attributes
+from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel.refusals import replaced
+from pyalluxio.fuse.rules.drafts import DraftState
+from pyalluxio.fuse.write import admission, changes
+from pyalluxio.fuse.write.content import Streamed
+
+
+class Original:
+    """Merges the attributes of one draft with those of other clients. Callers hold the draft's lock."""
+
+    def __init__(self, tree: Tree, node: Node, state: DraftState) -> None:
+        self._tree = tree
+        self._node = node
+        self._state = state
+        self.attributes = copy.copy(node.attributes)  # as last seen
+        self._gives_mode = True  # the next version is created with a mode of its own
+
+    async def merge_attributes(self) -> bool:
+        """Take over what other clients have set on the stored version; return whether it is there."""
+        node = self._node
+        path = self._tree.nodes.find_path(node)
+        found = None if self._state.is_new or path is None else await self._tree.status(path)
+        if found is None or found.file_id != node.attributes.file_id:
+            if found is not None and not (self._state.is_copy or self._state.is_blank):  # the commit rewrites that file
+                await admission.succeed(self._tree, node, self.attributes, found)
+            return False
+        if found.is_completed and found.length and not self.attributes.is_complete:  # its creator has filled it
+            return False
+        before, self.attributes = self.attributes, Attributes.of(found)
+        node.attributes.merge(before, self.attributes)
+        node.has_moved |= before.owner != found.owner
+        return True
+
+    async def check(self, stream: Streamed | None = None) -> None:
+        """Take over other clients' attributes, and refuse a copy whose original is gone before it is uploaded."""
+        path = self._tree.nodes.path(self._node)
+        if await self.merge_attributes() or not self._state.is_copy:
+            return
+        # Official masters have deleted the original for this draft's own stream.
+        status = await self._tree.status(path) if stream else None
+        if status is None or stream is None or status.file_id != stream.file_id:
+            raise replaced(self._node.name)
+
+    def next_options(self) -> dict[str, Any]:
+        """Return the options of `create_file` that give the next version its attributes."""
+        facts = self._node.attributes
+        if not self._state.is_new:
+            facts.set_lineage(facts.lineage)
+        self._gives_mode = self._state.is_new or (facts.mode != self.attributes.mode and facts.group_bits is None)
+        if self._gives_mode:
+            return {"overwrite": True, "mode": facts.mode, "xattr": facts.xattr}
+        # The master passes on the owner and the ACL, too.
+        return {"overwrite": True, "default_mode": facts.mode_without_acl & 0o777, "xattr": facts.xattr}
+
+    async def touch(self) -> None:
+        """Give the stored version the attributes of a blank draft, if it is still there."""
+        tree, node, facts = self._tree, self._node, self._node.attributes
+        if await self.merge_attributes() and self.attributes.is_complete:
+            facts.xattr = {MTIME: facts.mtime_value(facts.modified_ns, is_now=True), **facts.xattr}
+            await changes.apply(tree, tree.nodes.path(node), self.attributes, facts)
+
+    async def merge_committed(self, path: str, begun: FileInfo, completed: FileInfo | None) -> None:
+        """Make the node the version that was just stored, and set the attributes that this version still lacks.
+
+        begun, completed  its status when it was created, and at its completion if the master has sent one
+        """
+        node, status = self._node, await self._tree.status(path, completed)
+        if status is not None and status.file_id == begun.file_id:
+            stored, first = Attributes.of(status), Attributes.of(begun)
+            if not self._gives_mode and self._tree.fs.context.master.keeps_permissions:
+                node.attributes.merge_permissions(self.attributes, stored)  # it has all changes by other clients
+            if node.attributes.group == begun.group:  # else the under storage's choice would be undone
+                node.attributes.group = stored.group
+            for name in ("mode", "owner"):  # nor a change by another client during the upload
+                if getattr(node.attributes, name) == getattr(first, name) == getattr(self.attributes, name):
+                    setattr(node.attributes, name, getattr(stored, name))
+            await changes.apply_unless_replaced(self._tree, path, stored, node.attributes)
+            node.attributes, node.known_s = stored, time.monotonic()
+        else:  # another client was quick to append to it, or to replace or delete it
+            node.attributes.file_id, node.attributes.origin_id, node.known_s = begun.file_id, 0, time.monotonic()
+            if status is None or status.origin_id != begun.file_id:
+                self._tree.nodes.detach(node)
+            else:
+                node.attributes.merge(Attributes.of(begun), stored := Attributes.of(status))
+                await changes.apply_unless_replaced(self._tree, path, stored, node.attributes)
