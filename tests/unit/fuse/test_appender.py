@@ -22,7 +22,7 @@ class Overtaken(appender.Appender):
     async def _find_base(self):
         return True
 
-    async def _send(self, count, rewrite):
+    async def _send(self, count, *, may_rewrite):
         if self.durations_s:
             self.now_s += self.durations_s.pop()
             return False
@@ -32,10 +32,10 @@ class Overtaken(appender.Appender):
 
 async def test_waiting_for_the_cluster_does_not_use_up_the_time(monkeypatch):
     """After an outage of minutes, a single lost race discarded the lines of a log."""
-    await (writer := Overtaken(monkeypatch, [600.0])).store(10, None)
+    await (writer := Overtaken(monkeypatch, [600.0])).store(10)
     assert writer.log.mark.sequence == 10
 
 
 async def test_endless_races_end(monkeypatch):
     with pytest.raises(Refused, match="Other clients have kept writing"):
-        await Overtaken(monkeypatch, [0.5] * 1000).store(10, None)
+        await Overtaken(monkeypatch, [0.5] * 1000).store(10)

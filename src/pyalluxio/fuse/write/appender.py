@@ -15,7 +15,6 @@ import os
 import random
 import secrets
 import stat
-from collections.abc import Awaitable, Callable
 from time import monotonic
 
 from pyalluxio.client.append import marks
@@ -37,11 +36,13 @@ from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, replaced
 from pyalluxio.fuse.read.reading import Reading
+from pyalluxio.fuse.rules.drafts import DraftState, Write
 from pyalluxio.fuse.rules.logs import Log, Mark, Step
 from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
 from pyalluxio.fuse.write import admission, rotation
 from pyalluxio.fuse.write.content import CHUNK_BYTES, FILE_BYTES_MAX, Budget
 from pyalluxio.fuse.write.tail import Tail
+from pyalluxio.fuse.write.working_copy import WorkingCopy
 
 logger = logging.getLogger(__name__)
 
@@ -50,9 +51,6 @@ logger = logging.getLogger(__name__)
 TIMEOUT_S, PAUSE_S = 120.0, 0.03
 # An attempt counts for at most so long: beyond that it has waited for the cluster, which has a deadline of its own.
 ATTEMPT_S = 2.0
-
-# Stores a copy of a node's version with the first bytes of a tail after it, for masters that cannot append.
-Rewrite = Callable[[Node, Tail, int], Awaitable[Version]]
 
 
 class Appender:
@@ -110,9 +108,9 @@ class Appender:
             return False
         return True
 
-    async def store_for_room(self, rewrite: Rewrite) -> None:
+    async def store_for_room(self) -> None:
         """Store the finished writes, and let the tail take one in memory, whatever the limits are."""
-        await self.store(self.log.bytes_to_free(), rewrite)
+        await self.store(self.log.bytes_to_free())
         if self._tail.is_staged:
             self._use(await self._copied(self._tail.descriptor, 0, self.log.length, is_staged=False))
 
@@ -144,19 +142,19 @@ class Appender:
         stored = await self._read(facts, offset, min(end, start) - offset)
         return stored + await asyncio.to_thread(self._tail.read, first - start, max(0, end - first))
 
-    async def store(self, count: int, rewrite: Rewrite | None) -> None:
-        """Append the tail's first bytes to its file. After an error they are still in the tail.
+    async def store(self, count: int | None = None, *, may_rewrite: bool = True) -> None:
+        """Append the tail's first bytes to its file, by default all. After an error they are still in the tail.
 
-        Raises:  ESTALE: no file can take them.  Unimplemented: that needs `rewrite`.
+        Raises:  ESTALE: no file can take them.  Unimplemented: the whole file would have to be rewritten.
         """
         log, spent_s = self.log, 0.0
-        goal, is_base_current = log.mark.sequence + count, not log.unsettled_bytes
+        goal, is_base_current = log.mark.sequence + (log.length if count is None else count), not log.unsettled_bytes
         while log.mark.sequence < goal:
             began_s = monotonic()
             if spent_s > TIMEOUT_S:
                 raise Refused(errno.EBUSY, f'Other clients have kept writing "{self._node.name}" for {TIMEOUT_S:g} s.')
             if is_base_current or await self._find_base():
-                is_base_current = await self._send(goal - log.mark.sequence, rewrite)
+                is_base_current = await self._send(goal - log.mark.sequence, may_rewrite=may_rewrite)
             if not is_base_current and log.mark.sequence < goal:
                 await asyncio.sleep(random.uniform(0, PAUSE_S))
             spent_s += min(monotonic() - began_s, ATTEMPT_S)
@@ -178,7 +176,7 @@ class Appender:
     async def store_due(self, count: int | None = None) -> None:
         """Store so many bytes, or what the timer wants. Raises if the file or its lock is lost; else it tries again."""
         try:
-            await self.store(self.log.take_due(monotonic()) if count is None else count, None)
+            await self.store(self.log.take_due(monotonic()) if count is None else count, may_rewrite=False)
             self._is_failing = False
         except (AlluxioError, OSError) as error:
             if is_stale(error) or isinstance(error, FailedPrecondition):
@@ -257,13 +255,13 @@ class Appender:
             self._update_node()
         return step is Step.SEND
 
-    async def _send(self, count: int, rewrite: Rewrite | None) -> bool:
+    async def _send(self, count: int, *, may_rewrite: bool) -> bool:
         """Make one attempt; return False if the path has another file."""
         log, tree = self.log, self._tree
         is_first = log.begin_attempt(count)
         tree.copies.save_now(self._node)
         try:
-            stored = await self._append(rewrite)
+            stored = await self._append(may_rewrite=may_rewrite)
         except (AlluxioError, OSError) as error:
             is_outdated = is_stale(error) or isinstance(error, NotFound | NotDirectory | IsDirectory | FileIncomplete)
             if is_first and (is_outdated or isinstance(error, Unimplemented | PermissionDenied)):
@@ -276,21 +274,35 @@ class Appender:
         await self._note_stored(stored)
         return True
 
-    async def _append(self, rewrite: Rewrite | None) -> Version:
+    async def _append(self, *, may_rewrite: bool) -> Version:
         log, tree = self.log, self._tree
         path, data = self._path(), self._tail.first(log.unsettled_bytes)
         try:
             done = await tree.fs.append(path, data, if_origin_id=log.base.origin_id, mark=log.next_mark, create=False)
         except (Unimplemented, PermissionDenied):  # the latter: a descriptor may outlast the mode that allowed it
             self.is_cheap = False
-            if rewrite is None or self._renamed_to:
+            if not may_rewrite or self._renamed_to:
                 raise
         else:
             return Version(done.file_id, done.origin_id, done.length)
+        return await self._rewrite(path)
+
+    async def _rewrite(self, path: str) -> Version:
+        """Store a copy of the file with the unsettled bytes after it, if the masters cannot append them."""
+        log, tree = self.log, self._tree
         facts = Attributes.of(await tree.fs.get_status(path))
         if facts.version != log.base:
             raise replaced(self._node.name)
-        return await rewrite(tree.nodes.successor(self._node, facts, monotonic()), self._tail, log.unsettled_bytes)
+        node = tree.nodes.successor(self._node, facts, monotonic())
+        rewritten = WorkingCopy(tree, node, self._budget, DraftState(has_committed=True))  # so that it may be streamed
+        try:
+            for offset in range(0, log.unsettled_bytes, CHUNK_BYTES):
+                chunk = self._tail.read(offset, min(CHUNK_BYTES, log.unsettled_bytes - offset))
+                await rewritten.write(Write(), node.attributes.size_bytes, chunk, os.O_APPEND)
+            await rewritten.commit()
+            return node.attributes.version
+        finally:
+            await rewritten.discard()
 
     async def _note_stored(self, latest: Version) -> None:
         log, node, count = self.log, self._node, self.log.unsettled_bytes

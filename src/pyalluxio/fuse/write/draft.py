@@ -28,10 +28,10 @@ from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.refusals import Refused, errno_of, is_stale
 from pyalluxio.fuse.rules import logs
 from pyalluxio.fuse.rules.drafts import DraftState, Write
-from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
+from pyalluxio.fuse.rules.versions import NO_FILE_ID
 from pyalluxio.fuse.write import probes
 from pyalluxio.fuse.write.appender import Appender
-from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget, Local, Streamed
+from pyalluxio.fuse.write.content import Budget, Local, Streamed
 from pyalluxio.fuse.write.tail import Tail
 from pyalluxio.fuse.write.working_copy import WorkingCopy
 
@@ -162,7 +162,7 @@ class Draft:
         """Get ready for a change of the attributes, which has to win over earlier ones. Needs the lock."""
         if self._appender is not None and self.only_appends:
             with acting_as(self.user):
-                await self._appender.store(self._appender.log.length, self._rewrite)
+                await self._appender.store()
         elif self._node.is_dirty:
             await self.copy.original.merge_attributes()
 
@@ -280,7 +280,7 @@ class Draft:
         if not appender.log.length:
             appender.prepare()
         if not await appender.make_room(data):
-            await appender.store_for_room(self._rewrite)
+            await appender.store_for_room()
         self._add(appender, call, offset, data, flags)
 
     def _add(self, appender: Appender, call: Write, offset: int, data: bytes | memoryview, flags: int) -> None:
@@ -301,23 +301,12 @@ class Draft:
     async def _end_appends(self) -> None:
         """Get ready to change the content, which begins as a copy of exactly the node's version."""
         if (appender := self._appender) is not None:
-            await appender.store(appender.log.length, self._rewrite)
+            await appender.store()
             self._appender, self.copy.original.attributes = None, copy(self._node.attributes)
             appender.close()
             self._stop_timer()
         self._node.is_pinned = True
         self._tree.copies.drop(self._node)
-
-    async def _rewrite(self, node: Node, tail: Tail, count: int) -> Version:
-        other = WorkingCopy(self._tree, node, self._budget, DraftState(has_committed=True))  # so it may be streamed
-        try:
-            for offset in range(0, count, CHUNK_BYTES):
-                chunk = tail.read(offset, min(CHUNK_BYTES, count - offset))
-                await other.write(Write(), node.attributes.size_bytes, chunk, os.O_APPEND)
-            await other.commit()
-            return node.attributes.version
-        finally:
-            await other.discard()
 
     def _set_timer(self, due_s: float) -> None:
         def start() -> None:
@@ -354,7 +343,7 @@ class Draft:
             return
         await probes.wait_for_token(self._tree)
         if self._appender is not None:
-            await self._appender.store(self._appender.log.length, self._rewrite)
+            await self._appender.store()
         else:
             await (self._commit_blank() if self.state.is_blank else self.copy.commit())
             self._tree.copies.drop(self._node)
