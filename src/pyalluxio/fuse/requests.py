@@ -174,6 +174,7 @@ class Requests:
         """End the files that are still being written; store them if no program uses the mount any more."""
         await self._files.close(is_unused=is_unused, unmounted_s=unmounted_s)
         await self.locks.close()
+        self._interrupted.close()
 
     # --- names ------------------------------------------------------------------------------------------------------
 

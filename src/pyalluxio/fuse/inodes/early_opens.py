@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.hits import Hit
 from pyalluxio.fuse.inodes.nodes import Node
 
@@ -36,7 +37,7 @@ class EarlyOpens:
 
     def __init__(self) -> None:
         self._earned_opens = 0
-        self._answers: dict[Node, _Answer] = {}  # the oldest first
+        self._answers: BoundedMap[Node, _Answer] = BoundedMap(GUESSES_MAX)
 
     def earn(self, open_count: int = 1) -> None:
         """Note the open of a small file."""
@@ -56,8 +57,6 @@ class EarlyOpens:
     def keep(self, node: Node, hit: Hit, caller: Caller, now_s: float) -> None:
         """Take the answer with which a node has just been updated."""
         self._answers[node] = _Answer(hit, caller, node.known_s, now_s + VALID_S)
-        if len(self._answers) > GUESSES_MAX:
-            del self._answers[next(iter(self._answers))]
 
     def discard(self, node: Node) -> None:
         """Note that a node is looked up again, by a later system call."""

@@ -20,6 +20,7 @@ import stat
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from time import monotonic
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.errors import AlluxioError
 from pyalluxio.fuse.inodes.missing_names import KERNEL_LAG_S, MissingNames, Name
@@ -46,7 +47,7 @@ class KernelCache:
         self.expire: Callable[[int], None] = lambda _: None
         self.drop_names: Callable[[Sequence[Name], bool], Awaitable[bool]] = lambda *_: asyncio.sleep(0, True)
         self.can_expire_names: Callable[[], bool] = lambda: True
-        self._renewals: dict[int, tuple[Node, float]] = {}  # by thread, the oldest first
+        self._renewals: BoundedMap[int, tuple[Node, float]] = BoundedMap(RENEWALS_MAX)  # by thread
         options = tree.options
         self._longest_s = KERNEL_LAG_S + max(
             options.attr_timeout, options.entry_timeout, options.negative_timeout, options.open_timeout
@@ -55,11 +56,7 @@ class KernelCache:
     def note_lookup(self, node: Node, pid: int) -> None:
         """Note the reply that a thread is about to get. Threads of other namespaces all have the id 0."""
         if node.lookups > 0:
-            renewals, key = self._renewals, pid or -node.id
-            renewals.pop(key, None)
-            renewals[key] = node, monotonic()
-            if len(renewals) > RENEWALS_MAX:
-                del renewals[next(iter(renewals))]
+            self._renewals[pid or -node.id] = node, monotonic()
 
     def lend_name(self, node: Node) -> float:
         """Return for how long the kernel may remember a node's name, and note that it does."""
@@ -111,7 +108,8 @@ class KernelCache:
                 if successor is None or not _may_be_in_use(successor):
                     names.append((parent.id, node.name.encode()))
         await self._drop_names(names, removes=True)
-        self._renewals = {key: each for key, each in self._renewals.items() if each[0] not in wrong}
+        for key in [key for key, (node, _) in self._renewals.items() if node in wrong]:
+            del self._renewals[key]
 
     async def drop_successor(self, node: Node) -> None:
         """After a node has stored changes, expire the other node to which its name leads by now, if there is one."""

@@ -17,10 +17,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import hashlib
-from collections import OrderedDict
 from collections.abc import Callable, Sequence
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_sources import has_other_content
@@ -77,7 +77,7 @@ class Links:
         """fs  returns the client of the current request"""
         self._fs = fs
         self._root_path = root_path
-        self._targets: OrderedDict[int, bytes] = OrderedDict()  # by file id; empty: not a link
+        self._targets: BoundedMap[int, bytes] = BoundedMap(REMEMBERED_MAX)  # by file id; empty: not a link
 
     async def cleared(self, status: FileInfo) -> FileInfo:
         """Return an unclear status with the attribute `SYMLINK`, which is empty for other files.
@@ -99,8 +99,6 @@ class Links:
             else:
                 target = target if status.length in _LENGTHS else b""
                 self._targets[status.file_id] = target
-                if len(self._targets) > REMEMBERED_MAX:
-                    self._targets.popitem(last=False)
         depth = paths.relative(status.path, self._root_path).count("/")
         if not stays_within(target, depth) and not await self._is_marked(status):
             target = b""

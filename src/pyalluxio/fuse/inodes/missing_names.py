@@ -6,7 +6,8 @@ Reads no clock.
 from __future__ import annotations
 
 import math
-from collections import OrderedDict
+
+from pyalluxio.bounded_map import BoundedMap
 
 NAMES_MAX = 10_000
 
@@ -19,13 +20,12 @@ class MissingNames:
 
     def __init__(self, timeout_s: float) -> None:
         self._timeout_s = timeout_s
-        self._asked_s: OrderedDict[Name, float] = OrderedDict()
+        self._asked_s: BoundedMap[Name, float] = BoundedMap(NAMES_MAX)
         self._outdated_s = -math.inf
 
     def add(self, name: Name, asked_s: float, now_s: float) -> float:
         """Note the result of a lookup that began at `asked_s`; return for how long the kernel may remember it."""
-        while self._asked_s and self._has_expired(next(iter(self._asked_s)), now_s):
-            self._asked_s.popitem(last=False)
+        self._asked_s.evict_while(lambda oldest_s: self._has_expired(oldest_s, now_s))
         self.remove(name)
         valid_s = asked_s + self._timeout_s - now_s
         if valid_s <= 0 or asked_s <= self._outdated_s or len(self._asked_s) >= NAMES_MAX:
@@ -43,10 +43,11 @@ class MissingNames:
 
     def outdated(self, now_s: float) -> list[Name]:
         """Return the names that the kernel has to forget."""
-        return [name for name in self._asked_s if self.is_outdated(name) and not self._has_expired(name, now_s)]
+        outdated = filter(self.is_outdated, self._asked_s)
+        return [name for name in outdated if not self._has_expired(self._asked_s[name], now_s)]
 
     def is_outdated(self, name: Name) -> bool:
         return self._asked_s.get(name, math.inf) <= self._outdated_s
 
-    def _has_expired(self, name: Name, now_s: float) -> bool:
-        return self._asked_s[name] + self._timeout_s + KERNEL_LAG_S < now_s
+    def _has_expired(self, asked_s: float, now_s: float) -> bool:
+        return asked_s + self._timeout_s + KERNEL_LAG_S < now_s

@@ -24,6 +24,7 @@ from collections.abc import Iterable, Iterator
 from itertools import count, islice
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.fuse.inodes.attributes import Attributes, inode_number
 from pyalluxio.fuse.inodes.former_number import OPENED_WITHIN_S, FormerNumber
 from pyalluxio.fuse.kernel.protocol import ROOT_ID
@@ -154,7 +155,7 @@ class Nodes:
         self.root = Node(ROOT_ID, root, now_s, self.unsaved)
         self._root_path = root_path
         self._prefixes: dict[Node, str] = {}  # until any directory loses its name
-        self._former: dict[tuple[Node, str], Node] = {}  # by directory and name
+        self._former: BoundedMap[tuple[Node, str], Node] = BoundedMap(FORMER_NODES_MAX)  # by directory and name
         self._by_id = {ROOT_ID: self.root}
         self._ids = count(ROOT_ID + 1)
 
@@ -335,8 +336,6 @@ class Nodes:
             del node.parent.children[node.name]
             if node.lookups > 0 and node.attributes.kind == stat.S_IFREG:
                 self._former[node.parent, node.name] = node
-                if len(self._former) > FORMER_NODES_MAX:
-                    del self._former[next(iter(self._former))]
         if node.parent is not None and node.attributes.kind == stat.S_IFDIR:
             self._prefixes.clear()
         node.parent = None

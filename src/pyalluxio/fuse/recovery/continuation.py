@@ -24,6 +24,7 @@ from time import monotonic
 
 from msgspec import Struct, msgpack
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.copies import Copy
@@ -292,10 +293,11 @@ class Continuation:
         kept = self._tree.copies.kept
         lost |= {saved.id for saved in nodes if saved.is_unstored} - kept.keys()
         lost |= {node_id for node_id in writers if self._has_no_content(self._nodes[node_id])} - kept.keys()
-        clean_ups = [self._lose(self._nodes[node_id], writers.get(node_id) or self._tree.own) for node_id in lost]
-        if begun := [task for task in clean_ups if task is not None]:
-            for task in (await asyncio.wait(begun, timeout=CLEAN_UP_TIMEOUT_S))[1]:
-                task.cancel()
+        clean_ups = BackgroundTasks()
+        for node_id in lost:
+            self._lose(self._nodes[node_id], writers.get(node_id) or self._tree.own, clean_ups)
+        await clean_ups.wait(CLEAN_UP_TIMEOUT_S)
+        clean_ups.cancel()
         for file in files:
             if self._tree.options.passthrough:
                 self._passthrough.restore(file.id, self._nodes[file.node_id], file.backing_id)
@@ -387,17 +389,17 @@ class Continuation:
                 log.error("The open files of %s cannot be continued: %s", name, error)
         return users
 
-    def _lose(self, node: Node, writer: ClusterUser) -> asyncio.Task[None] | None:
-        """Give up the changes of a file; return the task that deletes it if it was being created."""
+    def _lose(self, node: Node, writer: ClusterUser, clean_ups: BackgroundTasks) -> None:
+        """Give up the changes of a file, and begin to delete it if it was being created."""
         path, file_id = self._nodes.find_path(node), node.attributes.file_id
         self._lost.add(node.id)
         self._nodes.detach(node)
         node.attributes.file_id, node.attributes.origin_id = NO_FILE_ID, 0
         if path is None:
-            return None
+            return
         log.error("The changes of %s are discarded: the mount's process ended before they were stored.", path)
-        is_own = node.attributes.is_complete  # else another client is creating it
-        return asyncio.create_task(_delete_incomplete(writer, path, file_id)) if is_own else None
+        if node.attributes.is_complete:  # else another client is creating it
+            clean_ups.start(_delete_incomplete(writer, path, file_id), f"deletion of {path}")
 
     async def _lock_again(self, usual: Handler, request: Request) -> bytes:
         """Repeat a lock. The last process may have saved its grant or its new version, and not done the rest."""

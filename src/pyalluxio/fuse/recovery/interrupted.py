@@ -20,6 +20,7 @@ import struct
 from dataclasses import dataclass, field
 from functools import partial
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import protocol
 from pyalluxio.fuse.kernel.connection import Answering, Handler
@@ -83,7 +84,7 @@ class InterruptedChanges:
     def __init__(self, tree: Tree, files: Files) -> None:
         self._tree = tree
         self._files = files
-        self._watchers: set[asyncio.Task[None]] = set()
+        self._watchers = BackgroundTasks()
         self.pending: list[_Change] = []
 
     def add(self, request: Request, answering: Answering, *, may_be_repeated: bool) -> None:
@@ -99,9 +100,11 @@ class InterruptedChanges:
                 node.lookups += 1  # the kernel may forget it before it repeats the request
                 change.before[name] = node.id, self._tree.stat(node)
         self.pending.append(change)
-        watcher = asyncio.create_task(self._watch(change, REPEATED_WITHIN_S if may_be_repeated else 0))
-        self._watchers.add(watcher)
-        watcher.add_done_callback(self._watchers.discard)
+        self._watchers.start(self._watch(change, REPEATED_WITHIN_S if may_be_repeated else 0), "interrupted change")
+
+    def close(self) -> None:
+        """Stop waiting for repetitions, since the mount ends."""
+        self._watchers.cancel()
 
     def handler(self, request: Request, usual: Handler) -> Handler:
         """Return what answers a request while changes are pending: its usual handler, if none of them concerns it."""

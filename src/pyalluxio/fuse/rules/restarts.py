@@ -9,6 +9,8 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 
+from pyalluxio.bounded_map import BoundedMap
+
 # The maximum age and number of remembered opens.
 RESTARTED_S, RESTARTED_MAX = 10.0, 1024
 
@@ -20,7 +22,7 @@ class Restarts:
     """The retried opens of one mount."""
 
     def __init__(self) -> None:
-        self._times_s: dict[Open, float] = {}
+        self._times_s: BoundedMap[Open, float] = BoundedMap(RESTARTED_MAX)
         self._unsaved: dict[int, list[Restart]] = {}  # by thread
 
     def is_last(self, attempt: Open, now_s: float) -> bool:
@@ -47,8 +49,6 @@ class Restarts:
             self._times_s.pop(attempt, None)
             if time_s > -math.inf:
                 self._times_s[attempt] = time_s
-            if len(self._times_s) > RESTARTED_MAX:
-                del self._times_s[next(iter(self._times_s))]
 
     def all(self) -> list[Restart]:
         """Return them for a snapshot, oldest first."""
