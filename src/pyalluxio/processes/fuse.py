@@ -35,8 +35,8 @@ from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailabl
 from pyalluxio.fuse.inodes.local_users import LocalUsers
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import device, mount_table
+from pyalluxio.fuse.kernel.channel import Invalidation
 from pyalluxio.fuse.kernel.connection import Connection
-from pyalluxio.fuse.kernel.invalidation import Invalidation
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.requests import Requests
