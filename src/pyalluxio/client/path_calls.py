@@ -7,7 +7,6 @@ import os
 from collections.abc import (
     AsyncGenerator,
     AsyncIterator,
-    Awaitable,
     Callable,
     Collection,
     Mapping,
@@ -23,17 +22,15 @@ from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import AclEntry, FileInfo, MountPoint, WorkerInfo
 from pyalluxio.client.options import READ_TYPES, WRITE_TYPES, one_of
+from pyalluxio.client.path_errors import TranslateNotDirectory, path_to_read
 from pyalluxio.client.read.prefetching import Prefetcher
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
-    AlluxioError,
     AlreadyExists,
     DirectoryExists,
-    FileDoesNotExist,
     InvalidArgument,
     InvalidPath,
     NewestVersionAway,
-    NotDirectory,
     NotFound,
     OutOfRange,
 )
@@ -54,20 +51,6 @@ if TYPE_CHECKING:
 StrPath = str | os.PathLike[str]
 
 OVERWRITE_RACES_MAX = 3
-
-
-class _NamingFiles(NamedTuple):
-    """A context for most calls; `asynccontextmanager` would take a twentieth of their time."""
-
-    leads_through_file: Callable[[str], Awaitable[bool]]
-    path: str
-
-    async def __aenter__(self) -> None:
-        return None
-
-    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
-        if kind is InvalidArgument and await self.leads_through_file(self.path):
-            raise NotDirectory(str(error)) from None
 
 
 class _InternalOptions(NamedTuple):
@@ -142,10 +125,7 @@ class PathCalls:
         if paths.is_plain(text):
             return text
         self._require_own_cluster(text)
-        problem = paths.problem_of_name(text)
-        if problem:
-            raise FileDoesNotExist(f'Path "{text}" does not exist: in Alluxio {problem}.')
-        return paths.parse_own(text)
+        return path_to_read(text)
 
     def _require_own_cluster(self, text: str) -> None:
         authority = paths.authority(text)
@@ -164,20 +144,9 @@ class PathCalls:
         paths.require_name(os.fspath(named))
         return self._path(named)
 
-    def _naming_files_on_the_way(self, path: str) -> _NamingFiles:
+    def _naming_files_on_the_way(self, path: str) -> TranslateNotDirectory:
         """Let a call fail with NotDirectory if that is why: a part of the path is a file."""
-        return _NamingFiles(self._leads_through_file, path)
-
-    async def _leads_through_file(self, path: str) -> bool:
-        while (path := paths.parent(path)) != paths.ROOT:
-            try:
-                found = await self._master.get_status(path, options.get_status(self._defaults_at(path)))
-                return not found.is_directory
-            except (InvalidArgument, NotFound):
-                continue
-            except AlluxioError:
-                return False
-        return False
+        return TranslateNotDirectory(self._context, path)
 
     async def leader(self) -> str:
         """Return `host:port` of the leading master, looking for it if it is not known."""
