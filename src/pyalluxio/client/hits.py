@@ -1,7 +1,7 @@
 """Asks a worker for a path in place of the leader: one round trip brings a file's status and bytes.
 
 The worker answers a hit under a lease, and asks the leader for a miss (`docs/internals/leases.md`). So its answer is
-the one that the leader would give.
+the one that the leader would give. `read/routes.py` decides what is asked; this module chooses the worker.
 
 Rule 1: the path's worker follows from a hash (`ownership.py`). A hot file is asked for at a worker that has the range,
         which saves the second round trip, and spreads its readers over its replicas.
@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo, file_info
+from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.local_copies import UnreportedReads, allows_another_copy, request_copy
 from pyalluxio.client.ownership import owner, slot_of
 from pyalluxio.client.quiet_task import quiet_task
@@ -35,13 +36,11 @@ from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, DeadlineExceeded
 from pyalluxio.hedging.policy import SAMPLES_MAX, STORAGE_AFTER_S
 from pyalluxio.wire.blocks.read_frames import (
     ASKS_STORAGE,
-    CHECKS,
     DATA_BYTES_MAX,
     FETCHES,
     HAS_RANGE,
     HAS_REPLICAS,
     IS_FETCHED,
-    KEEPS_ACCESS_TIME,
     MOVES,
     NO_CACHE,
     ONLY_WHOLE,
@@ -84,7 +83,6 @@ class Context(Protocol):
     clock: Callable[[], float]
     chance: random.Random
     workers_known: list[WorkerInfo]
-    only_workers: frozenset[str]
 
     @property
     def settings(self) -> Settings: ...
@@ -99,7 +97,7 @@ class Context(Protocol):
 class _Status:
     """A serialized FileInfo. Parsing all of it would add a fifth to a hit, so that is left until it is needed."""
 
-    message: Any = None
+    message: pb.FileInfo | None = None
     parsed: FileInfo | None = None
     has_replicas = False
     warm_until_s = 0.0  # each read moves it
@@ -108,7 +106,7 @@ class _Status:
         self.stamp, self.text = stamp, text
         self.holders: dict[int, _Route | None] = {}  # of a hot file, by the index of the block
 
-    def decode(self) -> Any:
+    def decode(self) -> pb.FileInfo:
         if self.message is None:
             assert self.text, "the caller has asked for the status"
             self.message = pb.FileInfo.FromString(self.text)
@@ -128,30 +126,28 @@ class _Status:
 _NO_STATUS = _Status(0, b"")
 
 
-class Hit:
-    """A worker's answer for a file that this user may read. It has a status with WITH_STATUS, or if it has no data.
+class Hit(FileVersion):
+    """A worker's answer for a complete file that this user may read. Its `stamp` changes with the status."""
 
-    length  of the file
-    stamp   changes with the status
-    data    the range; None if it has to be read from the open file
-    is_fetched  the file has just come from its bucket
-    """
-
-    __slots__ = ("_status", "data", "is_fetched", "length", "stamp")
-
-    def __init__(self, length: int, stamp: int, status: _Status) -> None:
-        self.length, self.stamp, self._status = length, stamp, status
-        self.data: bytes | None = None
-        self.is_fetched = False
+    def __init__(self, length: int, stamp: int, encoded: _Status, is_fetched: bool) -> None:
+        self.length, self.stamp, self._encoded, self.is_fetched = length, stamp, encoded, is_fetched
 
     @property
-    def message(self) -> Any:
+    def message(self) -> pb.FileInfo:
         """The status as it travels, for callers that need few of its fields."""
-        return self._status.decode()
+        return self._encoded.decode()
 
     @property
     def status(self) -> FileInfo:
-        return self._status.parsed or self._status.parse()
+        return self._encoded.parsed or self._encoded.parse()
+
+    @property
+    def is_directory(self) -> bool:
+        return self.message.folder
+
+    @property
+    def is_cached(self) -> bool:
+        return all(block.blockInfo.locations for block in self.message.fileBlockInfos)
 
 
 class _Route(NamedTuple):
@@ -186,30 +182,13 @@ class Hits:
         self._tasks: set[asyncio.Future[None]] = set()
         self._is_closed = False
 
-    async def look_up(
-        self, path: str, flags: int, offset: int = 0, length: int = 0, read_type: str | None = None
-    ) -> Hit | None:
-        """Return a file and a range of it, from any thread; None if the leader has to be asked.
-
-        flags  those of a PATH in `read_frames.py`; the ones that follow from settings are added here
-        """
-        context = self._context
-        settings, now_s = context.settings_at(path), context.clock()
-        if self._workers is not context.workers_known or now_s > self._listed_until_s:
+    async def look_up(self, path: str, flags: int, offset: int = 0, length: int = 0) -> Hit | None:
+        """Send a PATH request of `read_frames.py`, from any thread; return None if the leader has to be asked."""
+        now_s = self._context.clock()
+        if self._workers is not self._context.workers_known or now_s > self._listed_until_s:
             await self.follow_workers()
-        if not (self._holders and settings.uses_leases and -OFFSET_MAX < offset < OFFSET_MAX):
+        if not (self._holders and -OFFSET_MAX < offset < OFFSET_MAX):
             return None
-        if settings.workers_check:
-            flags |= CHECKS
-        if not settings.workers_fetch or context.only_workers:
-            flags &= ~FETCHES
-        if not settings.update_access_time:
-            flags |= KEEPS_ACCESS_TIME
-        if (read_type := read_type or settings.defaults.read_type) == "NO_CACHE":
-            flags |= NO_CACHE
-        elif read_type == "CACHE_PROMOTE":
-            length = 0
-
         status = self._kept.get(path, _NO_STATUS)
         route = self._routes.get(slot := slot_of(path.encode())) or await self._route_of(slot)
         if length and status is not _NO_STATUS and status.is_hot(now_s):
@@ -253,8 +232,7 @@ class Hits:
                 return None
             if link.stamp != status.stamp:
                 status = self._keep(path, _Status(link.stamp, link.text)) if link.text else _NO_STATUS
-            hit = Hit(link.file_bytes, link.stamp, status)
-            hit.is_fetched = link.marks & IS_FETCHED != 0
+            hit = Hit(link.file_bytes, link.stamp, status, link.marks & IS_FETCHED != 0)
             if link.marks & HAS_RANGE:
                 status.has_replicas = bool(link.marks & HAS_REPLICAS)
                 hit.data = await link.whole_frame()

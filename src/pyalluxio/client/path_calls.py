@@ -21,9 +21,11 @@ from pyalluxio.client.arguments import Buffer, InternalArguments, WriteArguments
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import AclEntry, FileInfo, MountPoint, WorkerInfo
+from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.options import READ_TYPES, WRITE_TYPES, one_of
 from pyalluxio.client.path_errors import TranslateNotDirectory, path_to_read
-from pyalluxio.client.read.prefetching import Prefetcher
+from pyalluxio.client.read.prefetching import Prefetcher, WantedFile
+from pyalluxio.client.read.routes import Routes
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
     AlreadyExists,
@@ -35,7 +37,6 @@ from pyalluxio.errors import (
     OutOfRange,
 )
 from pyalluxio.retry import Retry
-from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, FETCHES, ONLY_WHOLE, OPENS, WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import journal_file_pb2
@@ -51,6 +52,27 @@ if TYPE_CHECKING:
 StrPath = str | os.PathLike[str]
 
 OVERWRITE_RACES_MAX = 3
+
+
+class OpenedFile(NamedTuple):
+    """The result of an open. If its version has the `data`, a caller can save the cost of a reader."""
+
+    version: FileVersion
+    read_type: str
+    prefetcher: Prefetcher
+    prefetched: WantedFile | None
+
+    def reader(self) -> AsyncFileReader:
+        """Return a reader, which the caller closes. Raises IsDirectory, FileIncomplete."""
+        status = self.version.status
+        if status.is_directory or not status.is_completed:
+            from pyalluxio.client.read.file_reader import check_readable
+
+            check_readable(status)
+        reader = self.prefetcher.reader(status, self.read_type, self.prefetched)
+        if self.version.data is not None:
+            reader.hold(self.version.data)
+        return reader
 
 
 class _InternalOptions(NamedTuple):
@@ -94,6 +116,7 @@ class PathCalls:
         self._lookups = context.lookups
         self.configuration = configuration
         self._own_authorities: set[str] = set()
+        self.routes = Routes(context)
         self.prefetcher = Prefetcher(context, configuration)
         self._awaited_cold_count = 0
 
@@ -658,61 +681,30 @@ class PathCalls:
         began_s:    has no effect; versions before 0.4 took it.
         Raises:     NotFound.  InvalidPath: a directory.  FileIncomplete: still being written.  PermissionDenied.
         """
-        opened: AsyncFileReader = await self._open(path, read_type, status, is_checked=is_checked)
-        return opened
+        opened = await self._open(path, read_type, status)
+        if status is not None and not (is_checked or status.is_directory or status.is_readable_by_all):
+            await on_loop(self._context.loop)
+            await self.check_access(status.path, "r--")
+        return opened.reader()
 
     async def _open(
-        self,
-        path: StrPath,
-        read_type: str | None,
-        status: FileInfo | None = None,
-        *,
-        is_checked: bool = False,
-        is_whole: bool = False,
-        takes_hit: bool = False,
-    ) -> Any:
-        """Return an open file, from any thread.
-
-        If the content comes with the lookup, `is_whole` returns those bytes instead, and `takes_hit` the `Hit`.
-        """
-        context, path, content = self._context, self._path_to_read(path), None
+        self, path: StrPath, read_type: str | None = None, status: FileInfo | None = None, *, is_whole: bool = False
+    ) -> OpenedFile:
+        """Open a file and report that to the prefetcher, from any thread. With `is_whole` it is one `Routes.read`."""
+        context, path = self._context, self._path_to_read(path)
         kind = context.defaults_at(path).read_type if read_type is None else one_of(read_type, READ_TYPES, "Read type")
         prefetched = self.prefetcher.opening(path, kind)
         if status is not None:
-            if not (is_checked or status.is_directory or status.is_readable_by_all):
-                await on_loop(context.loop)
-                await self.check_access(status.path, "r--")
+            version = FileVersion(status)
+        elif prefetched is not None and prefetched.workers:  # its reader takes the content from these
+            version = await self.routes.open(path, kind, 0)
+        elif is_whole:
+            version = await self.routes.read(path, kind)
         else:
-            flags, length = (
-                (ONLY_WHOLE, DATA_BYTES_MAX) if is_whole else (ONLY_WHOLE | WITH_STATUS, SMALL_BLOCK_BYTES_MAX)
-            )
-            if prefetched is not None and prefetched.workers:  # its reader takes it from these
-                flags, length = WITH_STATUS, 0
-            hit = await context.hits.look_up(path, flags | OPENS | FETCHES, 0, length, kind)
-            if hit is not None and hit.is_fetched and hit.data is not None:
-                context.loop.call_soon_threadsafe(self.prefetcher.looked_up, kind)
-            if hit is not None and hit.data is not None and (is_whole or takes_hit):
-                return hit if takes_hit else hit.data
-            if hit is not None:
-                status, content = hit.status, hit.data
-        if status is None:
-            await on_loop(context.loop)
-            status = await self._open_at_leader(path)
-        if status.is_directory or not status.is_completed:
-            from pyalluxio.client.read.file_reader import check_readable
-
-            check_readable(status)
-        reader = self.prefetcher.reader(status, kind, prefetched)
-        if content is not None:
-            reader.hold(content)
-        return reader
-
-    async def _open_at_leader(self, path: str) -> FileInfo:
-        settings = self._context.settings_at(path)
-        wanted = options.get_status(settings.defaults, for_reading=True, update_timestamps=settings.update_access_time)
-        wanted.willRead = True
-        async with self._naming_files_on_the_way(path):
-            return await self._lookups.get_status(path, wanted)
+            version = await self.routes.open(path, kind, SMALL_BLOCK_BYTES_MAX)
+        if version.is_fetched and version.data is not None:
+            context.loop.call_soon_threadsafe(self.prefetcher.looked_up, kind)
+        return OpenedFile(version, kind, self.prefetcher, prefetched)
 
     async def create_file(
         self,
@@ -817,11 +809,11 @@ class PathCalls:
         """Return a whole file; the options are those of `open_file`."""
         races_left = OVERWRITE_RACES_MAX
         while True:
-            opened: AsyncFileReader | bytes = await self._open(path, read_type, is_whole=True)
-            if isinstance(opened, bytes):
-                return opened
+            opened = await self._open(path, read_type, is_whole=True)
+            if opened.version.data is not None:
+                return opened.version.data
             try:
-                async with opened as file:
+                async with opened.reader() as file:
                     return await file.read()
             except OutOfRange as error:
                 from pyalluxio.client.read.file_sources import FileReplaced

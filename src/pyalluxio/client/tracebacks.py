@@ -13,13 +13,14 @@ import logging
 import traceback
 from collections.abc import Callable, Iterator
 from contextlib import aclosing
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from pyalluxio.errors import AlluxioError, Frame
 
 log = logging.getLogger(__name__)
 
 C = TypeVar("C", bound=type)
+F = TypeVar("F", bound=Callable[..., Any])
 
 # A writer raises the same error for each later call, which adds frames every time.
 FRAMES_MAX, CAUSES_MAX = 100, 8
@@ -36,9 +37,9 @@ def end_at_caller(public: C) -> C:
         if name.startswith("_") and name not in _SPECIAL:
             continue
         if isinstance(member, classmethod):
-            setattr(public, name, classmethod(_ending_at_caller(member.__func__)))
+            setattr(public, name, classmethod(ending_at_caller(member.__func__)))
         elif inspect.isfunction(member) and (inspect.iscoroutinefunction(member) or name not in _CUT_THEMSELVES):
-            setattr(public, name, _ending_at_caller(member))
+            setattr(public, name, ending_at_caller(member))
     return public
 
 
@@ -85,7 +86,8 @@ def _frames_of(error: BaseException) -> tuple[Frame, ...]:
     return tuple((frame.f_code.co_filename, line, frame.f_code.co_name) for frame, line in frames)
 
 
-def _ending_at_caller(function: Callable[..., Any]) -> Callable[..., Any]:
+def ending_at_caller(function: F) -> F:
+    """Decorate one function as `end_at_caller` does each method."""
     call: Callable[..., Any]
     if inspect.isasyncgenfunction(function):
 
@@ -129,4 +131,4 @@ def _ending_at_caller(function: Callable[..., Any]) -> Callable[..., Any]:
                 cut(error)
                 raise
 
-    return functools.wraps(function)(call)
+    return cast("F", functools.wraps(function)(call))

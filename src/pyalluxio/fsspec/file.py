@@ -11,7 +11,7 @@ from typing import Any, Self, TypeVar
 from fsspec.asyn import AsyncFileSystem
 from fsspec.spec import AbstractBufferedFile
 
-from pyalluxio.client.hits import Hit
+from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.read.file_reader import AsyncFileReader, FileReplaced, has_other_content
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.file_writer import AsyncFileWriter
@@ -42,7 +42,7 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
     # A file has one of these three. With a hit, all of it is in the buffer.
     _reader: AsyncFileReader | None = None
     _writer: AsyncFileWriter | None = None
-    _hit: Hit | None = None
+    _hit: FileVersion | None = None
     _buffered, _buffered_at = b"", 0
 
     def __init__(
@@ -61,7 +61,7 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
         self._options = options
         if mode == "rb":
             opened = fs.with_client(reads.open_file, path, **options)
-            if isinstance(opened, Hit):
+            if isinstance(opened, FileVersion):
                 self._hit, self._buffered, opened.data = opened, opened.data or b"", None
             else:
                 self._reader, self._process_id = opened, os.getpid()

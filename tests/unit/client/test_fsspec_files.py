@@ -6,12 +6,13 @@ import asyncio
 import contextlib
 import os
 from collections.abc import AsyncIterator
-from functools import partial
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from fsspec.callbacks import Callback
 
+from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import OutOfRange, PermissionDenied
 from pyalluxio.fsspec import AlluxioFileSystem
@@ -82,8 +83,9 @@ async def test_a_slice_of_a_successor_is_counted_by_its_own_length(
         await cluster.fs.write_bytes("/f", new, write_type="THROUGH", overwrite=True)
         cluster.workers[0].read_errors.append(OutOfRange("Replaced."))
         client = await asyncio.to_thread(fs.run, fs.client)
-        monkeypatch.setattr(client, "open_file", partial(client.open_file, status=outdated))
+        monkeypatch.setattr(client.routes, "read", AsyncMock(return_value=FileVersion(outdated)))
         assert await asyncio.to_thread(fs.cat_file, "/f", start, end) == new[start:end]
+        client.routes.read.assert_awaited_once()
 
 
 async def test_several_ranges_that_are_the_whole_file() -> None:

@@ -24,12 +24,11 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pyalluxio.client import options
 from pyalluxio.client.read.read_order import ReadOrder, WantedPage
+from pyalluxio.client.read.routes import Routes
 from pyalluxio.client.read.whole_reads import SteppedRead, WholeReads
 from pyalluxio.errors import AlluxioError, Unimplemented
 from pyalluxio.forks import cached_property
-from pyalluxio.wire.blocks.read_frames import FETCHES, IS_AHEAD, WITH_ATTRIBUTES, WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import (
     AHEAD_BLOCK_BYTES_MAX,
     AHEAD_HELD_S,
@@ -91,6 +90,7 @@ class Prefetcher:
 
     def __init__(self, context: Context, configuration: Configuration) -> None:
         self._context = context
+        self._routes = Routes(context)
         self._configuration = configuration
         self._loop = asyncio.get_running_loop()
         self._events: deque[tuple[Callable[[str], object], str]] = deque()  # each a handler and a path; see rule 5
@@ -350,11 +350,12 @@ class Prefetcher:
         has_room = (
             self._is_sending_due or not self._over_budget
         ) and self._used_bytes + LOOKUPS_MAX * SMALL_BLOCK_BYTES_MAX < self._budget_bytes
-        flags = WITH_STATUS | IS_AHEAD | (FETCHES if has_room else 0)
-        hit = await context.hits.look_up(file.path, flags | (WITH_ATTRIBUTES if self.wants_object_attributes else 0))
-        if hit is not None and all(block.blockInfo.locations for block in hit.message.fileBlockInfos):
+        version = await self._routes.stat_ahead(
+            file.path, may_fetch=has_room, with_attributes=self.wants_object_attributes, confirm_uncached=True
+        )
+        if version.is_cached:
             return {}
-        status = hit.status if hit is not None and hit.is_fetched else await self._from_leader(file.path)
+        status = version.status
         is_small = status.length <= min(AHEAD_BLOCK_BYTES_MAX, self._budget_bytes)
         if status.is_directory or not (status.is_completed and status.is_persisted and is_small):
             return {}
@@ -362,16 +363,7 @@ class Prefetcher:
 
     async def status_of(self, path: str) -> FileInfo:
         """Return the status of a file that will probably be opened, if this user may read it."""
-        hit = await self._context.hits.look_up(path, WITH_STATUS | IS_AHEAD)
-        return await self._from_leader(path) if hit is None else hit.status
-
-    async def _from_leader(self, path: str) -> FileInfo:
-        # As an open, so that the master checks the permission; but the file has not been accessed yet.
-        wanted = options.get_status(self._context.defaults_at(path), for_reading=True, update_timestamps=False)
-        wanted.willRead = True
-        if self.wants_object_attributes:
-            wanted.withObjectAttributes = True
-        return await self._context.master.get_status(path, wanted)
+        return (await self._routes.stat_ahead(path, with_attributes=self.wants_object_attributes)).status
 
     def _send_soon(self) -> None:
         """Send hints after this turn of the event loop, in which more statuses may arrive."""

@@ -17,6 +17,7 @@ from typing import Any
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.masters.master_client import OwnChanges
@@ -43,7 +44,7 @@ from pyalluxio.fuse.kernel.refusals import Refused, stale
 from pyalluxio.fuse.rules.logs import Mark
 from pyalluxio.fuse.rules.versions import NO_FILE_ID
 from pyalluxio.shielding import shield
-from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, FETCHES, FOLDERS, ONLY_WHOLE, OPENS, WITH_STATUS
+from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX
 
 # A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
 # files count as the beginning of a read, and one request to the bucket fetches both their status and their content.
@@ -57,7 +58,6 @@ READ_BUFFER_BYTES = 32 << 10
 # `git clone` of a local folder fails unless a link that it has just made has the inode number of its source. Later on
 # that number would mislead programs, since a link is a copy.
 SHARED_INODE_S = 2.0
-_OPENING = OPENS | ONLY_WHOLE | WITH_STATUS
 # Root may raise the kernel's read-ahead while the mount runs.
 READ_AHEAD_VALID_S = 1.0
 
@@ -157,11 +157,23 @@ class Tree:
 
     async def status_for(self, node: Node | None, path: str, **options: Any) -> FileInfo | None:
         """Like `status`, for the path of a node. Only a master can say that a written one is gone."""
-        status = await self.status(path, **options)
-        if status is None and self.has_fallback and node is not None and node.is_written:
+        return await self.status(path, **options) or await self._confirm_missing(node, path, **options)
+
+    async def _confirm_missing(self, node: Node | None, path: str, **options: Any) -> FileInfo | None:
+        if self.has_fallback and node is not None and node.is_written:
             with masters_only():
                 return await self.status(path, **options)
-        return status
+        return None
+
+    async def _answer(
+        self, node: Node | None, path: str, lookup: Awaitable[FileVersion], confirm_absence: bool = False
+    ) -> Hit | FileInfo | None:
+        """Return the result of a `stat` as `status_for` would, but leave a hit unparsed."""
+        try:
+            version = await lookup
+        except (NotFound, NotDirectory):
+            return await self._confirm_missing(node, path, confirm_absence=confirm_absence)
+        return version if isinstance(version, Hit) else await self.status(path, version.status)
 
     @property
     def has_fallback(self) -> bool:
@@ -180,43 +192,44 @@ class Tree:
         listed = None if run is None else self._ahead.answer(run, parent, path, asked_s)
         if listed is not None and not is_unclear(listed.status):
             return self._learn(parent, name, *listed)
-        # Each creation begins with the lookup of a missing name, which no worker can answer.
+        # Each creation begins with the lookup of a missing name.
         is_new = confirm_absence or (known is None and asked_s - parent.changed_s < CHANGING_S)
-        is_in_run = run is not None
-        if not is_new and (node := await self._look_up_at_worker(parent, name, path, pid, is_in_run=is_in_run)):
-            return node
-        status = await self.status_for(known, path, confirm_absence=confirm_absence, will_read=self._expected_reads > 0)
+        # Open the file too, if the kernel will probably do so next. Threads outside the pid namespace share id 0.
+        may_open = not is_new and pid != 0 and self._may_open_early(known, asked_s)
+        opens = may_open and not self.fs.prefetcher.is_wanted(path) and self.early_opens.guess()
+        lookup = self.fs.routes.stat(
+            path,
+            confirm_absence=confirm_absence,
+            will_read=self._expected_reads > 0,
+            expects_missing=is_new,
+            folder_may_lag=self._folder_may_lag(known, asked_s),
+            may_fetch=self._expected_reads > 0 and run is None and (opens or known is None),
+            early_open_bytes=self.page_cache.bytes_to_bring(known) if opens else None,
+        )
+        if isinstance(status := await self._answer(known, path, lookup, confirm_absence), Hit):
+            return await self._learn_hit(parent, name, status, asked_s, pid if opens else None)
+        if opens:
+            self.early_opens.withdraw()
         if status is not None and is_cold(status):
             self._expected_reads = max(0, self._expected_reads - 1)
         if run is not None and listed is None and status is not None and not status.is_volatile:
             await self._read_ahead(run, parent, name)
         return self._learn(parent, name, status, asked_s)
 
-    async def _look_up_at_worker(self, parent: Node, name: str, path: str, pid: int, *, is_in_run: bool) -> Node | None:
-        """Return the node of a name, and open its file if the kernel will probably ask for that next."""
-        asked_s, known, fs = monotonic(), parent.children.get(name), self.fs
-        flags, length = self._flags_for(known, asked_s), 0
-        may_open = pid != 0 and self._may_open_early(known, asked_s)  # threads outside the pid namespace share the id 0
-        opens = may_open and not fs.prefetcher.is_wanted(path) and self.early_opens.guess()
-        if opens:
-            flags, length = flags | _OPENING, self.page_cache.bytes_to_bring(known)
-        if self._expected_reads and not is_in_run and (opens or known is None):
-            flags |= FETCHES
-        node = None
-        if (hit := await fs.context.hits.look_up(path, flags, 0, length)) is not None:
-            node = self.nodes.learn(parent, name, await self._attributes_in(hit, parent.children.get(name)), asked_s)
-            assert node is not None
-            if hit.is_fetched:
-                self._expected_reads = max(0, self._expected_reads - 1)
-            else:
-                self._note_hit(node, hit, asked_s)
-            if opens and node.attributes.kind == stat.S_IFREG:
-                is_name_lent = node.cached_name is not None and node.cached_name[1] + KERNEL_LAG_S > asked_s
-                if node.known_s == asked_s and not is_name_lent:
-                    self.early_opens.keep(node, hit, (self.acting.name, pid), monotonic())
-                return node
-        if opens:
-            self.early_opens.withdraw()
+    async def _learn_hit(self, parent: Node, name: str, hit: Hit, asked_s: float, opener_pid: int | None) -> Node:
+        """Return the node for a worker's answer, and keep that if it has opened the file early for a thread."""
+        node = self.nodes.learn(parent, name, await self._attributes_in(hit, parent.children.get(name)), asked_s)
+        assert node is not None
+        if hit.is_fetched:
+            self._expected_reads = max(0, self._expected_reads - 1)
+        else:
+            self._note_hit(node, hit, asked_s)
+        if opener_pid is not None:
+            is_name_lent = node.cached_name is not None and node.cached_name[1] + KERNEL_LAG_S > asked_s
+            if node.attributes.kind != stat.S_IFREG:
+                self.early_opens.withdraw()
+            elif node.known_s == asked_s and not is_name_lent:
+                self.early_opens.keep(node, hit, (self.acting.name, opener_pid), monotonic())
         return node
 
     def _may_open_early(self, known: Node | None, now_s: float) -> bool:
@@ -300,7 +313,7 @@ class Tree:
         fs, asked_s = self.fs, monotonic()
         if not (node.leased or node.was_read) or fs.prefetcher.is_wanted(path):
             return None  # it is probably not cached, or a worker waits with it
-        if (hit := await fs.context.hits.look_up(path, _OPENING, 0, self.page_cache.bytes_to_bring(node))) is None:
+        if (hit := await fs.routes.open_if_cached(path, self.page_cache.bytes_to_bring(node))) is None:
             return None
         if not self.nodes.update(node, await self._attributes_in(hit, node), asked_s):
             raise stale()
@@ -311,11 +324,11 @@ class Tree:
         is_of_node = node.leased == (hit.stamp, node.known_s) or hit.message.fileId == node.attributes.file_id
         return hit if is_of_node else None
 
-    def _flags_for(self, node: Node | None, now_s: float) -> int:
-        """Return those with which a worker is asked for a status. Its modification time of a folder may lag."""
+    def _folder_may_lag(self, node: Node | None, now_s: float) -> bool:
+        """Return whether the modification time of a folder may be FOLDER_LAG_S old."""
         is_changing = node is not None and now_s - node.changed_s < CHANGING_S
         is_changing |= now_s - self.outdated_s < FOLDER_LAG_S
-        return WITH_STATUS if is_changing or self.options.attr_timeout < FOLDER_LAG_S else WITH_STATUS | FOLDERS
+        return not is_changing and self.options.attr_timeout >= FOLDER_LAG_S
 
     async def _attributes_in(self, hit: Hit, known: Node | None) -> Attributes:
         """Return those of a worker's status, which is only parsed if it is not the one that a node has already."""
@@ -334,6 +347,9 @@ class Tree:
         """Ask the master for a node's attributes. Raises ESTALE if its path has another file now, or none."""
         asked_s, path = monotonic(), self.nodes.path(node)
         status = await self.status_for(node, path, sync_interval_ms=0 if asks_storage else None)
+        self._update(node, path, status, asked_s)
+
+    def _update(self, node: Node, path: str, status: FileInfo | None, asked_s: float) -> None:
         if not self.nodes.update(node, status and Attributes.of(status), asked_s):
             if node is self.nodes.root:
                 raise Refused(errno.ENOENT, f"The mounted directory {path} was deleted. Create it again, or unmount.")
@@ -364,10 +380,12 @@ class Tree:
         if node.is_dirty or self.valid_s(node) > 0:
             return
         try:
-            asked_s = monotonic()
-            hit = await self.fs.context.hits.look_up(self.nodes.path(node), self._flags_for(node, asked_s))
-            if hit is not None and self.nodes.update(node, await self._attributes_in(hit, node), asked_s):
-                self._note_hit(node, hit, asked_s)
+            asked_s, path = monotonic(), self.nodes.path(node)
+            lookup = self.fs.routes.stat(path, folder_may_lag=self._folder_may_lag(node, asked_s))
+            if not isinstance(answer := await self._answer(node, path, lookup), Hit):
+                self._update(node, path, answer, asked_s)
+            elif self.nodes.update(node, await self._attributes_in(answer, node), asked_s):
+                self._note_hit(node, answer, asked_s)
             else:
                 await self.refresh(node)
         except Refused:

@@ -628,7 +628,9 @@ class Files:
         nodes, asked_s = self._tree.nodes, monotonic()
         self._tree.drop_status(node)  # after a refusal, no earlier answer counts
         try:
-            file: AsyncFileReader | Hit = await self._tree.fs._open(nodes.path(node), None, takes_hit=True)
+            opened = await self._tree.fs._open(nodes.path(node))
+            version = opened.version
+            file = version if isinstance(version, Hit) and version.data is not None else opened.reader()
         except FileIncomplete as error:
             raise Refused(errno.EBUSY, str(error)) from error
         except (NotFound, IsDirectory, NotDirectory):

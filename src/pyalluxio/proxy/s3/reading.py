@@ -13,7 +13,7 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.read.file_reader import FileReplaced
-from pyalluxio.errors import FileIncomplete, IsDirectory, NotFound
+from pyalluxio.errors import FileIncomplete, IsDirectory, NotDirectory, NotFound
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import header_lines
 from pyalluxio.proxy.refusal import Refusal
@@ -22,16 +22,6 @@ from pyalluxio.proxy.s3.conditions import AskedRange, Verdict
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import KEPT_HEADERS, OF_OBJECT, is_header_value
-from pyalluxio.wire.blocks.read_frames import (
-    DATA_BYTES_MAX,
-    FETCHES,
-    KEEPS_ACCESS_TIME,
-    ONLY_HEADERS,
-    ONLY_WHOLE,
-    OPENS,
-    WITH_ATTRIBUTES,
-    WITH_STATUS,
-)
 
 ATTEMPTS_MAX = 5
 # With one of these, only the status shows which bytes are needed, and often none are.
@@ -47,37 +37,39 @@ _described: dict[int, _Description] = {}
 
 async def get(request: Request) -> None:
     """Send an object or a range of it. If it is replaced before the first byte, the new one is sent."""
-    exchange, path, hit = request.exchange, request.address.path, None
-    will_read, asked = False, conditions.asked_range(exchange.headers)
-    if path is not None and not request.address.is_folder:
-        will_read = exchange.method == "GET"
-        flags, offset, length = _question(exchange.headers, asked) if will_read else (0, 0, 0)
-        flags |= WITH_STATUS | WITH_ATTRIBUTES if request.settings.reads_attributes else WITH_STATUS
-        hit = await request.fs.context.hits.look_up(path, flags, offset, length)
-        if hit is not None and hit.data is not None and hit.is_fetched:
-            request.fs.prefetcher.opening(path, read_type := request.fs.context.defaults_at(path).read_type)
-            request.fs.prefetcher.looked_up(read_type)
-        elif hit is not None and hit.data is not None:
-            request.fs.prefetcher.order.add_open(path)  # the next objects may not be cached
+    exchange, address = request.exchange, request.address
+    will_read, asked = exchange.method == "GET" and not address.is_folder, conditions.asked_range(exchange.headers)
+    version = None if address.path is None or address.is_folder else await _find(request, address.path, asked)
     attempts_left = ATTEMPTS_MAX
     while True:
         try:
-            await _send(request, hit or await request.object(described=True, will_read=will_read), asked)
+            await _send(request, version or await request.object(described=True, will_read=will_read), asked)
             return
         except (FileReplaced, FileIncomplete, IsDirectory, NotFound):
-            hit, attempts_left = None, attempts_left - 1
+            version, attempts_left = None, attempts_left - 1
             if exchange.has_answered or not attempts_left:
                 raise
 
 
-def _question(headers: Mapping[str, str], asked: AskedRange | None) -> tuple[int, int, int]:
-    """Return the flags, offset and length that bring either all bytes of a GET's response or none."""
-    flags, (offset, length) = OPENS | KEEPS_ACCESS_TIME | ONLY_HEADERS, asked or (0, conditions.TO_THE_END)
-    if not _REVALIDATIONS.isdisjoint(headers):
-        return flags, 0, 0
-    if length <= DATA_BYTES_MAX:
-        return flags | FETCHES, offset, length
-    return (flags, 0, 0) if offset else (flags | FETCHES | ONLY_WHOLE, 0, DATA_BYTES_MAX)
+async def _find(request: Request, path: str, asked: AskedRange | None) -> Hit | FileInfo:
+    """Return the object of a request, with either all bytes of the response or none. Raises like `Request.object`."""
+    fs, is_get, described = request.fs, request.exchange.method == "GET", request.settings.reads_attributes
+    try:
+        if is_get and _REVALIDATIONS.isdisjoint(request.exchange.headers):
+            offset, length = asked or (0, conditions.TO_THE_END)
+            version = await fs.routes.read_object(path, offset, length, with_attributes=described)
+        else:
+            version = await fs.routes.stat(path, confirm_absence=True, will_read=is_get, with_attributes=described)
+        if not isinstance(version, Hit):
+            return await request.require_object(request.address, version.status)
+    except (NotFound, NotDirectory):
+        return await request.require_object(request.address, None)
+    if version.data is not None and version.is_fetched:
+        fs.prefetcher.opening(path, read_type := fs.context.defaults_at(path).read_type)
+        fs.prefetcher.looked_up(read_type)
+    elif version.data is not None:
+        fs.prefetcher.order.add_open(path)  # the next objects may not be cached
+    return version
 
 
 async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | None) -> None:

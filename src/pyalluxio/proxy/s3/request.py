@@ -119,6 +119,10 @@ class Request(Struct):
                     )
                 else:
                     found = await self.fs.get_status(path, confirm_absence=True, will_read=will_read)
+        return await self.require_object(address, found)
+
+    async def require_object(self, address: Address, found: FileInfo | None) -> FileInfo:
+        """Return the status of a key's path if that is an object which the user may read. Raises like `object`."""
         if found is not None and found.is_directory == address.is_folder and is_object(found):
             if not found.is_direct:  # which only a user with all permissions gets
                 await self.fs.require_readable(found, self.user)
