@@ -23,7 +23,12 @@ class Locations(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.registry = WorkerRegistry(worker_timeout_ms=TIMEOUT_MS, lost_worker_deletion_timeout_ms=10**9)
+        self.registry = WorkerRegistry(
+            lambda block_ids: None,
+            lambda block_ids: None,
+            worker_timeout_ms=TIMEOUT_MS,
+            lost_worker_deletion_timeout_ms=10**9,
+        )
         self.now_ms = 0
         self.ids: dict[str, int] = {}
         self.held: dict[str, dict[int, str]] = {}

@@ -15,7 +15,8 @@ from pyalluxio.journal.entries import OperationId, XAttrStrategy
 from pyalluxio.journal.node import LogPosition
 from pyalluxio.master.commit.path_locks import PathLocks
 from pyalluxio.master.commit.pipeline import Pipeline
-from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.leases.recalls import Recalls
+from pyalluxio.master.namespace.operations import FileSystemMaster, settings_of
 from pyalluxio.master.ops import bootstrap, create_directory, create_file, get_status, list_status, rename
 from pyalluxio.master.ops import set_attribute as set_attribute_op
 from pyalluxio.master.ops.changes import Operation, Planned
@@ -23,6 +24,7 @@ from pyalluxio.master.ops.create_directory import CreateDirectoryRequest
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.list_status import ListRequest
+from pyalluxio.master.ops.pin_ledger import PinLedger
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.set_attribute import SetAttributeRequest
 from pyalluxio.master.rpc.files.reply_cache import ReplyCache
@@ -69,7 +71,19 @@ class SimMaster:
         self.pipeline = self.new_pipeline(locks)
         groups = GroupMapping(resolve=lambda user: (user,), monotonic_s=member.monotonic_s)
         self.file_system = FileSystemMaster(
-            CONF, member.store, self.pipeline, locks, Locations(), groups, member, USER, rng
+            CONF,
+            settings_of(CONF, PinLedger(lambda: 0, 1.0, 1.0, is_always_on=False), lambda inode_id: None),
+            member.store,
+            self.pipeline,
+            locks,
+            Locations(),
+            groups,
+            member,
+            USER,
+            rng,
+            recalls=Recalls(member.store, member.monotonic_s, lambda: None),
+            choose_container=lambda path, draw: draw(),
+            had_calls=lambda: False,
         )
         self.replies = ReplyCache(lambda: self.version, monotonic_s=member.monotonic_s)
 
@@ -79,6 +93,7 @@ class SimMaster:
             member.store,
             self,
             locks,
+            on_proposal=lambda tx: None,
             on_commit=self._committed,
             on_fatal=self._failed,
             on_leading=self._leading,
@@ -140,7 +155,7 @@ class SimMaster:
             return
         self.file_system.is_serving = True
 
-    def _committed(self, changed: frozenset[int], effects: Any, led: bool) -> None:
+    def _committed(self, entries: Any, changed: frozenset[int], effects: Any, led: bool) -> None:
         self.version += 1
 
     # --- calls -----------------------------------------------------------------------------------------------------

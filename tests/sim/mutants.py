@@ -296,7 +296,7 @@ def cache_filled_during_open_batch() -> Iterator[None]:
 @mutant
 def cache_kept_after_commit() -> Iterator[None]:
     """A commit does not make the kept replies forgotten."""
-    with _patched((SimMaster, "_committed", lambda self, changed, effects, led: None)):
+    with _patched((SimMaster, "_committed", lambda self, entries, changed, effects, led: None)):
         yield
 
 

@@ -14,6 +14,7 @@ from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, NotLeader, Unavailable
 from pyalluxio.ids import file_id_of_block
+from pyalluxio.journal.entries import Entry
 from pyalluxio.journal.node import JournalNode
 from pyalluxio.master.backup.restore import UNUSABLE_BACKUP, Restore
 from pyalluxio.master.blocks import removals
@@ -25,11 +26,12 @@ from pyalluxio.master.cluster.cache_use import CacheUse
 from pyalluxio.master.cluster.cluster_metrics import ClusterMetrics
 from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
 from pyalluxio.master.cluster.masters import Masters
-from pyalluxio.master.cluster.shares import Shares
+from pyalluxio.master.cluster.shares import Shares, pin_ledger_of
 from pyalluxio.master.cluster.takeovers import Takeovers
 from pyalluxio.master.commit.path_locks import PathLocks
 from pyalluxio.master.commit.pipeline import Pipeline
 from pyalluxio.master.forgetting.forgetting import Forgetting
+from pyalluxio.master.forgetting.used_inodes import UsedInodes
 from pyalluxio.master.jobs.copy.copy_calls import CopyCalls
 from pyalluxio.master.jobs.copy.copy_run import CopyKind, CopyParts
 from pyalluxio.master.jobs.job import JobKind
@@ -44,7 +46,7 @@ from pyalluxio.master.jobs.scheduling.dispatcher import Dispatcher
 from pyalluxio.master.jobs.scheduling.scheduler import Limits
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
-from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.operations import FileSystemMaster, settings_of
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.namespace.sync.watched_paths import WatchedPaths
 from pyalluxio.master.ops import block_records, bootstrap, intents, path_properties
@@ -61,7 +63,9 @@ from pyalluxio.master.persist.reconciler import Reconciler
 from pyalluxio.master.replication.replication import Replication
 from pyalluxio.master.replication.worker_calls import WorkerCalls
 from pyalluxio.master.restarting_task import restarted
+from pyalluxio.master.rpc.calls_under_way import CallsUnderWay
 from pyalluxio.master.rpc.configuration_service import CurrentConfiguration
+from pyalluxio.master.rpc.files.hold_service import HoldService
 from pyalluxio.master.rpc.leader_calls import LeaderCalls
 from pyalluxio.master.rpc.security.audit_log import AuditLog
 from pyalluxio.master.sessions.leftovers import Leftovers
@@ -78,7 +82,7 @@ from pyalluxio.master.state.effects import (
     PersistFile,
     UploadDeleted,
 )
-from pyalluxio.master.state.tx import BLOCKS, CLUSTER_ID, INODES, PATH_PROPERTIES, TEXTS, Store, View
+from pyalluxio.master.state.tx import BLOCKS, CLUSTER_ID, INODES, PATH_PROPERTIES, TEXTS, Store, View, WriteTx
 from pyalluxio.shielding import end_tasks
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.tls import Tls
@@ -195,7 +199,11 @@ class BlockPlaces:
 
 
 class Master:
-    """The parts of one master on one event loop; `processes.master` gives it sockets, files and signals."""
+    """The parts of one master on one event loop; `processes.master` gives it sockets, files and signals.
+
+    Each part is built after those that it uses. Events that go the other way, such as commits, moved blocks and
+    changes of the leadership, come to this class, which passes them on.
+    """
 
     def __init__(
         self,
@@ -208,8 +216,12 @@ class Master:
         on_fatal: Callable[[BaseException], None],
         rng: random.Random | None = None,
         address_of: Callable[[str], str] = lambda peer: peer,
+        *,
+        free_bytes: Callable[[], float],
     ) -> None:
-        """address_of  the RPC address of the member with this id of the journal's quorum"""
+        """address_of  the RPC address of the member with this id of the journal's quorum
+        free_bytes  the free space on the disk of the store
+        """
         self.conf = conf
         self.clock = clock
         self._commits = 0
@@ -218,13 +230,13 @@ class Master:
         self._node = node
         self._address_of = address_of
         self._store = store
-        self.pinned_files = PinnedFiles(store)
         locks = PathLocks()
         self.recalls = Recalls(store, clock.monotonic_s, self._properties_changed)
         self.pipeline = Pipeline(
             store,
             node,
             locks,
+            on_proposal=self._proposing,
             on_commit=self._committed,
             on_fatal=on_fatal,
             on_leading=self._leading,
@@ -240,30 +252,56 @@ class Master:
             leads=lambda: self.file_system.is_serving,
             term=lambda: self.pipeline.term,
             confirm=self.pipeline.confirmation.wait,
+            on_moved=self._blocks_moved,
+            on_removed=lambda block_ids: self.replication.copies_removed(block_ids),
         )
         self.masters = Masters(conf.duration_ms("alluxio.master.heartbeat.timeout"), rng or random.Random())
         self.metrics = ClusterMetrics(self.start_time_ms)
-        self.cache_use = CacheUse(self.metrics.reads, self.block_master, store.read, self.version)
         self.call_times = CallTimes()
         self.audit = AuditLog.of(conf)
         self.takeovers = Takeovers()
         self.configuration = CurrentConfiguration(conf, clock.now_ms)
         self.path_configuration = StorePathConfiguration(store, self)
-        places = BlockPlaces(self.block_master)
-        self.file_system = FileSystemMaster(conf, store, self.pipeline, locks, places, groups, clock, user, rng)
-        self.shares = Shares(conf, store.read, self.block_master, self.file_system.settings)
-        self.cache_use.shares_of = self.shares.report_for_visitor
-        self.pinned_files.has_shares = lambda: self.shares.is_on
-        self.calls = LeaderCalls(self.file_system.check_serving, self.pipeline.confirmation, clock.monotonic_s)
-        self.file_system.spare_time.had_calls = self.calls.had_calls
+        self._used_inodes, under_way = UsedInodes(), CallsUnderWay(clock.monotonic_s)
+        settings = settings_of(conf, pin_ledger_of(conf, self.block_master), self._used_inodes.note)
+        self.shares = Shares(store.read, self.block_master, settings)
+        self.pinned_files = PinnedFiles(store, lambda: self.shares.is_on)
+        self.file_system = FileSystemMaster(
+            conf,
+            settings,
+            store,
+            self.pipeline,
+            locks,
+            BlockPlaces(self.block_master),
+            groups,
+            clock,
+            user,
+            rng,
+            recalls=self.recalls,
+            choose_container=lambda path, draw: self.leases.container_for(path, draw),
+            had_calls=under_way.had_calls,
+        )
+        self.holding = HoldService(self.file_system, self.block_master)
+        self.calls = LeaderCalls(self.file_system.check_serving, self.pipeline.confirmation, under_way)
         options = ChannelOptions(user=user, tls=Tls.of(conf))
         self.metadata = Metadata(self.file_system, conf, self.recalls.until_returned)
-        self.cache_use.age_costs_of = self.metadata.revalidation.age_costs
+        self.cache_use = CacheUse(
+            self.metrics.reads,
+            self.block_master,
+            store.read,
+            self.version,
+            self.shares.report_for_visitor,
+            self.metadata.revalidation,
+        )
         self.evidence = EvidenceMessages(self.metadata.revalidation.inheritance, store.read, clock.monotonic_s)
-        self.leases = self._supply_of_leases()
+        self.leases = Supply(
+            self.file_system, self.block_master.registry, self.recalls, self.block_master.options.grants_read_leases
+        )
+        self.metadata.times.on_listed, self.metadata.times.on_invalid = self.leases.listed, self.recalls.send
         self.watched_paths = WatchedPaths(self.file_system, self.metadata, conf)
         self.overflowed = OverflowedBlocks(self.file_system)
-        self.lost_files = LostFileWatch(store, self.block_master, self.overflowed, conf)
+        leftovers = Leftovers(store.read)
+        self.lost_files = LostFileWatch(store, self.block_master, self.overflowed, conf, leftovers.add)
         self.copier = BlockCopier(
             self.file_system.under_storages, self._holder_addresses, options, stored_at=self.overflowed.path
         )
@@ -278,13 +316,12 @@ class Master:
             conf.duration_ms("alluxio.master.persistence.append.wait.time"),
             self._is_python_worker,
         )
-        self._held_files = HeldFiles(
+        self.held_files = HeldFiles(
             self.persistence,
             self._store.read,
             lambda: sum(self.block_master.registry.capacity_on_tiers().values()),
             conf.duration_ms("alluxio.master.persistence.temporary.folder.wait.time"),
         )
-        self.persistence.end_holds = self._held_files.release
         limits = Limits(
             batch_blocks=max(1, conf.integer("alluxio.job.batch.size")),
             batches_per_worker=max(1, conf.integer("alluxio.job.batches.per.worker.max")),
@@ -300,11 +337,12 @@ class Master:
         copies = CopyKind(CopyParts(self.file_system, self.metadata, self.block_master, copy_calls, dispatcher))
         self.jobs = Jobs(
             self.file_system,
+            self.metadata,
             {
                 JobKind.LOAD: loads,
                 JobKind.COPY: copies,
                 JobKind.MOVE: copies,
-                JobKind.PERSIST: PersistKind(self.file_system, self.persistence),
+                JobKind.PERSIST: PersistKind(self.file_system, self.persistence, self.held_files),
                 JobKind.FREE: FreeKind(self.file_system, self.block_master),
                 JobKind.SYNC: SyncKind(self.file_system, self.metadata),
             },
@@ -325,8 +363,7 @@ class Master:
         self.persistence.publications = self.publications
         self.given_up_files = GivenUpFiles(self.file_system, self.publications)
         session_timeout_s = conf.duration_ms("alluxio.master.session.timeout") / 1000
-        self.sessions = Sessions(self.file_system, self.publications, Leftovers(store.read), session_timeout_s)
-        self.lost_files.on_incomplete = self.sessions.leftovers.add
+        self.sessions = Sessions(self.file_system, self.publications, leftovers, session_timeout_s)
         self.forgetting = Forgetting(
             conf,
             self.file_system,
@@ -335,6 +372,8 @@ class Master:
             self.recalls,
             self.jobs.running_paths,
             self.block_master.registry.blocks.is_parked,
+            self._used_inodes,
+            free_bytes,
         )
         self.restore = Restore(conf, store, self.pipeline, user)
         self._drain = WorkerDrain(self.file_system, self.block_master, fetches.copy, self.persistence)
@@ -343,20 +382,9 @@ class Master:
         self._leading_tasks = BackgroundTasks(expected=Exception)
         self._serving = asyncio.Event()
 
-    def _supply_of_leases(self) -> Supply:
-        """Connect leases to everything that changes a status without a commit."""
-        files, registry, times = self.file_system, self.block_master.registry, self.metadata.times
-        supply = Supply(files, registry, self.recalls, self.block_master.options.grants_read_leases)
-
-        def blocks_moved(block_ids: Sequence[int]) -> None:
-            supply.blocks_moved(block_ids)
-            self.forgetting.blocks_moved(block_ids)
-
-        registry.blocks.on_moved = registry.partial.on_moved = blocks_moved
-        times.on_listed, times.on_invalid = supply.listed, self.recalls.send
-        files.recall, files.choose_container = self.recalls.withdraw, supply.container_for
-        files.voiding = self.recalls.voiding
-        return supply
+    def _blocks_moved(self, block_ids: Sequence[int]) -> None:
+        self.leases.blocks_moved(block_ids)
+        self._used_inodes.note_all(map(file_id_of_block, block_ids))
 
     def _properties_changed(self) -> None:
         self.metadata.revalidation.properties_changed()
@@ -462,7 +490,7 @@ class Master:
         self.takeovers.serves(self.clock.monotonic_s())
         self._spawn(self.persistence.run(), "persistence", self._leading_tasks)
         checks = PeriodicChecks(
-            PeriodicSettings.of(self.conf), self.file_system, self.block_master, self.overflowed.may_have
+            PeriodicSettings.of(self.conf), self.file_system, self.metadata, self.block_master, self.overflowed.may_have
         )
         self._spawn(checks.run(), "periodic-checks", self._leading_tasks)
         self._spawn(restarted(self._drain.run, "worker-drain"), "worker-drain", self._leading_tasks)
@@ -536,7 +564,13 @@ class Master:
 
     # --- commits ---------------------------------------------------------------------------------------------------
 
-    def _committed(self, changed: frozenset[int], effects: Sequence[Effect], led: bool) -> None:
+    def _proposing(self, batch: WriteTx) -> None:
+        if self.file_system.settings.is_secure:
+            self.holding.check_deletions(batch)
+
+    def _committed(
+        self, entries: Sequence[Entry], changed: frozenset[int], effects: Sequence[Effect], led: bool
+    ) -> None:
         """Carry out the effects of a committed batch outside the state."""
         self._commits += 1
         self.pinned_files.committed(effects)
@@ -544,9 +578,12 @@ class Master:
         self.lost_files.changed(changed)
         self.block_master.registry.partial.files_changed(changed)
         if led:
+            self.metadata.committed(entries)
             self.leases.inodes_changed(changed)
-            self.forgetting.inodes_changed(changed)
+            self._used_inodes.note_all(changed)
             self.replication.changed(changed)
+        else:
+            self.metadata.applied(entries)
         for effect in effects:
             match effect:
                 case BlockRecorded():
@@ -555,9 +592,9 @@ class Master:
                 case FreeBlocks():
                     self.block_master.delete_blocks(effect.block_ids)
                 case PersistFile() if led and effect.may_be_held:
-                    self._held_files.add(effect.inode_id, self.clock.now_ms())
+                    self.held_files.add(effect.inode_id, self.clock.now_ms())
                 case Moved() if led:
-                    self._held_files.moved(effect.inode_id)
+                    self.held_files.moved(effect.inode_id)
                 case PersistFile() if led:
                     self.persistence.add(effect.inode_id, effect.wait_ms)
                 case FileGrew() if led:

@@ -17,6 +17,7 @@ from pyalluxio.master.namespace.calls import lost_versions
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import block_records, lost_files, ttl_expire
 from pyalluxio.master.ops.context import in_batches
 from pyalluxio.path import is_temporary
@@ -57,6 +58,7 @@ class PeriodicChecks:
         self,
         settings: PeriodicSettings,
         master: FileSystemMaster,
+        metadata: Metadata,
         blocks: BlockMaster,
         may_be_stored: Callable[[int], bool] = lambda block_id: False,
     ) -> None:
@@ -64,6 +66,7 @@ class PeriodicChecks:
         self._may_be_stored = may_be_stored
         self._settings = settings
         self._master = master
+        self._metadata = metadata
         self._blocks = blocks
         self._ttl_failures: dict[int, int] = {}
         self._began_ms = blocks.clock.now_ms()
@@ -115,7 +118,7 @@ class PeriodicChecks:
                 await self._master.free(None, due.path, lambda context: ttl_expire.free_expired(context, due.inode_id))
             else:
                 if due.action is TtlAction.DELETE or due.user is not None:
-                    await self._master.bring_back(due.path, Descendants.ALL, lists=due.action is not TtlAction.DELETE)
+                    await self._metadata.bring_back(due.path, Descendants.ALL, lists=due.action is not TtlAction.DELETE)
                 await self._master.delete(
                     due.user, due.delete_request(), lambda context: ttl_expire.is_due(context, due)
                 )

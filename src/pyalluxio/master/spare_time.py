@@ -20,15 +20,15 @@ class SpareTime:
     had_calls  whether a call is under way, or has arrived since the last question
     """
 
-    def __init__(self, monotonic_s: Callable[[], float]) -> None:
-        self.had_calls: Callable[[], bool] = bool
+    def __init__(self, monotonic_s: Callable[[], float], had_calls: Callable[[], bool]) -> None:
+        self._had_calls = had_calls
         self._now_s = monotonic_s
         self._called_s = self._paid_s = -math.inf
 
     def spend(self, began_s: float) -> float:
         """Count the work since a time, and return how long to pause before more of it."""
         now_s = self._now_s()
-        if self.had_calls():
+        if self._had_calls():
             self._called_s = now_s
         if now_s <= began_s:
             return 0.0

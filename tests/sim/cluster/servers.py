@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import itertools
+import math
 import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -267,7 +268,16 @@ class ServingMaster:
         user_groups = groups.GroupMapping()
         journal: Any = _Journal(member)
         self.real = Master(
-            conf, member.store, journal, user_groups, _Clock(member), USER, self._failed, member.rng, rpc_address
+            conf,
+            member.store,
+            journal,
+            user_groups,
+            _Clock(member),
+            USER,
+            self._failed,
+            member.rng,
+            rpc_address,
+            free_bytes=lambda: math.inf,
         )
         self.pipeline = self.real.pipeline
         absent: Any = None  # backups, snapshots, metrics and the quorum's administration are not simulated

@@ -96,6 +96,8 @@ class Fixture:
             leads=lambda: self.leading,
             term=lambda: 3,
             confirm=self._confirm,
+            on_moved=lambda block_ids: None,
+            on_removed=lambda block_ids: None,
         )
         self.blocks.gained_leadership()
         self.clock.ms += self.blocks.options.worker_connect_wait_ms

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from typing import Any
@@ -357,7 +358,11 @@ class Harness:
         self.journal = AutoJournal(disk.log)
         groups = GroupMapping(resolve=lambda user: GROUPS.get(user, ()), monotonic_s=disk.clock.monotonic_s)
         conf = conf_of(disk.properties, role="master")
-        self.master = Master(conf, disk.store, self.journal, groups, disk.clock, OWNER, self.fatal.append)  # type: ignore[arg-type]
+        self.free_bytes = math.inf  # on the disk of the store
+        journal: Any = self.journal
+        self.master = Master(
+            conf, disk.store, journal, groups, disk.clock, OWNER, self.fatal.append, free_bytes=lambda: self.free_bytes
+        )
         self.journal.master = self.master
         infos = InfoBytes(self.master.block_master.registry.shown)
         self.service = FileSystemMasterClientService(
@@ -373,6 +378,7 @@ class Harness:
         self.workers = FileSystemMasterWorkerService(
             self.master.file_system,
             self.master.persistence,
+            self.master.held_files,
             self.master.pinned_files,
             self.master.publications,
             self.master.sessions,

@@ -10,4 +10,4 @@ HOUR_MS = 3_600_000
 
 def checks(cluster: Harness, *, repair: bool = True) -> PeriodicChecks:
     settings = PeriodicSettings(HOUR_MS, HOUR_MS, HOUR_MS, repair)
-    return PeriodicChecks(settings, cluster.master.file_system, cluster.master.block_master)
+    return PeriodicChecks(settings, cluster.master.file_system, cluster.master.metadata, cluster.master.block_master)

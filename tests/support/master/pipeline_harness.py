@@ -106,7 +106,8 @@ class Cluster:
             self.store,
             self.journal,
             self.locks,
-            on_commit=lambda changed, effects, leads: self.commits.append(leads),
+            on_proposal=lambda tx: None,
+            on_commit=lambda entries, changed, effects, leads: self.commits.append(leads),
             on_fatal=self.fatal.append,
             **arguments,
         )

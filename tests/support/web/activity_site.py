@@ -25,7 +25,7 @@ class Site:
     def __init__(self) -> None:
         self.namespace = Namespace()
         self.namespace.directory("/closed", mode=0o700)
-        self.blocks = BlockLocations(UnknownBlocks())
+        self.blocks = BlockLocations(UnknownBlocks(), lambda block_ids: None)
         self.place = Location(WorkerId(1), "MEM", "MEM", LocationState.LIVE)
         self.persists: Persists | None = Persists(0, (), PersistHistory())
         self.calls = CallsUnderWay(lambda: 100.0)

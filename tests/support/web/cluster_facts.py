@@ -76,7 +76,7 @@ def journal(own: int = 0, leader: int | None = 0, *, reason: str = "", silent: S
 
 def workers(count: int, lost: int = 0) -> list[Worker]:
     """Return live workers with 1 GB of 4 in use, the last ones lost."""
-    registry = WorkerRegistry()
+    registry = WorkerRegistry(lambda block_ids: None, lambda block_ids: None)
     for number in range(count):
         worker_id = registry.worker_id_for(WorkerAddress(f"w{number}", 29999, 30000), NOW_MS - 2_000)
         facts = RegisterFacts(("MEM",), {"MEM": 4 * GB}, {"MEM": GB}, version="2.9.6")
@@ -122,7 +122,7 @@ def sources(conf: Configuration, **others: Any) -> MasterSources:
     known: dict[str, Any] = {
         "view": _empty,
         "contents": Contents(conf),
-        "blocks": BlockLocations(UnknownBlocks()),
+        "blocks": BlockLocations(UnknownBlocks(), lambda block_ids: None),
         "persists": lambda: Persists(0, (), PersistHistory()),
         "calls": CallsUnderWay(time.monotonic),
         "logs": LogFiles(Path("/nowhere"), "master"),

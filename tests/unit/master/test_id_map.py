@@ -76,7 +76,7 @@ def waiting_files() -> PersistQueue:
 
 
 def located_blocks() -> BlockLocations:
-    blocks = BlockLocations(UnknownBlocks())
+    blocks = BlockLocations(UnknownBlocks(), lambda block_ids: None)
     for worker_id in (1, 2):
         blocks.add(Location(worker_id, "MEM", "MEM", LocationState.LIVE), ids())
     return blocks

@@ -197,7 +197,10 @@ async def test_checks_run_at_their_intervals(monkeypatch: pytest.MonkeyPatch) ->
     async with disk.master() as cluster:
         runs: list[str] = []
         periodic = PeriodicChecks(
-            PeriodicSettings(1, 1, -1, True), cluster.master.file_system, cluster.master.block_master
+            PeriodicSettings(1, 1, -1, True),
+            cluster.master.file_system,
+            cluster.master.metadata,
+            cluster.master.block_master,
         )
 
         async def expire() -> None:

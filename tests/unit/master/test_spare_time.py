@@ -14,8 +14,7 @@ from tests.support.master.served_calls import Served
 @pytest.mark.parametrize(("has_calls", "share"), [(True, 0.5), (False, 1)])
 def test_all_work_together_leaves_half_to_calls(steps_s: list[float], has_calls: bool, share: float) -> None:
     now_s = worked_s = 0.0
-    spare, due_s = SpareTime(lambda: now_s), [0.0] * len(steps_s)
-    spare.had_calls = lambda: has_calls
+    spare, due_s = SpareTime(lambda: now_s, lambda: has_calls), [0.0] * len(steps_s)
     while now_s < 200:
         number = due_s.index(min(due_s))
         began_s = max(now_s, due_s[number])

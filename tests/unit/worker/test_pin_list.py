@@ -54,8 +54,8 @@ class Master:
 
     def __init__(self, part_ids: int = 8, changes_kept: int = 40) -> None:
         self.store = CountingStore()
-        self.pins = PinnedFiles(self.store, part_ids=part_ids, changes_kept=changes_kept)
-        self.service = FileSystemMasterWorkerService(None, None, self.pins, None, None)  # type: ignore[arg-type]
+        self.pins = PinnedFiles(self.store, lambda: False, part_ids=part_ids, changes_kept=changes_kept)
+        self.service = FileSystemMasterWorkerService(None, None, None, self.pins, None, None)  # type: ignore[arg-type]
         self.ids: set[int] = set()
 
     def change(self, added: Collection[int] = (), removed: Collection[int] = ()) -> None:

@@ -116,14 +116,15 @@ class BlockLocations:
     files_with_losses  gets the id of a file when one of its blocks is lost; None while that watch does not run
     """
 
-    def __init__(self, unknown: UnknownBlocks) -> None:
+    def __init__(self, unknown: UnknownBlocks, on_moved: Callable[[Sequence[int]], None]) -> None:
+        """on_moved  gets the blocks that gain or lose a location"""
         self.unknown = unknown
         self.lost = BlockIds()
         self.missing = LostBlocks()
         self.files_with_losses: BlockIds | None = None
         # Increases with every change to the results of `of`, for callers that cache them.
         self.version = 0
-        self.on_moved: Callable[[Sequence[int]], None] = lambda block_ids: None  # they gain or lose a location
+        self._on_moved = on_moved
         self._entries: IdMap[_Entry] = IdMap()
         self._shared: dict[tuple[Location, ...], _Places] = {}
         self._unswept: deque[array[int]] = deque()
@@ -194,7 +195,7 @@ class BlockLocations:
         self.version += 1
         self.no_longer_lost(added)
         if location.state is LocationState.LIVE:
-            self.on_moved(added)
+            self._on_moved(added)
         return added
 
     def lose(self, block_id: int) -> None:
@@ -277,7 +278,7 @@ class BlockLocations:
             else:
                 location.take_off(block_id)
         if len(kept) < len(_parts(entry)):
-            self.on_moved((block_id,))
+            self._on_moved((block_id,))
         if not kept:
             self._entries.pop(block_id)
             if not self.unknown.forget(block_id):

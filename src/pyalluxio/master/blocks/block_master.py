@@ -140,7 +140,8 @@ class BlockMaster:
         leads: Callable[[], bool],
         term: Callable[[], int] = lambda: 0,
         confirm: Callable[[], Awaitable[None]] | None = None,
-        registry: WorkerRegistry | None = None,
+        on_moved: Callable[[Sequence[int]], None],
+        on_removed: Callable[[Sequence[int]], None],
     ) -> None:
         """leads    whether this master leads and has applied everything up to its own term
         term     the term as this master knows it, leader or not
@@ -153,7 +154,9 @@ class BlockMaster:
         self.leads = leads
         self.term = term
         self._confirm = confirm
-        self.registry = registry or WorkerRegistry(
+        self.registry = WorkerRegistry(
+            on_moved,
+            on_removed,
             global_tiers=options.global_tiers,
             worker_timeout_ms=options.worker_timeout_ms,
             lost_worker_deletion_timeout_ms=options.lost_worker_deletion_timeout_ms,

@@ -60,7 +60,15 @@ class StoredBlocks(Protocol):
 class LostFileWatch:
     """The watch of one master; it runs while the master leads."""
 
-    def __init__(self, store: Store, blocks: BlockMaster, stored: StoredBlocks, conf: Configuration) -> None:
+    def __init__(
+        self,
+        store: Store,
+        blocks: BlockMaster,
+        stored: StoredBlocks,
+        conf: Configuration,
+        on_incomplete: Callable[[int], None],
+    ) -> None:
+        """on_incomplete  gets the id of each incomplete file that a new leader finds"""
         self._conf = conf
         self._store = store
         self._blocks = blocks
@@ -72,7 +80,7 @@ class LostFileWatch:
         self._undecided = BlockIds()
         self._silent: set[WorkerId] = set()
         self.lost_versions = BlockIds()  # of reverted files; they are reported separately
-        self.on_incomplete: Callable[[int], None] = lambda file_id: None  # gets those that a new leader finds
+        self._on_incomplete = on_incomplete
 
     def changed(self, inode_ids: Collection[int]) -> None:
         """Note the inodes that a commit has changed."""
@@ -137,7 +145,7 @@ class LostFileWatch:
                     self._examine(tx, inode.id, inode)
             for inode in inodes:
                 if is_first and inode.is_incomplete:
-                    self.on_incomplete(inode.id)
+                    self._on_incomplete(inode.id)
             await _rest(began_s)
 
     async def _notice_silence(self) -> None:

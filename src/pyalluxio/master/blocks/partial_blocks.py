@@ -36,12 +36,13 @@ class HeldPages(Struct, frozen=True, gc=False):
 class PartialBlocks:
     """The pages of all workers, by file and block."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_moved: Callable[[Sequence[int]], None]) -> None:
+        """on_moved  gets the blocks whose pages have changed"""
         self._files: IdMap[dict[int, tuple[HeldPages, ...]]] = IdMap()
         self._holders: dict[WorkerId, Holder] = {}
         self._unchecked = BlockIds()  # ids of files
         self._checks_all = False
-        self.on_moved: Callable[[Sequence[int]], None] = lambda block_ids: None  # their pages have changed
+        self._on_moved = on_moved
 
     def of(self, block_id: int) -> tuple[HeldPages, ...]:
         """Return what each worker has of a block."""
@@ -66,7 +67,7 @@ class PartialBlocks:
                 held.append(HeldPages(self._holders.setdefault(worker_id, Holder(worker_id)), tier_alias, held_bytes))
                 self._unchecked.add(file_id_of_block(BlockId(block_id)))
             self._set(block_id, tuple(held))
-            self.on_moved((block_id,))
+            self._on_moved((block_id,))
 
     def drop_worker(self, worker_id: WorkerId) -> bool:
         """Forget all pages of a worker; return whether it had reported any. `due_blocks` frees their memory."""
@@ -91,7 +92,7 @@ class PartialBlocks:
             for block_id in list(self._files.get(file_id) or ()):
                 self._set(block_id, held := self.of(block_id))
                 if not held:
-                    self.on_moved((block_id,))
+                    self._on_moved((block_id,))
                 yield block_id
 
     def _set(self, block_id: int, held: tuple[HeldPages, ...]) -> None:

@@ -75,15 +75,20 @@ class WorkerRegistry:
 
     def __init__(
         self,
+        on_moved: Callable[[Sequence[int]], None],
+        on_removed: Callable[[Sequence[int]], None],
         *,
         global_tiers: Sequence[str] = ("MEM", "SSD", "HDD"),
         worker_timeout_ms: int = 300_000,
         lost_worker_deletion_timeout_ms: int = 1_800_000,
     ) -> None:
+        """on_moved    gets the blocks whose locations or pages have changed
+        on_removed  gets the blocks that a worker no longer has, other than by its loss
+        """
         self.global_tiers = tuple(global_tiers)
         self.unknown = UnknownBlocks()
-        self.blocks = BlockLocations(self.unknown)
-        self.partial = PartialBlocks()
+        self.blocks = BlockLocations(self.unknown, on_moved)
+        self.partial = PartialBlocks(on_moved)
         self.changes = WorkerChanges()
         self.parked: dict[WorkerId, ParkedBlocks] = {}
         self.parking_count = 0  # how often locations were parked
@@ -93,8 +98,7 @@ class WorkerRegistry:
         self._by_address: dict[tuple[str, str, int], Worker] = {}
         # Separate from the workers: a worker stays disabled after it is forgotten, until the operator enables it.
         self._removals: dict[str, Removal] = {}
-        # Called with the blocks that a worker no longer has, other than by its loss.
-        self.copies_removed: Callable[[Sequence[int]], None] = lambda _: None
+        self._on_removed = on_removed
 
     # --- reading -----------------------------------------------------------------------------------------------------
 
@@ -471,7 +475,7 @@ class WorkerRegistry:
                 reports.committed(block_id)
         self.blocks.remove(worker.id, removed)
         if removed:
-            self.copies_removed(removed)
+            self._on_removed(removed)
         worker.to_remove.difference_update(removed)
         if reports.unreported:
             for block_id in removed:

@@ -23,6 +23,7 @@ from pyalluxio.ids import ROOT_INODE_ID, file_id_of_block, sequence_number
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.cluster.cluster_reads import ROWS_MAX, ClusterReads, Place, Use, UseTable
+from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import EXECUTE, READ
@@ -115,17 +116,22 @@ class CacheUse:
     """The figures of one master; `run` it in every role."""
 
     def __init__(
-        self, reads: ClusterReads, blocks: BlockMaster, view: Callable[[], View], version: Callable[[], int]
+        self,
+        reads: ClusterReads,
+        blocks: BlockMaster,
+        view: Callable[[], View],
+        version: Callable[[], int],
+        shares_of: Callable[[ReadContext, bool, Callable[[str], str | None]], QuotaReport | None],
+        revalidation: Revalidation,
     ) -> None:
-        """view     opens the committed state
-        version  rises whenever the namespace or the blocks of a worker change
+        """view       opens the committed state
+        version    rises whenever the namespace or the blocks of a worker change
+        shares_of  returns the quotas that a reader may see, given whether it may see paths at all
         """
         self.reads = reads
         self.census: Census | None = None
-        # Returns the quotas that a reader may see, given whether it may see paths at all: see `shares`.
-        self.shares_of: Callable[[ReadContext, bool, Callable[[str], str | None]], QuotaReport | None]
-        self.shares_of = lambda *arguments: None
-        self.age_costs_of: Callable[[ReadContext], list[tuple[str, int, int]]] = lambda context: []
+        self._shares_of = shares_of
+        self._revalidation = revalidation
         self._blocks = blocks
         self._view = view
         self._version = version
@@ -247,7 +253,7 @@ class CacheUse:
         """Return the folders in which readers wait most for the maximum age, among those that the user may see."""
         shown = (
             pb.AgeCost(folder=path, requestsPerHour=requests, waitsPerHour=waits)
-            for path, requests, waits in self.age_costs_of(context)
+            for path, requests, waits in self._revalidation.age_costs(context)
             if (folder := inode_at(context.tx, path)) is not None and listed_path(context, folder)
         )
         return list(islice(shown, AGE_COSTS_MAX))
@@ -275,7 +281,7 @@ class CacheUse:
             capacityBytes=self._capacity_bytes(),
             total=_row(None, reads.total, used.total()),
             curve=[pb.CurvePoint(sizeFactor=factor, hitRate=rate) for factor, rate in reads.curve().items()],
-            shares=self.shares_of(context, shows_paths, shown_user),
+            shares=self._shares_of(context, shows_paths, shown_user),
             pageCacheOpens=min(reads.page_cache_opens, _INT64_MAX),
             pageCacheBytes=min(reads.page_cache_bytes, _INT64_MAX),
             traffic={name: min(count + REQUESTS.get(name, 0), _INT64_MAX) for name, count in reads.traffic.items()},

@@ -29,6 +29,7 @@ from pyalluxio.master.state.mount_table import MountTable
 from pyalluxio.master.state.quotas import Holder, Kind, Quota, Quotas, stored_in
 from pyalluxio.master.state.tx import INODES, MOUNTS, PINNED, ReadTx, View
 from pyalluxio.obs.exposition import Samples
+from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen import quota_pb2 as pb
 
 STEP_FILES = 200  # about 3 ms
@@ -43,15 +44,22 @@ OTHER_USERS_MAX = 50
 KINDS = {Kind.USER: pb.Holder.USER, Kind.FOLDER: pb.Holder.FOLDER, Kind.DEFAULT: pb.Holder.DEFAULT}
 
 
+def pin_ledger_of(conf: Configuration, blocks: BlockMaster) -> PinLedger:
+    """Return an empty ledger with the configured limits. The cache's size is unknown while workers still register."""
+
+    def capacity_bytes() -> int:
+        is_known = blocks.safe_mode.is_over(blocks.clock.now_ms())
+        return sum(blocks.registry.capacity_on_tiers().values()) if is_known else 0
+
+    is_always_on = conf.boolean(SECURE) or conf.is_set_by_user(FRACTION) or conf.is_set_by_user(USER_FRACTION)
+    return PinLedger(capacity_bytes, conf.number(FRACTION), conf.number(USER_FRACTION), is_always_on=is_always_on)
+
+
 class Shares:
     """The shares of one master; `run` it in every role, so that a new leader has counted the pins."""
 
-    def __init__(
-        self, conf: Configuration, view: Callable[[], View], blocks: BlockMaster, settings: OpSettings
-    ) -> None:
-        is_always_on = settings.is_secure or conf.is_set_by_user(FRACTION) or conf.is_set_by_user(USER_FRACTION)
-        ledger = PinLedger(conf.number(FRACTION), conf.number(USER_FRACTION), is_always_on=is_always_on)
-        self._ledger = settings.pins = ledger
+    def __init__(self, view: Callable[[], View], blocks: BlockMaster, settings: OpSettings) -> None:
+        self._ledger = settings.pins
         self._view = view
         self._blocks = blocks
         self._settings = settings
@@ -60,7 +68,6 @@ class Shares:
         self._count_from: int | None = None  # the next file id of a count that is under way
         self._is_due, self._is_counted = asyncio.Event(), asyncio.Event()
         self._second, self._placed_count = 0, 0
-        ledger.capacity_bytes = self._known_capacity_bytes
         self.state_replaced()
 
     @property
@@ -73,9 +80,6 @@ class Shares:
 
     def _capacity_bytes(self) -> int:
         return sum(self._blocks.registry.capacity_on_tiers().values())
-
-    def _known_capacity_bytes(self) -> int:
-        return self._capacity_bytes() if self._blocks.safe_mode.is_over(self._blocks.clock.now_ms()) else 0
 
     # --- following the state ----------------------------------------------------------------------------------------
 

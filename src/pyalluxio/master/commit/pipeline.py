@@ -125,7 +125,8 @@ class Pipeline:
         journal: Journal,
         locks: PathLocks,
         *,
-        on_commit: Callable[[frozenset[int], Sequence[Effect], bool], None],
+        on_proposal: Callable[[WriteTx], None],
+        on_commit: Callable[[Sequence[Entry], frozenset[int], Sequence[Effect], bool], None],
         on_fatal: Callable[[BaseException], None],
         on_leading: Callable[[bool], None] = lambda leads: None,
         monotonic_s: Callable[[], float] = time.monotonic,
@@ -135,18 +136,17 @@ class Pipeline:
         gate: Gate | None = None,
     ) -> None:
         """
-        on_commit   changed inode ids, effects, and whether this member led; called before the replies leave
-        on_leading  this member may write from now on, or no longer
-        address_of  the address, for messages, of the member with this id of the journal's quorum
+        on_proposal  the transaction of a batch, while the store still has the state before it
+        on_commit    entries, changed inode ids, effects, and whether this member led; called before the replies leave
+        on_leading   this member may write from now on, or no longer
+        address_of   the address, for messages, of the member with this id of the journal's quorum
         """
         self._store = store
         self._journal = journal
         self._locks = locks
         self._gate = gate
         self._on_commit = on_commit
-        self.on_proposal: Callable[[WriteTx], None] = lambda tx: None  # while the store has the state before it
-        self.on_own_entries: Callable[[Sequence[Entry]], None] = lambda entries: None  # in the step of their commit
-        self.on_other_entry: Callable[[Entry], None] = lambda entry: None  # applied from the journal
+        self._on_proposal = on_proposal
         self._on_fatal = on_fatal
         self._on_leading = on_leading
         self._monotonic_s = monotonic_s
@@ -454,7 +454,7 @@ class Pipeline:
         try:
             if self._gate is not None:
                 self._gate.complete(batch)
-            self.on_proposal(batch.tx)
+            self._on_proposal(batch.tx)
         except StoreFailed as failure:
             self._abort(batch, NotLeader(str(failure)))
             self._store_failed(failure)
@@ -713,6 +713,7 @@ class Pipeline:
         """
         assert self._batch is None or self._batch.is_detached, "a leader has one proposal under way"
         tx = self._store.begin()
+        applied: list[Entry] = []
         effects: list[Effect] = []
         try:
             next_sequence = tx.get(COUNTERS, NEXT_SEQUENCE) or 0
@@ -721,7 +722,7 @@ class Pipeline:
                     # A Java leader may repeat a sequence number.
                     if sequence >= next_sequence and not isinstance(inner, PrimacyMarker):
                         effects += apply(tx, sequence, inner)
-                        self.on_other_entry(inner)
+                        applied.append(inner)
                         next_sequence = sequence + 1
             self._write_applied(tx, entry)
             changed = tx.commit()
@@ -733,12 +734,11 @@ class Pipeline:
             self._batch = None
             self._finish(own, changed)
         else:
-            self._on_commit(changed, effects, False)
+            self._on_commit(applied, changed, effects, False)
         return entry
 
     def _finish(self, batch: Batch, changed: frozenset[int]) -> None:
-        self.on_own_entries(batch.entries)
-        self._on_commit(changed, batch.effects, not batch.is_detached)
+        self._on_commit(batch.entries, changed, batch.effects, not batch.is_detached)
         if len(self._queue) >= BUSY_QUEUE_LENGTH:
             self._schedule()
         settle_all(batch)

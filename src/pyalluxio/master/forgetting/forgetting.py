@@ -19,10 +19,10 @@ from itertools import islice
 
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, ConfigurationError
-from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import ForgetEntry
 from pyalluxio.master.blocks.holds import Holds
 from pyalluxio.master.forgetting.idle_ids import GENERATIONS, IdleIds
+from pyalluxio.master.forgetting.used_inodes import UsedInodes
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.paths_in_use import Reach
@@ -51,7 +51,7 @@ class Forgetting:
     """`run` it while this master serves.
 
     job_paths   returns the sources and destinations of running jobs
-    free_bytes  returns the free space on the disk of the store; the process sets it
+    free_bytes  returns the free space on the disk of the store
     """
 
     def __init__(
@@ -63,6 +63,8 @@ class Forgetting:
         recalls: Recalls,
         job_paths: Callable[[], Iterable[str]],
         is_parked: Callable[[int], bool],
+        used: UsedInodes,
+        free_bytes: Callable[[], float],
     ) -> None:
         """is_parked  returns whether a block is on a worker that is restarting"""
         self._is_parked = is_parked
@@ -71,6 +73,7 @@ class Forgetting:
         self._holds = holds
         self._recalls = recalls
         self._job_paths = job_paths
+        self._used = used
         self._grace_s = conf.duration_ms(GRACE) / 1000
         if self._grace_s < 0:
             raise ConfigurationError(
@@ -79,14 +82,12 @@ class Forgetting:
         self._budget = conf.integer(BUDGET)
         if not self._budget and conf.enum("alluxio.user.file.metadata.load.type") == "NEVER":
             self._budget = -1  # listings are not meant to ask the storage
-        self.free_bytes: Callable[[], float] = lambda: math.inf
+        self._free_bytes = free_bytes
         self.forgotten_count = self.examined_count = 0
-        master.settings.note_use = self.note_use
-        self._is_running = False
         self._reset()
 
     def _reset(self) -> None:
-        self._used, self._recalled = IdleIds(self._grace_s), IdleIds(self._grace_s)
+        self._used.ids, self._recalled = IdleIds(self._grace_s), IdleIds(self._grace_s)
         self._began_s = self._master.clock.monotonic_s()
         self._unread_id: int | None = 0  # where the table of loaded inodes continues
 
@@ -94,24 +95,12 @@ class Forgetting:
         """Return above how many inodes some are forgotten."""
         if self._budget:
             return self._budget if self._budget > 0 else math.inf
-        return DISK_SHARE * (inode_count + self.free_bytes() / DISK_BYTES_PER_INODE)
-
-    def note_use(self, inode_id: int) -> None:
-        if self._is_running:
-            self._used.note(inode_id)
-
-    def inodes_changed(self, inode_ids: Iterable[int]) -> None:
-        if self._is_running:
-            for inode_id in inode_ids:
-                self._used.note(inode_id)
-
-    def blocks_moved(self, block_ids: Iterable[int]) -> None:
-        self.inodes_changed(map(file_id_of_block, block_ids))
+        return DISK_SHARE * (inode_count + self._free_bytes() / DISK_BYTES_PER_INODE)
 
     async def run(self) -> None:
         """Forget inodes until cancelled."""
         self._reset()
-        self._is_running = True
+        self._used.is_tracking = True
         idle_pause_s = min(max(self._grace_s / GENERATIONS, IDLE_PAUSE_MIN_S), IDLE_PAUSE_MAX_S)
         try:
             while True:
@@ -122,13 +111,13 @@ class Forgetting:
                 except AlluxioError as error:
                     log.debug("No inodes are forgotten now: %s", error)
         finally:
-            self._is_running = False
+            self._used.is_tracking = False
             self._reset()
 
     async def step(self) -> bool:
         """Do a bounded amount of work; return whether there may be more."""
         now_s = self._master.clock.monotonic_s()
-        if self._used.age(now_s) | self._recalled.age(now_s) and self._grace_s:
+        if self._used.ids.age(now_s) | self._recalled.age(now_s) and self._grace_s:
             return True
         with self._master.view() as context:
             if now_s < self._began_s + self._grace_s or context.may_lack_places or not self._is_above_budget(context):
@@ -136,11 +125,11 @@ class Forgetting:
             # A step costs a call of each holder.
             count = min(max(STEP_INODES, len(self._recalls.ledger.holders)), RECALLED_MAX)
             recalled = [each for each in self._recalled.take(count) if not self._recalled.is_waiting(each)]
-            candidates = recalled or self._unread(context, count) or self._used.take(count)
+            candidates = recalled or self._unread(context, count) or self._used.ids.take(count)
         try:
             await self._forget(candidates, were_recalled=bool(recalled))
         except AlluxioError:
-            self.inodes_changed(candidates)
+            self._used.note_all(candidates)
             raise
         return bool(candidates)
 
@@ -151,15 +140,15 @@ class Forgetting:
     def _unread(self, context: ReadContext, count: int) -> list[int]:
         """Return the next inodes of the table, for the sake of those without an event in this leadership."""
         if self._unread_id is None:
-            if not (self._used.has_overflowed or self._recalled.has_overflowed):
+            if not (self._used.ids.has_overflowed or self._recalled.has_overflowed):
                 return []
-            self._used.has_overflowed = self._recalled.has_overflowed = False
+            self._used.ids.has_overflowed = self._recalled.has_overflowed = False
         inode_ids = [inode_id for inode_id, _ in islice(context.tx.scan(LOADED, self._unread_id), count)]
         self._unread_id = inode_ids[-1] + 1 if len(inode_ids) == count else None
         return inode_ids
 
     def _idle_path(self, context: ReadContext, inode_id: int) -> str | None:
-        if self._used.is_waiting(inode_id):
+        if self._used.ids.is_waiting(inode_id):
             return None  # its turn comes later
         storages = self._master.under_storages
         path = forgettable_path(context, inode_id, lambda mount_id: storages.of_mount(mount_id).is_object_store)
@@ -200,7 +189,7 @@ class Forgetting:
                 if (path := self._idle_path(context, inode_id)) is None:
                     continue
                 if not self._is_above_budget(context) or path in busy or self._is_needed(context, inode_id, path):
-                    self._used.note(inode_id)
+                    self._used.ids.note(inode_id)
                 else:
                     leaving.append(path)
                     context.emit(ForgetEntry(inode_id))

@@ -37,6 +37,7 @@ from pyalluxio.master.jobs.scheduling.dispatcher import Dispatcher
 from pyalluxio.master.jobs.scheduling.task_queue import FAILURES_LISTED_MAX, Failure
 from pyalluxio.master.jobs.walk import leads_again
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import checks, credentials
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.shielding import shield
@@ -147,6 +148,7 @@ class Jobs:
     def __init__(
         self,
         master: FileSystemMaster,
+        metadata: Metadata,
         kinds: Mapping[JobKind, Kind],
         dispatcher: Dispatcher,
         workers: Sequence[Closing],
@@ -157,6 +159,7 @@ class Jobs:
         retention_ms  how long a job is shown after its end
         """
         self._master = master
+        self._metadata = metadata
         self._kinds = kinds
         self._dispatcher = dispatcher
         self._workers = workers
@@ -204,7 +207,7 @@ class Jobs:
         named = list(filter(None, (request.path, request.destination)))
         self._master.check_reach(user, *named)
         try:
-            await self._master.bring_back(request.path)
+            await self._metadata.bring_back(request.path)
             await kind.check(user, request)
         except AlluxioError:
             self._master.check_reach(user, *named)  # a closed folder on the way may have been loaded only now

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import fcntl
+import math
 import os
 import struct
 import threading
@@ -92,6 +93,10 @@ class LmdbStore:
         self._reserve = StoreReserve(self._folder / "data.mdb", self.size_bytes, report, self.live_bytes, is_copying)
         self._reserve.refill()
         return self._reserve
+
+    def free_bytes(self) -> float:
+        """Return the free space on the disk as the reserve last saw it; without a reserve, there is no limit."""
+        return math.inf if self._reserve is None else self._reserve.free_bytes
 
     def _open(self) -> None:
         self._environment = lmdb.open(

@@ -15,7 +15,6 @@ import logging
 import random
 from collections.abc import (
     AsyncIterator,
-    Awaitable,
     Callable,
     Coroutine,
     Generator,
@@ -69,6 +68,7 @@ from pyalluxio.master.ops.delete import DeletePlan, DeleteRequest, UfsOutcome
 from pyalluxio.master.ops.free import FreeResult
 from pyalluxio.master.ops.intents import Intent
 from pyalluxio.master.ops.mount import IN_READ_ONLY, SUPERUSER_REQUIRED, USER_BUCKETS
+from pyalluxio.master.ops.pin_ledger import PinLedger
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep, is_bucket_step
 from pyalluxio.master.spare_time import SpareTime
@@ -115,8 +115,14 @@ class Locations(Protocol):
         """Note that blocks without a file have got one: from now on they count as lost if their copies vanish."""
 
 
-async def _no_recall(path: str) -> None:
-    """Do nothing."""
+class Recalling(Protocol):
+    """Stops workers from answering for paths; `leases/recalls.py` implements it."""
+
+    def voiding(self, named: Sequence[str]) -> asyncio.Future[None] | None:
+        """Void the tickets for the paths that a user is about to change."""
+
+    async def withdraw(self, top: str) -> None:
+        """Return when no worker answers for a tree."""
 
 
 class FileSystemMaster:
@@ -125,6 +131,7 @@ class FileSystemMaster:
     def __init__(
         self,
         conf: Configuration,
+        settings: OpSettings,
         store: Store,
         pipeline: Pipeline,
         locks: PathLocks,
@@ -133,9 +140,13 @@ class FileSystemMaster:
         clock: Clock,
         user: str,
         rng: random.Random | None = None,
+        *,
+        recalls: Recalling,
+        choose_container: ChooseContainer,
+        had_calls: Callable[[], bool],
     ) -> None:
         """user  the master's own user, who owns the root and runs background work"""
-        self.settings = settings_of(conf)
+        self.settings = settings
         self.pipeline = pipeline
         self.locks = locks
         self.clock = clock
@@ -144,13 +155,11 @@ class FileSystemMaster:
         self.access_times = AccessTimes.of(conf)
         self.published = PublishedFiles(self._published_of)
         self.append_turns = AppendTurns()
-        self.spare_time = SpareTime(clock.monotonic_s)
+        self.spare_time = SpareTime(clock.monotonic_s, had_calls)
         self.reserved = ReservedFiles(clock)
         self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
-        self.recall: Callable[[str], Awaitable[None]] = _no_recall  # returns when no worker answers for a tree
-        self.voiding: Callable[[Sequence[str]], asyncio.Future[None] | None] = lambda paths: None  # see `Recalls`
-        self.choose_container: ChooseContainer | None = None
-        self.bring_back: Callable[..., Awaitable[None]]  # `Metadata.bring_back`, which sets it
+        self.recalls = recalls
+        self._choose_container = choose_container
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
         self.current_names = CurrentNames(self.view, locks)
         self.under_storages = UnderStorages(
@@ -303,7 +312,7 @@ class FileSystemMaster:
         """Return the context of an operation in a batch."""
         name, groups, terms = self._caller(user)
         if self._ids is None:
-            self._ids = IdAllocator(batch.tx, choose=self.choose_container)
+            self._ids = IdAllocator(batch.tx, choose=self._choose_container)
         now_ms = self.clock.now_ms()
         return OpContext(
             tx=batch.tx,
@@ -330,7 +339,7 @@ class FileSystemMaster:
     ) -> T:
         """Run an operation and return its result once it is committed; `paths` are those that it changes."""
         self.check_serving()
-        if user is not None and (voiding := self.voiding(paths)) is not None:
+        if user is not None and (voiding := self.recalls.voiding(paths)) is not None:
             await voiding
         return await self.pipeline.submit(lambda batch: operation(self.context_of(batch, user)), paths, own_lock)
 
@@ -538,7 +547,7 @@ class FileSystemMaster:
             result: FreeResult = await self.pipeline.submit_long(lambda one: in_batches(one, context_of, start), lock)
         self._locations.drop(result.block_ids)
         if result.block_ids:
-            await self.recall(path)
+            await self.recalls.withdraw(path)
         if result.error is not None:
             raise result.error
 
@@ -567,7 +576,7 @@ class FileSystemMaster:
             return grant(self.context_of(batch))
 
         try:
-            if (voiding := self.voiding(lock.paths)) is not None:
+            if (voiding := self.recalls.voiding(lock.paths)) is not None:
                 await voiding
             return await self.pipeline.submit(run, lock.paths, lock)
         finally:
@@ -731,7 +740,7 @@ class FileSystemMaster:
             yield begun[1]
             return
         async with self.locks.hold(paths, LOCK_TIMEOUT_S) as lock:
-            if (voiding := self.voiding(paths)) is not None:
+            if (voiding := self.recalls.voiding(paths)) is not None:
                 await voiding
             await self.pipeline.submit(lambda batch: None)
             yield lock
@@ -764,7 +773,7 @@ def locked_paths(paths: tuple[str, ...], steps: Sequence[UfsStep]) -> tuple[str,
     return tuple(locked)
 
 
-def settings_of(conf: Configuration) -> OpSettings:
+def settings_of(conf: Configuration, pins: PinLedger, note_use: Callable[[int], None]) -> OpSettings:
     """Return the properties that the operations use."""
     umask = int(conf.text("alluxio.security.authorization.permission.umask"), 8)
     is_mount_rule_set = conf.text_or_none(SUPERUSER_REQUIRED) is not None
@@ -786,6 +795,8 @@ def settings_of(conf: Configuration) -> OpSettings:
         users_mount_buckets=conf.boolean(USER_BUCKETS),
         mounts_in_read_only=conf.boolean(IN_READ_ONLY),
         use_of_server_rights=partial(use_of_server_rights, conf=conf),
+        pins=pins,
+        note_use=note_use,
     )
 
 

@@ -69,7 +69,7 @@ class OpSettings(Struct):
     users_mount_buckets: bool = False
     mounts_in_read_only: bool = False
     use_of_server_rights: Callable[[str, Mapping[str, str]], str] = lambda uri, options: ""
-    pins: PinLedger = field(default_factory=PinLedger)
+    pins: PinLedger = field(default_factory=lambda: PinLedger(lambda: 0, 1.0, 1.0, is_always_on=False))
     note_use: Callable[[int], None] = lambda inode_id: None
     _rooted: tuple[MountTable | None, MountTable] = (None, MountTable())
 

@@ -64,12 +64,14 @@ def bytes_of(file: Inode) -> int:
 class PinLedger:
     """The pins of one master. While shares are off, it counts nothing and limits nothing."""
 
-    def __init__(self, fraction: float = 1.0, user_fraction: float = 1.0, *, is_always_on: bool = False) -> None:
-        """The fractions of the cache that all pins may take, and those of a user without a quota."""
+    def __init__(
+        self, capacity_bytes: Callable[[], int], fraction: float, user_fraction: float, *, is_always_on: bool
+    ) -> None:
+        """The cache's size, or 0 if unknown; the fractions of it for all pins, and for a user without a quota."""
         self.fraction = fraction
         self.user_fraction = min(user_fraction, fraction)
         self._is_always_on = is_always_on
-        self.capacity_bytes: Callable[[], int] = lambda: 0  # of the cluster; 0: not known
+        self.capacity_bytes = capacity_bytes
         self.quotas = Quotas({})
         self.is_on = is_always_on
         self.refused_count = 0

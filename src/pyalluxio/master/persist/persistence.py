@@ -187,8 +187,6 @@ class Persistence:
         self._own = BackgroundTasks()  # if one fails, the assignment of its file expires, and it is tried again
         self._has_room = asyncio.Event()
         self._look_for_leftovers = asyncio.Event()
-        # Ends the wait of files for the rename of their folder; the master sets it (`held_files`).
-        self.end_holds: Callable[[Iterable[int]], None] = lambda file_ids: None
         self.history = PersistHistory()
         # Since this process started, for all its terms; `metrics clear` resets it.
         self.persisted_count = self.failure_count = 0

@@ -49,12 +49,19 @@ class _Part:
 class PinnedFiles:
     """The list of one master, in any role; used on its event loop only."""
 
-    def __init__(self, store: Store, *, part_ids: int = PART_IDS, changes_kept: int = CHANGES_KEPT) -> None:
+    def __init__(
+        self,
+        store: Store,
+        has_shares: Callable[[], bool],
+        *,
+        part_ids: int = PART_IDS,
+        changes_kept: int = CHANGES_KEPT,
+    ) -> None:
         self._store = store
         self._part_ids = part_ids
         self._changes_kept = changes_kept
         # Sent with the list, so that workers of a cluster without shares need no call to find that out.
-        self.has_shares: Callable[[], bool] = lambda: False
+        self._has_shares = has_shares
         self.state_replaced()
 
     def state_replaced(self) -> None:
@@ -141,7 +148,7 @@ class PinnedFiles:
             version=version + len(changes),
             changesSince=version,
             changes=changes,
-            hasShares=self.has_shares() or None,
+            hasShares=self._has_shares() or None,
         ).SerializeToString()
 
     async def part_from(self, file_id: int) -> bytes:
@@ -149,7 +156,7 @@ class PinnedFiles:
         await self.read()
         data, next_id = self._page(file_id)
         head = GetPinnedFileIdsPResponse(
-            listId=self.list_id, version=self.version, nextFileId=next_id, hasShares=self.has_shares() or None
+            listId=self.list_id, version=self.version, nextFileId=next_id, hasShares=self._has_shares() or None
         )
         return head.SerializeToString() + data
 

@@ -118,7 +118,6 @@ class Replication:
         self._blocks = blocks
         self._calls = calls
         self._interval_ms = interval_ms
-        blocks.registry.copies_removed = self.copies_removed
         self._begin()
 
     def _begin(self) -> None:

@@ -50,6 +50,12 @@ class CallsUnderWay:
         self.monotonic_s = monotonic_s
         self.by_task: dict[asyncio.Task[Any], CallUnderWay] = {}
         self.slow: deque[SlowCall] = deque(maxlen=SLOW_KEPT_MAX)
+        self.has_arrivals = False  # also of calls that are answered at once, and so never enter
+
+    def had_calls(self) -> bool:
+        """Return whether a call is under way, or has arrived since the last question."""
+        had_arrivals, self.has_arrivals = self.has_arrivals, False
+        return had_arrivals or bool(self.by_task)
 
     def enter(self, method: Method, request: Any, call: Call) -> asyncio.Task[Any]:
         task = asyncio.current_task()

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import time
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterable
 from dataclasses import replace
 from typing import Any
@@ -54,25 +53,14 @@ CHANGING = frozenset(
 class LeaderCalls:
     """Wraps handlers, and tracks calls in progress."""
 
-    def __init__(
-        self,
-        check: Callable[[], None],
-        confirmation: Confirmation,
-        monotonic_s: Callable[[], float] = time.monotonic,
-    ) -> None:
+    def __init__(self, check: Callable[[], None], confirmation: Confirmation, under_way: CallsUnderWay) -> None:
         """check   raises NotLeader while this master does not serve clients"""
         self._check = check
         self._confirmation = confirmation
-        self._has_arrivals = False
-        self.under_way = CallsUnderWay(monotonic_s)
+        self.under_way = under_way
 
     def __len__(self) -> int:
         return len(self.under_way.by_task)
-
-    def had_calls(self) -> bool:
-        """Return whether a call is under way, or has arrived since the last question."""
-        had_arrivals, self._has_arrivals = self._has_arrivals, False
-        return had_arrivals or bool(self.under_way.by_task)
 
     def end(self, reason: NotLeader, spared: Collection[asyncio.Task[Any]] = ()) -> None:
         """End every call in progress with `reason`, except for the `spared` tasks."""
@@ -97,7 +85,7 @@ class LeaderCalls:
 
         def answer(request: Any, call: Call) -> Any:
             check()
-            self._has_arrivals = True
+            self.under_way.has_arrivals = True
             try:
                 response = function(request, call)
             except AlluxioError as error:
@@ -145,7 +133,7 @@ class LeaderCalls:
     ) -> Callable[[Any, Call], AsyncIterator[Any]]:
         async def answer(request: Any, call: Call) -> AsyncIterator[Any]:
             self._check()
-            self._has_arrivals = True
+            self.under_way.has_arrivals = True
             task = self.under_way.enter(method, request, call)
             responses = function(request, call)
             try:

@@ -8,6 +8,7 @@ from pyalluxio import path as paths
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.master.cluster.shares import KINDS, Shares
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import limits, quotas
 from pyalluxio.master.state.quotas import Holder, Kind, Priority
 from pyalluxio.wire.gen import quota_pb2 as pb
@@ -23,15 +24,16 @@ _KINDS = {number: kind for kind, number in KINDS.items()}
 class QuotaService:
     """Every call is answered with all quotas, as they are after it."""
 
-    def __init__(self, master: FileSystemMaster, shares: Shares) -> None:
+    def __init__(self, master: FileSystemMaster, metadata: Metadata, shares: Shares) -> None:
         self._master = master
+        self._metadata = metadata
         self._shares = shares
 
     async def set_quota(self, request: pb.SetQuotaRequest, call: Call) -> pb.QuotaReport:
         holder, values = _holder(request.quota.holder), _values(request.quota)
         if holder.kind is Kind.FOLDER:
             self._master.check_superuser(call.user)
-            await self._master.bring_back(holder.name)
+            await self._metadata.bring_back(holder.name)
         await self._master.write(call.user, lambda context: quotas.change(context, holder, values))
         return await self._report()
 

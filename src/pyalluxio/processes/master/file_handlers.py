@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable
 from pyalluxio.master.master import Master
 from pyalluxio.master.rpc.files import file_service
 from pyalluxio.master.rpc.files.file_service import FileSystemMasterClientService
-from pyalluxio.master.rpc.files.hold_service import HoldService
 from pyalluxio.master.rpc.files.info_bytes import InfoBytes
 from pyalluxio.master.rpc.files.lease_service import LeaseService
 from pyalluxio.master.rpc.files.reply_cache import ReplyCache, cached
@@ -46,14 +45,12 @@ def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handl
         handlers = only_reachable(handlers, master.file_system)
     # Around that check, so that a closed folder is not forgotten before it.
     handlers = with_paths_in_use(handlers, master.metadata.in_use)
-    holding = HoldService(master.file_system, master.block_master)
     if master.file_system.settings.is_secure:
-        master.file_system.pipeline.on_proposal = holding.check_deletions
         service.grants = GrantService(master.file_system, master.block_master.holds)
         handlers += of_own_cluster(handlers_of(grants.SERVICE, service.grants), master.cluster_id)
-    handlers += handlers_of(holds.SERVICE, holding)
+    handlers += handlers_of(holds.SERVICE, master.holding)
     handlers += handlers_of(
-        sessions.SERVICE, SessionService(master.file_system, master.metadata, master.sessions, holding)
+        sessions.SERVICE, SessionService(master.file_system, master.metadata, master.sessions, master.holding)
     )
     if master.conf.duration_ms("alluxio.user.file.metadata.sync.interval") < 0:
         cache = ReplyCache(master.version)

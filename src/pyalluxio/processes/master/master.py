@@ -221,6 +221,7 @@ class MasterProcess:
             user,
             self._fail,
             address_of=rpc_address,
+            free_bytes=state.store.free_bytes,
         )
         await check_root_storage(conf, master.file_system, is_new=node.is_new)
         listener = bind(
@@ -296,7 +297,6 @@ class MasterProcess:
             seen = LeaderSeen(metastore)
             master.takeovers.begin(seen.last_ms())
             reserve = state.store.keep_reserve(node.state_full, state.installing().locked)
-            master.forgetting.free_bytes = lambda: reserve.free_bytes
             master.look_after(reserve.run(), "reserve of the metastore")
             node.start(
                 asyncio.get_running_loop(),

@@ -166,7 +166,12 @@ def handlers(parts: Parts) -> list[Handler]:
         sees_all=lambda user: not is_secure or files.is_administrator(user),
     )
     workers = FileSystemMasterWorkerService(
-        master.file_system, master.persistence, master.pinned_files, master.publications, master.sessions
+        master.file_system,
+        master.persistence,
+        master.held_files,
+        master.pinned_files,
+        master.publications,
+        master.sessions,
     )
     jobs = JobMasterClientService(
         master.persistence, master.jobs, parts.status, blocks.registry.worker, clock.now_ms, files.may_know
@@ -191,7 +196,7 @@ def handlers(parts: Parts) -> list[Handler]:
         *of_masters(masters.SERVICE, MetaMasterMasterService(master.masters, clock.now_ms, evidence)),
         *handlers_of(metrics_service.SERVICE, metrics),
         *handlers_of(job_service.SERVICE, jobs),
-        *handlers_of(quota_service.SERVICE, QuotaService(master.file_system, master.shares)),
+        *handlers_of(quota_service.SERVICE, QuotaService(master.file_system, master.metadata, master.shares)),
         *of_workers(quota_service.WORKER_SERVICE, ShareService(master.shares)),
         *handlers_of(auth_messages.SERVICE, auth),
     ]

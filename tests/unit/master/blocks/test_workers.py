@@ -29,7 +29,12 @@ REGISTER = Command(CommandKind.REGISTER)
 
 
 def registry() -> WorkerRegistry:
-    return WorkerRegistry(worker_timeout_ms=300_000, lost_worker_deletion_timeout_ms=1_800_000)
+    return WorkerRegistry(
+        lambda block_ids: None,
+        lambda block_ids: None,
+        worker_timeout_ms=300_000,
+        lost_worker_deletion_timeout_ms=1_800_000,
+    )
 
 
 def address(host: str = "w1", rpc_port: int = 29999, web_port: int = 30000) -> WorkerAddress:
@@ -474,9 +479,10 @@ def returned(workers: WorkerRegistry, worker_id: WorkerId, blocks: tuple[int, ..
 
 def test_a_worker_returns_to_its_parked_locations() -> None:
     """Each restart would cost two passes over all its blocks; a deleted one would stay, or a file count as missing."""
-    workers, moved = registry(), list[int]()
+    moved: list[int] = []
+    workers = WorkerRegistry(moved.extend, lambda block_ids: None)
     worker_id = numbered(workers, 7, blocks=(1, 2, 3))
-    workers.blocks.on_moved = moved.extend
+    moved.clear()
     workers.heartbeat(worker_id, goodbye(7), 0)
     sweep(workers)
     assert not (workers.blocks.of(1) or workers.blocks.workers_of(1) or workers.blocks.lost)

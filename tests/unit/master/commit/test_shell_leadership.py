@@ -271,7 +271,10 @@ async def test_leadership_lost_amid_the_checks() -> None:
         await cluster.set("/d/f", ttl=1, ttl_action=common_pb2.DELETE)
         disk.clock.ms += 10
         checks = PeriodicChecks(
-            PeriodicSettings(1, 1, 1, True), cluster.master.file_system, cluster.master.block_master
+            PeriodicSettings(1, 1, 1, True),
+            cluster.master.file_system,
+            cluster.master.metadata,
+            cluster.master.block_master,
         )
         cluster.journal.is_held = True
         running = asyncio.create_task(checks.run())

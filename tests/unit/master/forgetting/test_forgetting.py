@@ -107,10 +107,10 @@ async def test_budget_is_kept_in_small_commits(monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr(idle_ids, "IDLE_GROUPS_MAX", 1)  # candidates are lost, and found again in the table
     async with listed(MemoryBucket(f"f{number}" for number in range(700)), budget=0) as cluster:
         commit_count = len(cluster.disk.log)
-        cluster.master.forgetting.free_bytes = lambda: 8_000 * 1000
+        cluster.free_bytes = 8_000 * 1000
         assert len(await wait(cluster)) == 700
         assert cluster.master.forgetting.examined_count == 0
-        cluster.master.forgetting.free_bytes = lambda: 6_000 * 101
+        cluster.free_bytes = 6_000 * 101
         assert len(await wait(cluster)) == 100
         assert 6 <= len(cluster.disk.log) - commit_count <= 8
 
@@ -282,7 +282,9 @@ async def test_files_below_a_deleting_ttl_are_not_forgotten() -> None:
         assert await wait(cluster) == ALL
         bucket.store("d/never-shown")
         master = cluster.master
-        await PeriodicChecks(PeriodicSettings.of(master.conf), master.file_system, master.block_master).expire_ttl()
+        await PeriodicChecks(
+            PeriodicSettings.of(master.conf), master.file_system, master.metadata, master.block_master
+        ).expire_ttl()
         assert not bucket.objects.keys() & set(KEYS)
         assert "d/never-shown" in bucket.objects
 
@@ -297,7 +299,9 @@ async def test_deletions_do_not_take_new_objects_for_forgotten_files(age: str) -
         await cluster.set("/d", commonOptions={"ttl": 1000, "ttlAction": "DELETE"})
         await wait(cluster)
         master = cluster.master
-        await PeriodicChecks(PeriodicSettings.of(master.conf), master.file_system, master.block_master).expire_ttl()
+        await PeriodicChecks(
+            PeriodicSettings.of(master.conf), master.file_system, master.metadata, master.block_master
+        ).expire_ttl()
         assert "d/never-shown" in bucket.objects
         with pytest.raises(AlluxioError, match="files unknown here") if age == "immutable" else nullcontext():
             await cluster.delete("/d", recursive=True)

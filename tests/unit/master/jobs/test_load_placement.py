@@ -8,7 +8,7 @@ from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
 from pyalluxio.client.ownership import ranked
 from pyalluxio.master.jobs.load.load_job import LoadJob
 from pyalluxio.master.jobs.scheduling.task_queue import Candidate
-from tests.support.master.load_jobs import job_with
+from tests.support.master.load_jobs import find, job_with
 
 
 def candidates(*capacities: int, silent: int = -1) -> list[Candidate]:
@@ -55,8 +55,9 @@ def test_the_blocks_of_a_silent_worker_go_to_the_second_choice() -> None:
 
 
 def test_a_further_copy_goes_to_the_next_worker_that_has_none() -> None:
-    job, workers = job_with("a", 50), candidates(10_000, 10_000, 10_000)
-    job.placement.holders_of = lambda block_id: readers_order(block_id, workers)[:1]
+    workers = candidates(10_000, 10_000, 10_000)
+    job = LoadJob("a", "ann", None, False, 0, holders_of=lambda block_id: readers_order(block_id, workers)[:1])
+    find(job, 50)
     job.set_workers(workers)
     places = taken(job, 0, 1, 2)
     assert len(places) == 50

@@ -49,7 +49,7 @@ class Site:
 
     def __init__(self, cluster: Harness) -> None:
         self.cluster, self.shares = cluster, cluster.master.shares
-        self.service = QuotaService(cluster.master.file_system, self.shares)
+        self.service = QuotaService(cluster.master.file_system, cluster.master.metadata, self.shares)
         self.worker_id = 0
 
     async def set(self, name: str, caller: str = OWNER, **values: Any) -> None:

@@ -157,7 +157,7 @@ async def test_a_cached_copy_that_goes_is_not_the_last_one() -> None:
         master = cluster.master
         settings = PeriodicSettings(-1, -1, -1, integrity_repair=False)
         await PeriodicChecks(
-            settings, master.file_system, master.block_master, master.overflowed.may_have
+            settings, master.file_system, master.metadata, master.block_master, master.overflowed.may_have
         ).mark_lost_files()
         assert (await cluster.status("/f")).persistenceState == "TO_BE_PERSISTED"
         assert (await cluster.status("/cached")).persistenceState == "LOST"

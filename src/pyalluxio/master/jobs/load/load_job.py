@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from array import array
 from collections import deque
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from msgspec import Struct
 
@@ -76,11 +76,19 @@ class _OpenFile(Struct, eq=False):
 
 
 class LoadJob(Work[Block]):
-    """The work of one load; its pieces are blocks."""
+    """The work of one load; its pieces are blocks. A load of several copies needs `holders_of` for `LoadPlacement`."""
 
     pieces_name, done_name = "blocks", "loaded"
 
-    def __init__(self, job_id: str, user: str, bandwidth: int | None, verifies: bool, now_ms: int) -> None:
+    def __init__(
+        self,
+        job_id: str,
+        user: str,
+        bandwidth: int | None,
+        verifies: bool,
+        now_ms: int,
+        holders_of: Callable[[int], Collection[int]] | None = None,
+    ) -> None:
         super().__init__(job_id, user, bandwidth, now_ms)
         self.verifies = verifies
         self.counts = Counts()
@@ -99,7 +107,7 @@ class LoadJob(Work[Block]):
         # Failures of earlier passes whose files this pass has not found yet; they may be gone.
         self._earlier: dict[str, Failure] = {}
         self.done_paths: deque[str] = deque(maxlen=DONE_LISTED_MAX)
-        self.placement = LoadPlacement()
+        self.placement = LoadPlacement(holders_of)
         self.passes_max = PASSES_MAX
 
     def resume(

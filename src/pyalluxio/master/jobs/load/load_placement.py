@@ -24,8 +24,8 @@ class LoadPlacement:
     holders_of  if there are to be several copies: the workers that have a block, which get it last
     """
 
-    def __init__(self) -> None:
-        self.holders_of: Callable[[int], Collection[int]] | None = None
+    def __init__(self, holders_of: Callable[[int], Collection[int]] | None) -> None:
+        self.holders_of = holders_of
         self._workers: dict[int, Candidate] = {}
         self._answering: list[Candidate] = []
         self._queues: defaultdict[int, deque[Task[Any]]] = defaultdict(deque)

@@ -135,9 +135,9 @@ class LoadRun:
         self._names = NamePattern(record.name_pattern) if record.name_pattern else None
         self._choice = WorkerChoice(self._request)
         now_ms = parts.master.clock.now_ms()
-        self.work = LoadJob(record.job_id, user_of(record) or "", record.bandwidth, record.verifies, now_ms)
+        holders_of = self._holders if record.copies > 1 else None
+        self.work = LoadJob(record.job_id, user_of(record) or "", record.bandwidth, record.verifies, now_ms, holders_of)
         if record.copies > 1:
-            self.work.placement.holders_of = self._holders
             self.work.passes_max += min(record.copies, COPIES_MAX)  # each pass makes one more copy
         if last.settled:
             self.work.resume(last.pass_number, (last.cursor, last.block), last.settled, failures)

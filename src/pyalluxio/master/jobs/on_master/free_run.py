@@ -108,7 +108,7 @@ class FreeRun(OwnRun):
         await self._master.write(self.user, free_all)
         self._blocks.registry.free_blocks(freed)
         if freed:
-            await self._master.recall(self.path)
+            await self._master.recalls.withdraw(self.path)
         for path, outcome in outcomes:
             if isinstance(outcome, str):
                 self.failed(path, outcome)

@@ -17,6 +17,7 @@ from pyalluxio.master.jobs.walk import leads_again
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks, schedule_persist, storable_paths
 from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.persist.held_files import HeldFiles
 from pyalluxio.master.persist.persistence import Persistence
 from pyalluxio.master.state.acl import READ
 from pyalluxio.master.state.inode import Inode
@@ -34,9 +35,10 @@ WHY_LOST = "its only copy was lost with a worker. Start that worker, or write th
 class PersistKind:
     """Makes the runs of jobs that persist files."""
 
-    def __init__(self, master: FileSystemMaster, persistence: Persistence) -> None:
+    def __init__(self, master: FileSystemMaster, persistence: Persistence, held_files: HeldFiles) -> None:
         self._master = master
         self._persistence = persistence
+        self._held_files = held_files
 
     async def check(self, user: str, request: JobRequest) -> None:
         """Refuse a path that the user may not read."""
@@ -45,7 +47,7 @@ class PersistKind:
 
     def begin(self, record: JobEntry, last: JobProgressEntry, failures: Sequence[Failure]) -> PersistRun:
         """Return the run of a job."""
-        return PersistRun(self._master, self._persistence, record, last, failures)
+        return PersistRun(self._master, self._persistence, self._held_files, record, last, failures)
 
 
 class PersistRun(OwnRun):
@@ -59,6 +61,7 @@ class PersistRun(OwnRun):
         self,
         master: FileSystemMaster,
         persistence: Persistence,
+        held_files: HeldFiles,
         record: JobEntry,
         last: JobProgressEntry,
         failures: Sequence[Failure],
@@ -66,6 +69,7 @@ class PersistRun(OwnRun):
         super().__init__(record, last, failures)
         self._master = master
         self._persistence = persistence
+        self._held_files = held_files
         self._settled = Settled(self.cursor, ())
         self._followed: dict[int, str] = {}  # path by file id
 
@@ -107,7 +111,7 @@ class PersistRun(OwnRun):
 
         if ready:
             await self._master.write(self.user, queue)
-            self._persistence.end_holds(ready)
+            self._held_files.release(ready)
         for path in incomplete:
             self.failed(path, "it is still being written")
         self._followed.update(ready)

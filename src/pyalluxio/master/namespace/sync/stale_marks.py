@@ -51,7 +51,7 @@ class StaleMarks:
             _store(context, path)
 
         self._times.declare_stale(path, self._master.clock.monotonic_s())
-        await self._master.recall(path)
+        await self._master.recalls.withdraw(path)
         self._has_marks.set()
         with suppress(DiskFull):  # it still holds under this leader
             await self._master.write(None, emit)

@@ -119,9 +119,6 @@ class Metadata:
         self.stale = StaleMarks(master, self.times, self.revalidation)
         self.keys, self.until_returned = KeyLookups(master, trees), until_returned
         master.dropped = self.forget
-        master.bring_back = self.bring_back
-        master.pipeline.on_own_entries = self._committed
-        master.pipeline.on_other_entry = self._applied
         master.current_names.is_young = self.revalidation.is_young
         master.current_names.listed_after = self.revalidation.listed_after
 
@@ -171,7 +168,7 @@ class Metadata:
         since_s = self.times.since_s(parent, Descendants.ONE, NEVER_S)
         return listed is not None and listed.status is None and listed.segment.span.asked_s > since_s
 
-    def _committed(self, entries: Sequence[Entry]) -> None:
+    def committed(self, entries: Sequence[Entry]) -> None:
         """Note the deletions and renames of a commit, which kept pages do not show."""
         for entry in entries:
             if isinstance(entry, (DeleteFileEntry, RenameEntry)) and entry.path and not paths.is_temporary(entry.path):
@@ -180,9 +177,11 @@ class Metadata:
                 if isinstance(entry, RenameEntry) and entry.new_path and is_directory:
                     self.forget(entry.new_path)  # a directory has brought its unloaded objects
 
-    def _applied(self, entry: Entry) -> None:
-        if isinstance(entry, (RenameEntry, LeaseEntry, AddMountPointEntry)):
-            self.revalidation.inheritance.applied(entry, self._master.clock.monotonic_s())
+    def applied(self, entries: Sequence[Entry]) -> None:
+        """Note the entries that this master has applied without leading, which may outdate inherited evidence."""
+        for entry in entries:
+            if isinstance(entry, (RenameEntry, LeaseEntry, AddMountPointEntry)):
+                self.revalidation.inheritance.applied(entry, self._master.clock.monotonic_s())
 
     def _note_absent(self, component: Missing) -> None:
         with self._master.view() as context:

@@ -12,6 +12,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.mounted_folder import MountedFolder
 from pyalluxio.master.ops import append, get_status, live_writers
 from pyalluxio.master.ops.key_folders import is_passed_part
+from pyalluxio.master.persist.held_files import HeldFiles
 from pyalluxio.master.persist.persistence import Order, Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
 from pyalluxio.master.persist.publications import Publications
@@ -44,6 +45,7 @@ class FileSystemMasterWorkerService:
         self,
         master: FileSystemMaster,
         persistence: Persistence,
+        held_files: HeldFiles,
         pins: PinnedFiles,
         publications: Publications,
         sessions: Sessions,
@@ -51,6 +53,7 @@ class FileSystemMasterWorkerService:
         self._sessions = sessions
         self._master = master
         self._persistence = persistence
+        self._held_files = held_files
         self._pins = pins
         self._publications = publications
 
@@ -62,7 +65,7 @@ class FileSystemMasterWorkerService:
         """
         if request.askedFileIds:
             if request.needsRoom:
-                self._persistence.end_holds(request.askedFileIds[:JUDGED_MAX])
+                self._held_files.release(request.askedFileIds[:JUDGED_MAX])
             return self._judge(request.askedFileIds, frozenset(request.writtenFileIds))
         if not request.HasField("listId"):
             return self._pins.whole()
