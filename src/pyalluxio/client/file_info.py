@@ -6,7 +6,7 @@ module imports no generated code.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from types import MappingProxyType
 from typing import Any, NamedTuple
@@ -324,6 +324,34 @@ def file_info(message: Any) -> FileInfo:
         message.grant,
         message.stableId,
     )
+
+
+def listed_files(messages: Iterable[Any]) -> list[FileInfo]:
+    """Read the FileInfos of a listing, each of which may stand for further objects of its folder."""
+    files = []
+    for message in messages:
+        files.append(first := file_info(message))
+        if message.HasField("siblings"):
+            files += _siblings_of(first, message.siblings)
+    return files
+
+
+def _siblings_of(first: FileInfo, rows: Any) -> Iterator[FileInfo]:
+    folder, ufs_folder = first.path.removesuffix(first.name), first.ufs_path.removesuffix(first.name)
+    (attribute,) = first.xattr
+    columns = rows.names, rows.lengths, rows.modifiedMs, rows.fingerprints, rows.etags, rows.stableIds
+    for name, length, modified_ms, fingerprint, etag, stable_id in zip(*columns, strict=True):
+        yield first._replace(
+            name=name,
+            path=folder + name,
+            ufs_path=ufs_folder and ufs_folder + name,
+            length=length,
+            last_modification_time_ms=modified_ms,
+            last_access_time_ms=modified_ms,
+            ufs_fingerprint=fingerprint,
+            xattr={attribute: etag},
+            loaded_id=stable_id,
+        )
 
 
 def mode_bits(mode: int) -> str:

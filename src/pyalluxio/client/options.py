@@ -412,6 +412,7 @@ def list_status(
         commonOptions=common(defaults, sync_interval_ms=sync_interval_ms),
         messageLength=LISTED_AT_ONCE,
         withoutIds=not with_ids or None,
+        takesSiblings=not with_ids or None,
         namePrefix=prefix or None,
     )
     if exclude_mount_info:

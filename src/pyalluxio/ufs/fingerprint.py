@@ -9,6 +9,7 @@ an empty value. The empty text means "no valid fingerprint". Source: Alluxio 2.9
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from functools import lru_cache
 from hashlib import blake2b
 
@@ -21,7 +22,6 @@ INVALID = ""
 _TAGS = ("TYPE", "UFS", "OWNER", "GROUP", "MODE", "CONTENT_HASH", "ACL")
 _REQUIRED = _TAGS[:5]
 _PAIR = re.compile(r"([A-Z_]+)\|([^| ]+) ")
-_UNSAFE = re.compile(r"[ |]")
 _EMPTY = "_"
 
 
@@ -84,6 +84,12 @@ def text_of(ufs_type: str, status: UfsStatus, content_hash: str | None = None) -
     return text if content is None else f"{text}CONTENT_HASH|{escaped(content)} "
 
 
+def with_hashes(text: str, content_hashes: Iterable[str]) -> list[str]:
+    """Return the results of `text_of` for other files with the same owner and mode."""
+    beginning = text.partition("CONTENT_HASH|")[0]
+    return [f"{beginning}CONTENT_HASH|{escaped(content)} " for content in content_hashes]
+
+
 @lru_cache(maxsize=4096)
 def _beginning(is_directory: bool, ufs_type: str, owner: str, group: str, mode: int) -> str:
     return of_status(ufs_type, UfsStatus("", is_directory, owner=owner, group=group, mode=mode)).text()
@@ -133,4 +139,4 @@ def written_hash(content_hash: str) -> str:
 
 def escaped(value: str) -> str:
     """Return a value as a fingerprint has it."""
-    return _UNSAFE.sub("_", value) or _EMPTY
+    return value.replace(" ", "_").replace("|", "_") or _EMPTY

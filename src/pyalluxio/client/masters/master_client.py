@@ -411,7 +411,7 @@ class MasterClient:
                                 unanswered(page.unanswered)
                             elif page.unanswered:
                                 log.warning("The listing of %s may be old: %s", path, page.unanswered)
-                            yield [info.file_info(one) for one in page.fileInfos if yielded.is_new(one.path)]
+                            yield [one for one in info.listed_files(page.fileInfos) if yielded.is_new(one.path)]
                         return
                     finally:
                         await pages.aclose()  # type: ignore[attr-defined]
@@ -455,7 +455,7 @@ class MasterClient:
             partial.prefix = prefix
         request = pb.ListStatusPartialPRequest(path=path, options=partial)
         reply = await self.call(method(FILES, "ListStatusPartial"), request)
-        return [info.file_info(message) for message in reply.fileInfos], reply.isTruncated, reply.fileCount
+        return info.listed_files(reply.fileInfos), reply.isTruncated, reply.fileCount
 
     async def list_keys(self, path: str, options: Any) -> Page:
         """Return one page of `key_listing.page`."""

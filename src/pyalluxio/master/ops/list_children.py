@@ -5,22 +5,27 @@ Rule 1: an inode wins over a page's entry with its name. A page is compared with
 Rule 2: an entry without an inode is shown as a stand-in: the inode that loading would create, without id and blocks.
 Rule 3: the reader pulls. Where no page reaches, `Unlisted` is raised. The walk then returns what it has and where it
         is, and its caller decides whether to wait for the page.
+Rule 4: a reader that asks for it gets neighbouring stand-ins of objects as one `ObjectRun`.
 
 `Children` itself has no pages, and so shows the namespace alone. `namespace.calls.listings` adds them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from bisect import bisect_left
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import merge
-from itertools import takewhile
+from itertools import groupby, islice, repeat
 from operator import itemgetter
+from typing import TypeVar
 
 from msgspec import Struct
 
 from pyalluxio import path as paths
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.key_order_walk import children_after
+from pyalluxio.master.ops.listed_page import ListedPage
+from pyalluxio.master.ops.object_run import OBJECTS_MAX, ObjectRun
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children
@@ -28,7 +33,11 @@ from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.master.state.tx import EDGES, INODES
 from pyalluxio.ufs.key_order import END, LAST, before_by_name, just_before
 
+T = TypeVar("T")
+
 _first = itemgetter(0)
+
+Child = tuple[str, Inode | ObjectRun | None]  # with its name or position; a run has that of its first object
 
 
 class Unlisted(Exception):
@@ -59,11 +68,21 @@ class Stretch(Struct, frozen=True):
     """What is known of a folder up to a position: its inodes, and the `positions` of one page.
 
     stand_in  returns what to show for one of these that has no inode; None if it is deleted or hidden
+    row_numbers  returns those of the objects in the `page` that may be in a run, by their names
     """
 
     upto: str = END
     positions: Sequence[str] = ()
     stand_in: Callable[[str], Inode | None] = lambda position: None
+    page: ListedPage | None = None
+    row_numbers: Callable[[], Mapping[str, int]] = dict
+
+    def runs(self, names: Iterator[str], numbers: Mapping[str, int]) -> Iterator[Child]:
+        """Yield the runs of some neighbours that are all in `row_numbers`, and have no inodes."""
+        for name in names:
+            first, rest = self.stand_in(name), list(islice(names, OBJECTS_MAX - 1))
+            assert first is not None and self.page is not None
+            yield name, ObjectRun(first, rest, self.page.rows(map(numbers.__getitem__, rest))) if rest else first
 
 
 class Children:
@@ -94,9 +113,7 @@ class Children:
             self._at(context, folder, name)  # its page must be young enough: it may have become a directory
         return folder.below(context, inode) if inode is not None and inode.is_directory else None
 
-    def by_key(
-        self, context: ReadContext, folder: Folder, after: str, prefix: str = ""
-    ) -> Iterator[tuple[str, Inode | None]]:
+    def by_key(self, context: ReadContext, folder: Folder, after: str, prefix: str = "") -> Iterator[Child]:
         """Yield the children behind a position whose names begin with a prefix, with their positions."""
         if (names := context.terms.names_in(folder.path)) is not None:
             for at in sorted(name + slash for name in names for slash in ("", "/")):
@@ -104,22 +121,11 @@ class Children:
                     yield at, inode
             return
         for start, stretch in self._stretches(context, folder, after, prefix):
-            listed = ((at, None) for at in stretch.positions)
-            loaded = children_after(context.tx, folder.inode.id, start) if folder.inode.child_count else ()
-            last = ""
-            for at, inode in merge(loaded, listed, key=_first):
-                if at > stretch.upto != END or (at > prefix and not at.startswith(prefix)):
-                    break
-                if at != last:
-                    last = at
-                    if at < prefix or (inode is None and _child(context, folder, at.removesuffix("/"))):
-                        yield at, None
-                    else:
-                        yield at, inode or stretch.stand_in(at)
+            yield from _by_key(context, folder, stretch, start, prefix)
 
     def by_name(
-        self, context: ReadContext, folder: Folder, after: str, prefix: str = ""
-    ) -> Iterator[tuple[str, Inode | None]]:
+        self, context: ReadContext, folder: Folder, after: str, prefix: str = "", *, in_runs: bool
+    ) -> Iterator[Child]:
         """Yield the children after a name whose names begin with a prefix, with their names.
 
         By key, a directory `part` comes after all files `part-…`. So if a page ends among those, a later one has to
@@ -129,22 +135,22 @@ class Children:
             for name in sorted(name for name in names if name > after and name.startswith(prefix)):
                 yield name, self._at(context, folder, name) or self._at(context, folder, f"{name}/")
             return
-        tx = context.tx
         for start, stretch in self._stretches(context, folder, after, prefix):
-            first, positions = max(start + "\0", prefix), set(stretch.positions)
-            undecided = set() if stretch.upto == END else set(before_by_name(stretch.upto))
-            found = {at.removesuffix("/") for at in positions} | undecided
-            listed = [(name, None) for name in sorted(found) if name >= first]
-            both: Iterable[tuple[str, int | None]] = (
-                children(tx, folder.inode.id, first) if folder.inode.child_count else ()
-            )
-            both, last = merge(both, listed, key=_first) if listed else both, ""
-            for name, child_id in takewhile(lambda each: each[0].startswith(prefix), both) if prefix else both:
-                if name > stretch.upto != END:
-                    break
-                if name == last:
-                    continue
-                last = name
+            yield from self._by_name(context, folder, stretch, max(start + "\0", prefix), prefix, in_runs)
+
+    def _by_name(
+        self, context: ReadContext, folder: Folder, stretch: Stretch, first: str, prefix: str, in_runs: bool
+    ) -> Iterator[Child]:
+        tx, positions, numbers = context.tx, set(stretch.positions), stretch.row_numbers() if in_runs else {}
+        undecided = set() if stretch.upto == END else set(before_by_name(stretch.upto))
+        listed = sorted([*(at.removesuffix("/") for at in stretch.positions), *undecided])
+        loaded = children(tx, folder.inode.id, first) if folder.inode.child_count else None
+        both = _merged(loaded, listed[bisect_left(listed, first) :], stretch.upto, prefix)
+        for is_run, group in groupby(both, lambda each: each[1] is None and each[0] in numbers):
+            if is_run:
+                yield from stretch.runs(map(_first, group), numbers)
+                continue
+            for name, child_id in group:
                 inode = None if child_id is None else tx.get(INODES, child_id)
                 if inode is None and name in positions:
                     inode = stretch.stand_in(name)
@@ -178,6 +184,39 @@ class Children:
 
 
 NAMESPACE = Children()
+
+
+def _by_key(context: ReadContext, folder: Folder, stretch: Stretch, start: str, prefix: str) -> Iterator[Child]:
+    loaded = children_after(context.tx, folder.inode.id, start) if folder.inode.child_count else None
+    numbers = stretch.row_numbers()
+
+    def is_in_run(child: tuple[str, Inode | None]) -> bool:
+        at, inode = child
+        return inode is None and at in numbers and at >= prefix and not (loaded and _child(context, folder, at))
+
+    for is_run, group in groupby(_merged(loaded, stretch.positions, stretch.upto, prefix), is_in_run):
+        if is_run:
+            yield from stretch.runs(map(_first, group), numbers)
+            continue
+        for at, inode in group:
+            is_hidden = at < prefix or (inode is None and _child(context, folder, at.removesuffix("/")))
+            yield at, None if is_hidden else inode or stretch.stand_in(at)
+
+
+def _merged(
+    loaded: Iterable[tuple[str, T]] | None, listed: Sequence[str], upto: str, prefix: str
+) -> Iterator[tuple[str, T | None]]:
+    """Yield each child once and in order, as far as a stretch and a prefix reach; listed ones have no value."""
+    both: Iterable[tuple[str, T | None]] = zip(listed, repeat(None))
+    if loaded is not None:
+        both = merge(loaded, both, key=_first) if listed else loaded
+    last = ""
+    for child in both:
+        if (at := child[0]) > upto != END or (prefix and at > prefix and not at.startswith(prefix)):
+            return
+        if at != last:
+            last = at
+            yield child
 
 
 def _child(context: ReadContext, folder: Folder, name: str) -> Inode | None:

@@ -10,7 +10,8 @@ from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.ops.list_children import Children, Folder, Unlisted
+from pyalluxio.master.ops.list_children import Child, Children, Folder, Unlisted
+from pyalluxio.master.ops.object_run import ObjectRun
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import EXECUTE, READ
 from pyalluxio.master.state.inode import Inode
@@ -33,17 +34,19 @@ class KeysRequest(Struct):
 class KeyPage(Struct):
     """Complete files and directories, by their positions.
 
+    runs      by the position of their first object, which alone is among the `entries`
     next      more may follow after this position; None at the end
     unlisted  the page ends because the storage has to be asked for what follows
     """
 
     entries: list[tuple[str, Inode]] = field(default_factory=list)
+    runs: dict[str, ObjectRun] = field(default_factory=dict)
     next: str | None = None
     unlisted: Unlisted | None = None
 
 
 # A directory that is being read: its position, and its remaining children.
-_Open = tuple[str, Folder, Iterator[tuple[str, Inode | None]]]
+_Open = tuple[str, Folder, Iterator[Child]]
 
 
 def page(context: ReadContext, request: KeysRequest, source: Children) -> KeyPage:
@@ -53,6 +56,7 @@ def page(context: ReadContext, request: KeysRequest, source: Children) -> KeyPag
     """
     top = Folder.at(context, _directory(context, request.path), request.path)
     found, budget = KeyPage(next=request.after), StepBudget(EXAMINED_MAX)
+    entries_max = request.count_max
     try:
         stack = _stack_after(context, request, top, source)
         while stack:
@@ -64,11 +68,19 @@ def page(context: ReadContext, request: KeysRequest, source: Children) -> KeyPag
                     found.next = above + LAST
                     return found
                 continue
-            if (budget.is_spent and found.next != request.after) or len(found.entries) >= request.count_max:
+            if (budget.is_spent and found.next != request.after) or len(found.entries) >= entries_max:
                 return found
             at, inode = above + following[0], following[1]
             budget.charge(at)
-            if inode is None or (inode.name.endswith(".tmp") and paths.is_temporary(inode.name)):
+            if isinstance(inode, ObjectRun):
+                run = found.runs[at] = inode.limited(entries_max - len(found.entries))
+                found.entries.append((at, run.first))
+                entries_max -= len(run.names)
+                budget.charge(at, len(run.names))
+                at = found.next = above + run.last_name
+                if run.last_name != inode.last_name:
+                    return found
+            elif inode is None or (inode.name.endswith(".tmp") and paths.is_temporary(inode.name)):
                 at += LAST if at.endswith("/") else ""
             elif inode.is_directory:
                 below, is_entered = folder.below(context, inode), request.recursive and _may_list(context, inode)

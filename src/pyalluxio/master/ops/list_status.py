@@ -10,13 +10,15 @@ from collections.abc import Generator, Iterator
 from typing import Any
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist, InvalidArgument, InvalidPath
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import info_of
-from pyalluxio.master.ops.list_children import NAMESPACE, Children, Folder, Unlisted
+from pyalluxio.master.ops.list_children import NAMESPACE, Child, Children, Folder, Unlisted
+from pyalluxio.master.ops.object_run import OBJECTS_PER_PATH, ObjectRun
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import EXECUTE, READ
 from pyalluxio.master.state.inode import STAND_IN_ID, Inode
@@ -28,12 +30,15 @@ PAGE_INFOS = 1000  # read in one step of the loop
 
 
 class ListRequest(Struct):
+    """What is listed. With `in_runs`, an info may be followed by the `Siblings` that stand for further entries."""
+
     path: str
     recursive: bool = False
     exclude_mount_info: bool = False
     with_ids: bool = True
     name_prefix: str = ""
     start_after: str | None = None
+    in_runs: bool = False
 
 
 class PartialListRequest(ListRequest):
@@ -69,6 +74,7 @@ Cursor = tuple[Frame, ...]  # from the listed directory down
 class Page(Struct):
     """Part of a listing; `cursor` is None when nothing follows.
 
+    count     of the entries that the `infos` stand for
     is_full   another entry follows for certain
     unlisted  it ends because the storage has to be asked for what follows
     """
@@ -77,6 +83,7 @@ class Page(Struct):
     cursor: Cursor | None = None
     is_full: bool = False
     unlisted: Unlisted | None = None
+    count: int = 0
 
 
 def page(
@@ -86,7 +93,7 @@ def page(
     count_max: int = PAGE_INFOS,
     source: Children = NAMESPACE,
 ) -> Page:
-    """Return the infos of one step, at most `count_max` and perhaps none; without a cursor, the first ones.
+    """Return the infos of one step, as costly as `count_max` and perhaps none; without a cursor, the first ones.
 
     Raises:  AccessDenied: READ on the path, or EXECUTE on the directory unless recursive; FileDoesNotExist;
              InvalidPath; SafeMode.
@@ -94,10 +101,11 @@ def page(
     if cursor is None:
         cursor, of_file = _start(context, request)
         if cursor is None:
-            return Page([of_file])
+            return Page([of_file], count=1)
         if cursor and request.start_after:
             cursor = tuple(_after_path(request, cursor[0], request.start_after))
-    return _walk(context, request, source, cursor, count_max, request.name_prefix, StepBudget(count_max))
+    entries_max = max(count_max, PAGE_INFOS) if request.in_runs else count_max
+    return _walk(context, request, source, cursor, entries_max, request.name_prefix, StepBudget(count_max))
 
 
 def partial(
@@ -130,10 +138,12 @@ def partial(
         stack = _after_path(request, started[0], request.start_after)
     infos: list[Any] = []
     to_skip = max(0, request.offset_count or 0)
-    limit = (1 << 62) if request.batch_size is None else request.batch_size
+    left_count = to_skip + (1 << 62 if request.batch_size is None else request.batch_size)
+    request = replace(request, in_runs=False) if to_skip or "/" in prefix else request
     cursor = tuple(stack)
     while True:
-        step = _walk(context, request, source, cursor, to_skip + limit - len(infos), prefix, StepBudget(PAGE_INFOS))
+        step = _walk(context, request, source, cursor, left_count, prefix, StepBudget(PAGE_INFOS))
+        left_count -= step.count
         infos += step.infos[to_skip:]
         to_skip = max(0, to_skip - len(step.infos))
         if step.cursor is None or step.is_full or (step.unlisted and infos and not request.with_ids):
@@ -179,7 +189,7 @@ class _Open(Struct):
     folder: Folder
     path: str
     after: str
-    rest: Iterator[tuple[str, Inode | None]]
+    rest: Iterator[Child]
 
 
 def _walk(
@@ -197,7 +207,22 @@ def _walk(
 
     def enter(folder: Folder, path: str, after: str) -> None:
         begin = names[len(stack)] if len(stack) < len(names) else ""
-        stack.append(_Open(folder, path, after, source.by_name(context, folder, after, begin)))
+        stack.append(_Open(folder, path, after, source.by_name(context, folder, after, begin, in_runs=request.in_runs)))
+
+    def add(inode: Inode, path: str) -> None:
+        found.infos.append(info_of(context, inode, path, exclude_mount_info=request.exclude_mount_info))
+        found.count += 1
+
+    def add_run(frame: _Open, whole: ObjectRun) -> bool:
+        """Add as much of a run as fits; return whether that is all of it."""
+        if found.count < count_max:
+            run = whole.limited(count_max - found.count)
+            add(run.first, paths.join(frame.path, run.first.name))
+            found.infos.append(run.siblings(context))
+            found.count += len(run.names)
+            budget.left -= len(run.names) // OBJECTS_PER_PATH
+            frame.after = run.last_name
+        return frame.after == whole.last_name
 
     def read_on(frame: _Open) -> bool:
         """Read a directory until it ends, or one in it is entered; False if the step ends first."""
@@ -209,9 +234,14 @@ def _walk(
             is_listed, is_on_way = _fits(path, request.path, prefix) if prefix else (True, True)
             if not is_on_way:
                 break  # only the first of these names can be a directory of the prefix
+            if isinstance(child, ObjectRun):
+                if not add_run(frame, child):
+                    found.is_full = True
+                    return False
+                continue
             # A temporary file gets another name when it is complete.
             if child is not None and not (name.endswith(".tmp") and paths.is_temporary(name)):
-                if is_listed and len(found.infos) >= count_max:
+                if is_listed and found.count >= count_max:
                     found.is_full = True
                     return False
                 if child.is_directory and request.recursive and checks.may(context, child, bits):
@@ -221,7 +251,7 @@ def _walk(
                         context, frame.folder.below(context, child), budget, is_entered=below is not None
                     )
                 if is_listed:
-                    found.infos.append(info_of(context, child, path, exclude_mount_info=request.exclude_mount_info))
+                    add(child, path)
             frame.after = name
             if below is not None:
                 enter(below, path, "")

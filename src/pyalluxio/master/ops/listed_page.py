@@ -4,15 +4,27 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from msgspec import msgpack
+from msgspec import Struct, msgpack
 
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.ufs.interface import UfsStatus
 
 # What Python needs beside the letters.
 _PAGE_BYTES, _FOLDER_BYTES, _ENTRY_BYTES = 1000, 400, 70
+
+
+class Row(Struct, array_like=True, gc=False):
+    """An object that has all of these values, and is not empty."""
+
+    length_bytes: int
+    modified_ms: int
+    content_hash: str
+    is_hash_opaque: bool
+
+
+_decode_row = msgpack.Decoder(Row).decode
 
 
 class ListedPage:
@@ -33,6 +45,7 @@ class ListedPage:
         self.folders: dict[str, tuple[list[str], array[int]]] = {}  # positions of children, and numbers of their rows
         self._rows = bytearray()
         self._ends = array("I", [0])
+        self._is_row = bytearray()  # for each entry
         self.size_bytes = _PAGE_BYTES
         self.entry_count = self.use_count = 0
 
@@ -47,6 +60,8 @@ class ListedPage:
         folder[1].append(self.entry_count)
         self._rows += row
         self._ends.append(len(self._rows))
+        has_version = bool(status.content_hash) and status.last_modified_ms is not None
+        self._is_row.append(has_version and status.length_bytes > 0 and not status.is_directory)
         self.entry_count += 1
         self.size_bytes += _ENTRY_BYTES + len(row) + len(at[end:].encode())
 
@@ -54,6 +69,14 @@ class ListedPage:
         """Return the positions of a folder's children in a range."""
         positions = self.folders[folder][0] if folder in self.folders else []
         return positions[bisect_right(positions, after) : bisect_right(positions, upto)]
+
+    def row_numbers(self, folder: str) -> dict[str, int]:
+        """Return the names of a folder's children that are a `Row`, each with its number."""
+        children = zip(*self.folders.get(folder, ()), strict=True)
+        return {name: number for name, number in children if self._is_row[number]}
+
+    def rows(self, numbers: Iterable[int]) -> list[Row]:
+        return [_decode_row(self._rows[self._ends[number] : self._ends[number + 1]]) for number in numbers]
 
     def positions(self) -> Iterator[str]:
         """Yield the positions of all entries, folder by folder."""

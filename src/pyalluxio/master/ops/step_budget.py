@@ -33,9 +33,9 @@ class StepBudget:
     def is_spent(self) -> bool:
         return self.left <= 0
 
-    def charge(self, path: str) -> None:
-        """Count a path."""
-        self.left -= 1 + path.count("/") // COMPONENTS_PER_PATH
+    def charge(self, path: str, count: int = 1) -> None:
+        """Count a path, or several of its depth."""
+        self.left -= count * (1 + path.count("/") // COMPONENTS_PER_PATH)
 
     def must_yield_before(self, path: str) -> bool:
         """Count a path; return whether it belongs to the next step, whose budget this then is."""

@@ -569,7 +569,7 @@ class ListStatusPResponse(_message.Message):
     def __init__(self, fileInfos: _Optional[_Iterable[_Union[FileInfo, _Mapping]]] = ..., unanswered: _Optional[str] = ...) -> None: ...
 
 class ListStatusPOptions(_message.Message):
-    __slots__ = ("loadDirectChildren", "loadMetadataType", "commonOptions", "recursive", "loadMetadataOnly", "disableAreDescendantsLoadedCheck", "excludeMountInfo", "messageLength", "withoutIds", "namePrefix", "resumeAfter", "skipsForgotten")
+    __slots__ = ("loadDirectChildren", "loadMetadataType", "commonOptions", "recursive", "loadMetadataOnly", "disableAreDescendantsLoadedCheck", "excludeMountInfo", "messageLength", "withoutIds", "namePrefix", "resumeAfter", "skipsForgotten", "takesSiblings")
     LOADDIRECTCHILDREN_FIELD_NUMBER: _ClassVar[int]
     LOADMETADATATYPE_FIELD_NUMBER: _ClassVar[int]
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
@@ -582,6 +582,7 @@ class ListStatusPOptions(_message.Message):
     NAMEPREFIX_FIELD_NUMBER: _ClassVar[int]
     RESUMEAFTER_FIELD_NUMBER: _ClassVar[int]
     SKIPSFORGOTTEN_FIELD_NUMBER: _ClassVar[int]
+    TAKESSIBLINGS_FIELD_NUMBER: _ClassVar[int]
     loadDirectChildren: bool
     loadMetadataType: LoadMetadataPType
     commonOptions: FileSystemMasterCommonPOptions
@@ -594,7 +595,8 @@ class ListStatusPOptions(_message.Message):
     namePrefix: str
     resumeAfter: str
     skipsForgotten: bool
-    def __init__(self, loadDirectChildren: _Optional[bool] = ..., loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ..., loadMetadataOnly: _Optional[bool] = ..., disableAreDescendantsLoadedCheck: _Optional[bool] = ..., excludeMountInfo: _Optional[bool] = ..., messageLength: _Optional[int] = ..., withoutIds: _Optional[bool] = ..., namePrefix: _Optional[str] = ..., resumeAfter: _Optional[str] = ..., skipsForgotten: _Optional[bool] = ...) -> None: ...
+    takesSiblings: bool
+    def __init__(self, loadDirectChildren: _Optional[bool] = ..., loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ..., loadMetadataOnly: _Optional[bool] = ..., disableAreDescendantsLoadedCheck: _Optional[bool] = ..., excludeMountInfo: _Optional[bool] = ..., messageLength: _Optional[int] = ..., withoutIds: _Optional[bool] = ..., namePrefix: _Optional[str] = ..., resumeAfter: _Optional[str] = ..., skipsForgotten: _Optional[bool] = ..., takesSiblings: _Optional[bool] = ...) -> None: ...
 
 class ListStatusPRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -697,7 +699,7 @@ class FileBlockInfo(_message.Message):
     def __init__(self, blockInfo: _Optional[_Union[_common_pb2.BlockInfo, _Mapping]] = ..., offset: _Optional[int] = ..., ufsLocations: _Optional[_Iterable[_Union[_common_pb2.WorkerNetAddress, _Mapping]]] = ..., ufsStringLocations: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class FileInfo(_message.Message):
-    __slots__ = ("fileId", "name", "path", "ufsPath", "length", "blockSizeBytes", "creationTimeMs", "completed", "folder", "pinned", "cacheable", "persisted", "blockIds", "lastModificationTimeMs", "ttl", "owner", "group", "mode", "persistenceState", "mountPoint", "fileBlockInfos", "ttlAction", "mountId", "inAlluxioPercentage", "inMemoryPercentage", "ufsFingerprint", "acl", "defaultAcl", "replicationMax", "replicationMin", "lastAccessTimeMs", "xattr", "mediumType", "isVolatile", "grant", "stableId")
+    __slots__ = ("fileId", "name", "path", "ufsPath", "length", "blockSizeBytes", "creationTimeMs", "completed", "folder", "pinned", "cacheable", "persisted", "blockIds", "lastModificationTimeMs", "ttl", "owner", "group", "mode", "persistenceState", "mountPoint", "fileBlockInfos", "ttlAction", "mountId", "inAlluxioPercentage", "inMemoryPercentage", "ufsFingerprint", "acl", "defaultAcl", "replicationMax", "replicationMin", "lastAccessTimeMs", "xattr", "mediumType", "isVolatile", "grant", "stableId", "siblings")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -741,6 +743,7 @@ class FileInfo(_message.Message):
     ISVOLATILE_FIELD_NUMBER: _ClassVar[int]
     GRANT_FIELD_NUMBER: _ClassVar[int]
     STABLEID_FIELD_NUMBER: _ClassVar[int]
+    SIBLINGS_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     name: str
     path: str
@@ -777,7 +780,8 @@ class FileInfo(_message.Message):
     isVolatile: bool
     grant: bytes
     stableId: int
-    def __init__(self, fileId: _Optional[int] = ..., name: _Optional[str] = ..., path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., length: _Optional[int] = ..., blockSizeBytes: _Optional[int] = ..., creationTimeMs: _Optional[int] = ..., completed: _Optional[bool] = ..., folder: _Optional[bool] = ..., pinned: _Optional[bool] = ..., cacheable: _Optional[bool] = ..., persisted: _Optional[bool] = ..., blockIds: _Optional[_Iterable[int]] = ..., lastModificationTimeMs: _Optional[int] = ..., ttl: _Optional[int] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., persistenceState: _Optional[str] = ..., mountPoint: _Optional[bool] = ..., fileBlockInfos: _Optional[_Iterable[_Union[FileBlockInfo, _Mapping]]] = ..., ttlAction: _Optional[_Union[_common_pb2.TtlAction, str]] = ..., mountId: _Optional[int] = ..., inAlluxioPercentage: _Optional[int] = ..., inMemoryPercentage: _Optional[int] = ..., ufsFingerprint: _Optional[str] = ..., acl: _Optional[_Union[PAcl, _Mapping]] = ..., defaultAcl: _Optional[_Union[PAcl, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., lastAccessTimeMs: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., mediumType: _Optional[_Iterable[str]] = ..., isVolatile: _Optional[bool] = ..., grant: _Optional[bytes] = ..., stableId: _Optional[int] = ...) -> None: ...
+    siblings: _key_listing_pb2.Siblings
+    def __init__(self, fileId: _Optional[int] = ..., name: _Optional[str] = ..., path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., length: _Optional[int] = ..., blockSizeBytes: _Optional[int] = ..., creationTimeMs: _Optional[int] = ..., completed: _Optional[bool] = ..., folder: _Optional[bool] = ..., pinned: _Optional[bool] = ..., cacheable: _Optional[bool] = ..., persisted: _Optional[bool] = ..., blockIds: _Optional[_Iterable[int]] = ..., lastModificationTimeMs: _Optional[int] = ..., ttl: _Optional[int] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., persistenceState: _Optional[str] = ..., mountPoint: _Optional[bool] = ..., fileBlockInfos: _Optional[_Iterable[_Union[FileBlockInfo, _Mapping]]] = ..., ttlAction: _Optional[_Union[_common_pb2.TtlAction, str]] = ..., mountId: _Optional[int] = ..., inAlluxioPercentage: _Optional[int] = ..., inMemoryPercentage: _Optional[int] = ..., ufsFingerprint: _Optional[str] = ..., acl: _Optional[_Union[PAcl, _Mapping]] = ..., defaultAcl: _Optional[_Union[PAcl, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., lastAccessTimeMs: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., mediumType: _Optional[_Iterable[str]] = ..., isVolatile: _Optional[bool] = ..., grant: _Optional[bytes] = ..., stableId: _Optional[int] = ..., siblings: _Optional[_Union[_key_listing_pb2.Siblings, _Mapping]] = ...) -> None: ...
 
 class GetFilePathPResponse(_message.Message):
     __slots__ = ("path",)

@@ -15,13 +15,19 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$pyalluxio/wire/gen/key_listing.proto\x12\x0epyalluxio.keys\"i\n\x06Wanted\x12\x0e\n\x06prefix\x18\x01 \x01(\t\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\x05\x12\x15\n\rfileAttribute\x18\x04 \x01(\t\x12\x1a\n\x12\x64irectoryAttribute\x18\x05 \x01(\t\"\x89\x01\n\x04Page\x12\x11\n\tpositions\x18\x01 \x03(\t\x12\x0f\n\x03ids\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x13\n\x07lengths\x18\x03 \x03(\x03\x42\x02\x10\x01\x12\x16\n\nmodifiedMs\x18\x04 \x03(\x03\x42\x02\x10\x01\x12\x0e\n\x06owners\x18\x05 \x03(\t\x12\x12\n\nattributes\x18\x06 \x03(\x0c\x12\x0c\n\x04next\x18\x07 \x01(\t')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$pyalluxio/wire/gen/key_listing.proto\x12\x0epyalluxio.keys\"i\n\x06Wanted\x12\x0e\n\x06prefix\x18\x01 \x01(\t\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\x05\x12\x15\n\rfileAttribute\x18\x04 \x01(\t\x12\x1a\n\x12\x64irectoryAttribute\x18\x05 \x01(\t\"\x82\x01\n\x08Siblings\x12\r\n\x05names\x18\x01 \x03(\t\x12\x13\n\x07lengths\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x16\n\nmodifiedMs\x18\x03 \x03(\x03\x42\x02\x10\x01\x12\x14\n\x0c\x66ingerprints\x18\x04 \x03(\t\x12\r\n\x05\x65tags\x18\x05 \x03(\x0c\x12\x15\n\tstableIds\x18\x06 \x03(\x03\x42\x02\x10\x01\"\x89\x01\n\x04Page\x12\x11\n\tpositions\x18\x01 \x03(\t\x12\x0f\n\x03ids\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x13\n\x07lengths\x18\x03 \x03(\x03\x42\x02\x10\x01\x12\x16\n\nmodifiedMs\x18\x04 \x03(\x03\x42\x02\x10\x01\x12\x0e\n\x06owners\x18\x05 \x03(\t\x12\x12\n\nattributes\x18\x06 \x03(\x0c\x12\x0c\n\x04next\x18\x07 \x01(\t')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.key_listing_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
+  _globals['_SIBLINGS'].fields_by_name['lengths']._loaded_options = None
+  _globals['_SIBLINGS'].fields_by_name['lengths']._serialized_options = b'\020\001'
+  _globals['_SIBLINGS'].fields_by_name['modifiedMs']._loaded_options = None
+  _globals['_SIBLINGS'].fields_by_name['modifiedMs']._serialized_options = b'\020\001'
+  _globals['_SIBLINGS'].fields_by_name['stableIds']._loaded_options = None
+  _globals['_SIBLINGS'].fields_by_name['stableIds']._serialized_options = b'\020\001'
   _globals['_PAGE'].fields_by_name['ids']._loaded_options = None
   _globals['_PAGE'].fields_by_name['ids']._serialized_options = b'\020\001'
   _globals['_PAGE'].fields_by_name['lengths']._loaded_options = None
@@ -30,6 +36,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PAGE'].fields_by_name['modifiedMs']._serialized_options = b'\020\001'
   _globals['_WANTED']._serialized_start=56
   _globals['_WANTED']._serialized_end=161
-  _globals['_PAGE']._serialized_start=164
-  _globals['_PAGE']._serialized_end=301
+  _globals['_SIBLINGS']._serialized_start=164
+  _globals['_SIBLINGS']._serialized_end=294
+  _globals['_PAGE']._serialized_start=297
+  _globals['_PAGE']._serialized_end=434
 # @@protoc_insertion_point(module_scope)

@@ -20,6 +20,22 @@ class Wanted(_message.Message):
     directoryAttribute: str
     def __init__(self, prefix: _Optional[str] = ..., after: _Optional[str] = ..., count: _Optional[int] = ..., fileAttribute: _Optional[str] = ..., directoryAttribute: _Optional[str] = ...) -> None: ...
 
+class Siblings(_message.Message):
+    __slots__ = ("names", "lengths", "modifiedMs", "fingerprints", "etags", "stableIds")
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    LENGTHS_FIELD_NUMBER: _ClassVar[int]
+    MODIFIEDMS_FIELD_NUMBER: _ClassVar[int]
+    FINGERPRINTS_FIELD_NUMBER: _ClassVar[int]
+    ETAGS_FIELD_NUMBER: _ClassVar[int]
+    STABLEIDS_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    lengths: _containers.RepeatedScalarFieldContainer[int]
+    modifiedMs: _containers.RepeatedScalarFieldContainer[int]
+    fingerprints: _containers.RepeatedScalarFieldContainer[str]
+    etags: _containers.RepeatedScalarFieldContainer[bytes]
+    stableIds: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., fingerprints: _Optional[_Iterable[str]] = ..., etags: _Optional[_Iterable[bytes]] = ..., stableIds: _Optional[_Iterable[int]] = ...) -> None: ...
+
 class Page(_message.Message):
     __slots__ = ("positions", "ids", "lengths", "modifiedMs", "owners", "attributes", "next")
     POSITIONS_FIELD_NUMBER: _ClassVar[int]

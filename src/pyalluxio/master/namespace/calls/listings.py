@@ -195,7 +195,11 @@ class Listing(Children):
                 raise Unlisted(partial(self._load, segment))
             return None if status is None else stand_ins.of(status)
 
-        return Stretch(segment.upto, segment.children(after), stand_in)
+        def row_numbers() -> dict[str, int]:
+            numbers = {} if self._with_ids else page.row_numbers(segment.folder)
+            return {at: numbers[at] for at in self._times.existing(segment, folder.path, after) if at in numbers}
+
+        return Stretch(segment.upto, segment.children(after), stand_in, page, row_numbers)
 
     def look_ahead(self, context: ReadContext, folder: Folder, after: str, position: str) -> None:
         tree = self._tree_of(context, folder.path, folder.mount)

@@ -9,8 +9,9 @@ from typing import Any
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.journal.entries import PERSISTED, AclEntry, AclEntryType, OperationId
 from pyalluxio.master.ops.file_info import BlockStatus, FileInfo
+from pyalluxio.master.ops.object_run import Siblings
 from pyalluxio.master.state.acl import ALL, EXECUTE, READ, WRITE, Acl
-from pyalluxio.wire.gen import common_pb2, file_system_master_pb2
+from pyalluxio.wire.gen import common_pb2, file_system_master_pb2, key_listing_pb2
 
 # `Bits` on the wire start at 1; plain bits are the familiar r=4 w=2 x=1.
 _BITS_OFFSET = 1
@@ -64,6 +65,17 @@ def file_info_message(info: FileInfo) -> Any:
         for name, value in info.xattr.items():
             xattr[name] = value
     return message
+
+
+def siblings_message(siblings: Siblings) -> key_listing_pb2.Siblings:
+    return key_listing_pb2.Siblings(
+        names=siblings.names,
+        lengths=siblings.lengths,
+        modifiedMs=siblings.modified_ms,
+        fingerprints=siblings.fingerprints,
+        etags=siblings.etags,
+        stableIds=siblings.stable_ids,
+    )
 
 
 @lru_cache(maxsize=4096)

@@ -202,6 +202,7 @@ def list_request(message: Any) -> ListRequest:
         not options.withoutIds,
         options.namePrefix,
         options.resumeAfter,
+        options.takesSiblings,
     )
 
 
@@ -213,6 +214,7 @@ def partial_list_request(message: Any) -> PartialListRequest:
         recursive=options.options.recursive,
         exclude_mount_info=options.options.excludeMountInfo,
         with_ids=not options.options.withoutIds,
+        in_runs=options.options.takesSiblings,
         offset_id=options.offsetId if kind == "offsetId" else None,
         start_after=options.startAfter if kind == "startAfter" else None,
         offset_count=options.offsetCount if kind == "offsetCount" else None,

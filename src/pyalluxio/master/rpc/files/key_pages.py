@@ -17,6 +17,7 @@ from pyalluxio.master.ops import key_folders, list_keys
 from pyalluxio.master.ops.list_keys import KeyPage, KeysRequest
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.ufs.stored_etag import ETAG
 from pyalluxio.wire.gen import key_listing_pb2
 
 
@@ -76,17 +77,29 @@ def _is_bare_prefix(inode: Inode) -> bool:
 
 def message_of(found: KeyPage, keys: Any) -> Any:
     """Return the page for the wire, with the attributes that `keys` names."""
-    inodes = [inode for _, inode in found.entries]
+    positions, ids, lengths, modified_ms, owners, attributes = [], [], [], [], [], []
     of_file, of_directory = keys.fileAttribute, keys.directoryAttribute
+    for at, inode in found.entries:
+        positions.append(at)
+        ids.append(inode.id)
+        lengths.append(inode.child_count if inode.is_directory else inode.length_bytes)
+        modified_ms.append(inode.last_modified_ms)
+        owners.append(inode.acl.owner)
+        attributes.append(inode.xattr.get(of_directory if inode.is_directory else of_file, b"") if inode.xattr else b"")
+        if (run := found.runs.get(at)) is not None:
+            above, count = at.removesuffix(inode.name), len(run.names)
+            positions += [above + name for name in run.names]
+            ids += [inode.id] * count
+            lengths += run.lengths()
+            modified_ms += run.modified_ms()
+            owners += [inode.acl.owner] * count
+            attributes += run.etags() if of_file == ETAG else [b""] * count
     return key_listing_pb2.Page(
-        positions=[position for position, _ in found.entries],
-        ids=[inode.id for inode in inodes],
-        lengths=[inode.child_count if inode.is_directory else inode.length_bytes for inode in inodes],
-        modifiedMs=[inode.last_modified_ms for inode in inodes],
-        owners=[inode.acl.owner for inode in inodes],
-        attributes=[
-            inode.xattr.get(of_directory if inode.is_directory else of_file, b"") if inode.xattr else b""
-            for inode in inodes
-        ],
+        positions=positions,
+        ids=ids,
+        lengths=lengths,
+        modifiedMs=modified_ms,
+        owners=owners,
+        attributes=attributes,
         next=found.next,
     )

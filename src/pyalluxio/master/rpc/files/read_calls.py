@@ -31,10 +31,11 @@ from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.list_children import Folder
 from pyalluxio.master.ops.list_status import ListRequest, PartialList, PartialListRequest
 from pyalluxio.master.ops.lost_files import HidesStoredVersion
+from pyalluxio.master.ops.object_run import Siblings
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files import info_bytes, key_pages
-from pyalluxio.master.rpc.files.file_messages import bits_of, file_info_message
+from pyalluxio.master.rpc.files.file_messages import bits_of, file_info_message, siblings_message
 from pyalluxio.master.rpc.files.info_bytes import InfoBytes
 from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.acl import READ, WRITE
@@ -298,8 +299,9 @@ class ReadCalls:
                     if listed.child_count > info_bytes.CAPACITY and not is_volatile:
                         make = info_bytes.uncached
             for info in page.infos:
-                full = message.add(info)
-                if full:
+                if isinstance(info, Siblings):
+                    message.add_siblings(info)
+                elif full := message.add(info):
                     yield full
             if page.cursor is None:
                 break
@@ -321,6 +323,9 @@ class ReadCalls:
         reply = messages.ListStatusPartialPResponse(isTruncated=found.is_truncated, fileCount=found.file_count)
         is_volatile, budget = self._is_volatile(wanted, request.options.options), LoopBudget(list_status.PAGE_INFOS)
         for info in found.infos:
+            if isinstance(info, Siblings):
+                reply.fileInfos[-1].siblings.CopyFrom(siblings_message(info))
+                continue
             await budget.spend(info.path)
             if self._hides_passwords(call):
                 info.ufs_path = shown_uri(info.ufs_path)
@@ -409,26 +414,35 @@ def _reader(path: str, options: Any, call: Call) -> Reader | None:
 
 
 class ListingMessage:
-    """Serialized statuses for one message of bounded count and size; a single status may exceed the size."""
+    """Serialized statuses for one message of bounded count and size; its last status or run may exceed them."""
 
-    __slots__ = ("_count_max", "_size", "_size_max", "parts")
+    __slots__ = ("_count", "_count_max", "_size", "_size_max", "parts")
 
     def __init__(self, count_max: int, size_max: int = MESSAGE_BYTES_MAX) -> None:
         self._count_max = count_max
         self._size_max = size_max
-        self._size = 0
+        self._count = self._size = 0
         self.parts: list[bytes] = []
 
     def add(self, data: bytes) -> bytes:
         """Add a status; return the previous message if it was full, else b""."""
-        is_full = len(self.parts) >= self._count_max or self._size + len(data) > self._size_max
+        is_full = self._count >= self._count_max or self._size + len(data) > self._size_max
         full = self.take() if self.parts and is_full else b""
         self.parts.append(data)
         self._size += len(data)
+        self._count += 1
         return full
+
+    def add_siblings(self, siblings: Siblings) -> None:
+        """Add the objects that follow the last status."""
+        last = messages.GetStatusPResponse.FromString(self.parts[-1])
+        last.fileInfo.siblings.CopyFrom(siblings_message(siblings))
+        self.parts[-1] = last.SerializeToString()
+        self._size += len(self.parts[-1])
+        self._count += len(siblings.names)
 
     def take(self) -> bytes:
         """Return the current message, and begin the next."""
         message = b"".join(self.parts)
-        self.parts, self._size = [], 0
+        self.parts, self._count, self._size = [], 0, 0
         return message
