@@ -8,7 +8,6 @@ import logging
 import os
 import stat
 import time
-from collections.abc import Callable, Sequence
 from functools import partial
 
 from pyalluxio import path as paths
@@ -60,7 +59,7 @@ _OF_OPEN_FILES = frozenset(
 
 
 class Requests:
-    """The file system of one mount. `prune` is set by the owner of the connection."""
+    """The file system of one mount."""
 
     def __init__(self, tree: Tree, memory: SharedMemory, local_users: LocalUsers | None = None) -> None:
         """local_users  None: all requests are those of the mount's user"""
@@ -68,7 +67,6 @@ class Requests:
         self._local_users = local_users
         self._nodes = tree.nodes
         self._files = Files(tree, self._has_locked_since)
-        self.cached_reads = self._files.cached_reads
         self.kernel_cache = KernelCache(tree)
         self.locks = Locks(tree, self._files, self.kernel_cache)
         self._names = Names(tree, self._files)
@@ -87,7 +85,6 @@ class Requests:
             self._handlers[Op.CREATE] = self._handlers[Op.SETATTR] = _refuse_change
         # The kernel admits either the mount's user alone or all users.
         self._only_users = (0, os.geteuid()) if tree.options.allow_root else ()
-        self.prune: Callable[[Sequence[int]], None] = lambda _: None
 
     def result_at_once(self, request: Request) -> bytes | memoryview | None:
         """Return the result of a READ or RELEASE that can neither wait nor fail; None if it needs its `handler`."""
@@ -276,7 +273,7 @@ class Requests:
         if len(self._nodes) > NODES_WANTED:
             self._lookups_over_limit += 1
             if self._lookups_over_limit % (PRUNED_AT_ONCE // 2) == 0:
-                self.prune([each for each in self._nodes.take_oldest(PRUNED_AT_ONCE) if each != node.id])
+                tree.kernel.prune([each for each in self._nodes.take_oldest(PRUNED_AT_ONCE) if each != node.id])
         cache = self.kernel_cache
         return protocol.entry(node.id, tree.stat(node), cache.lend_name(node), cache.lend_attributes(node))
 

@@ -35,7 +35,7 @@ from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailabl
 from pyalluxio.fuse.inodes.local_users import LocalUsers
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import device, mount_table
-from pyalluxio.fuse.kernel.channel import Invalidation
+from pyalluxio.fuse.kernel.channel import KernelChannel
 from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
@@ -86,40 +86,32 @@ async def _run(
     supervised: Supervised,
     mounted: Callable[[], None] | None,
 ) -> None:
-    tree, channel = await _connect(conf, source, options), supervised.channel
+    (fs, root, own_user), channel = await _connect(conf, source, options), supervised.channel
 
     async def connect_for(user: str) -> AsyncFileSystem:
         fs = await _connect_for(conf, source, user)
         fs.context.session.continue_as(memory.secret, client_name(folder))
         return fs
 
-    async with tree.fs, contextlib.aclosing(LocalUsers(connect_for)) as local_users:
+    async with fs, contextlib.aclosing(LocalUsers(connect_for)) as local_users:
         channel.settimeout(SEND_TIMEOUT_S)
-        tree.copies.send = partial(_send_copy, channel)
-        descriptor, copies = (None, {}) if mounted else await _turn_to_serve(channel, tree)
+        descriptor, device_id, copies = (None, None, {}) if mounted else await _turn_to_serve(channel)
         stop = asyncio.Event()
         for number in supervisor.STOP_SIGNALS:
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
         memory = SharedMemory(supervised.memory)
-        tree.fs.context.session.continue_as(memory.secret, client_name(folder))
+        fs.context.session.continue_as(memory.secret, client_name(folder))
+        if descriptor is None:
+            descriptor = device.mount(source, folder, options)
+        kernel = KernelChannel(descriptor, memory)
+        tree = Tree(fs, root, options, kernel, partial(_send_copy, channel), source, own_user)
+        tree.device = device_id
         requests = Requests(tree, memory, local_users if options.impersonate else None)
         taken = memory.take_over()
         last_reply = await requests.continuation.restore((each.request for each in taken), copies)
         for kept in copies.values():
             os.close(kept)
-        if descriptor is None:
-            descriptor = device.mount(source, folder, options)
-        connection = Connection(
-            descriptor, requests, memory, options.max_readahead, wants_passthrough=options.passthrough
-        )
-        requests.passthrough.descriptor = descriptor
-        invalidation = Invalidation(descriptor)
-        tree.drop_pages, tree.store_bytes = invalidation.drop_pages, invalidation.store
-        requests.prune = connection.prune
-        requests.kernel_cache.expire = connection.expire
-        requests.kernel_cache.drop_names = invalidation.drop_names
-        requests.kernel_cache.can_expire_names = connection.can_expire_names
-        requests.cached_reads.send = connection.write_reply
+        connection = Connection(kernel, requests, memory, options.max_readahead, wants_passthrough=options.passthrough)
         connection.take_over(taken, last_reply)
         own = mount_table.at(folder)
         if own is not None and tree.device not in (None, own.device):  # after `umount -l`, another mount is there
@@ -150,13 +142,13 @@ async def _run(
                 await _unmount(own, connection, options.stop_timeout)
                 is_unused = connection.ended.is_set()
             await connection.close(CLOSE_TIMEOUT_S)
-            invalidation.close()
             with contextlib.suppress(TimeoutError):
                 await wait_for(requests.close(is_unused=is_unused, unmounted_s=unmounted_s), CLOSE_TIMEOUT_S)
             log.info("%s is unmounted", folder)
 
 
-async def _connect(conf: Configuration, source: str, options: MountOptions) -> Tree:
+async def _connect(conf: Configuration, source: str, options: MountOptions) -> tuple[AsyncFileSystem, FileInfo, str]:
+    """Return the mount's client, the status of its folder, and its user."""
     deadline = asyncio.timeout(options.connect_timeout)
     try:
         async with deadline, contextlib.AsyncExitStack() as on_failure:
@@ -176,7 +168,7 @@ async def _connect(conf: Configuration, source: str, options: MountOptions) -> T
                     log.info("open_timeout is limited to %g s, since this cluster verifies its users", SECURE_TIMEOUT_S)
                     options.open_timeout = SECURE_TIMEOUT_S
             on_failure.pop_all()
-            return Tree(fs, root, options, source, user or impersonated_user(conf))
+            return fs, root, user or impersonated_user(conf)
     except TimeoutError:
         if not deadline.expired():
             raise
@@ -244,16 +236,15 @@ def _send_copy(channel: socket.socket, number: int, descriptor: int | None) -> b
     return supervisor.send(channel, "copy", () if descriptor is None else (descriptor,), number=number)
 
 
-async def _turn_to_serve(channel: socket.socket, tree: Tree) -> tuple[int, dict[int, int]]:
-    """Return the descriptors of the device and of the copies, once the process before this one has ended."""
+async def _turn_to_serve(channel: socket.socket) -> tuple[int, str, dict[int, int]]:
+    """Return the device's descriptor and id, and the kept copies, once the process before this one has ended."""
     supervisor.send(channel, "prepared")
     copies = {}
     while (message := await _message(channel))["kind"] == "copy":
         copies[message["number"]] = message["descriptors"][0]
     if message["kind"] != "go":
         raise Unavailable("The mount's supervisor has ended. Mount again.")
-    tree.device = message["device"]
-    return message["descriptors"][0], copies
+    return message["descriptors"][0], message["device"], copies
 
 
 async def _hand_over(requests: Requests, connection: Connection, *, is_forced: bool) -> str:

@@ -36,6 +36,7 @@ from tests.support.e2e import mounted
 from tests.support.e2e.cluster import Cluster
 from tests.support.e2e.mounted import PROGRAM, Host, Mounted, finish, needs_fuse
 from tests.support.e2e.older_program import source_of
+from tests.support.unmounted import unmounted_tree
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, needs_fuse]
@@ -385,6 +386,7 @@ class Process:
 
     def __init__(self, tree: Tree, descriptors: list[int]) -> None:
         self.memory = shared_memory.SharedMemory(descriptors)
+        self.channel = tree.kernel
         self.requests = Requests(tree, self.memory)
 
     async def run(self, op: Op, body: bytes, until: str, node_id: int = ROOT_ID, pid: int = 0) -> bytes:
@@ -409,7 +411,8 @@ class Process:
         taken = self.memory.take_over()
         last_reply = await self.requests.continuation.restore((each.request for each in taken), {})
         kernel, ours = socket.socketpair(type=socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
-        connection = Connection(ours.detach(), self.requests, self.memory, 0)
+        self.channel.descriptor = ours.detach()
+        connection = Connection(self.channel, self.requests, self.memory, 0)
         with kernel:
             connection.take_over(taken, last_reply)
             await connection.close(30)
@@ -426,7 +429,7 @@ async def processes(cluster: Cluster, path: str) -> AsyncIterator[tuple[AsyncFil
     async with await AsyncFileSystem.connect(properties=cluster.client) as fs:
         await fs.create_directory(path, recursive=True)
         root = await fs.get_status(path)
-        yield fs, lambda: Process(Tree(fs, root, MountOptions()), descriptors)
+        yield fs, lambda: Process(unmounted_tree(fs, root, MountOptions()), descriptors)
     for descriptor in descriptors:
         os.close(descriptor)
 

@@ -22,7 +22,6 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import protocol, shared_memory
 from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.options import MountOptions
@@ -32,6 +31,7 @@ from pyalluxio.fuse.rules import drafts
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e.cluster import Cluster
 from tests.support.mutation import mutants
+from tests.support.unmounted import unmounted_tree
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full]
 
@@ -126,10 +126,11 @@ async def mounted(fs: AsyncFileSystem, path: str, temporary: Path) -> AsyncItera
     await fs.create_directory(path)
     descriptors = shared_memory.create()
     memory = shared_memory.SharedMemory(descriptors)
-    requests = Requests(Tree(fs, await fs.get_status(path), MountOptions(temporary=str(temporary))), memory)
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
-    connection = Connection(theirs.detach(), requests, memory, 1 << 17)
-    requests.cached_reads.send = connection.write_reply
+    options = MountOptions(temporary=str(temporary))
+    tree = unmounted_tree(fs, await fs.get_status(path), options, descriptor=theirs.detach())
+    requests = Requests(tree, memory)
+    connection = Connection(tree.kernel, requests, memory, 1 << 17)
     with ours:
         try:
             kernel = Kernel(ours)

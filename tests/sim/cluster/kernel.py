@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import AlluxioError
 from pyalluxio.fuse.inodes.tree import Tree
-from pyalluxio.fuse.kernel import connection, protocol, shared_memory
+from pyalluxio.fuse.kernel import channel, connection, protocol, shared_memory
 from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import IN_HEADER, NUMBER, OUT_HEADER, ROOT_ID, WORD, Op
@@ -30,6 +30,7 @@ from pyalluxio.fuse.requests import Requests
 from tests.sim.cluster import system
 from tests.sim.cluster.process import Process, current
 from tests.sim.cluster.servers import configuration
+from tests.support.unmounted import CachelessKernel
 
 if TYPE_CHECKING:
     from tests.sim.cluster.cluster import Cluster
@@ -65,6 +66,7 @@ def device(cluster: Cluster, mounts: Callable[[], list[Mount]]) -> list[system.C
     )
     poll = SimpleNamespace(register=lambda *_: None, poll=lambda _: bool(own().unread))
     return [
+        (channel, "os", calls),
         (connection, "os", calls),
         (connection, "select", system.StandIn(select, poll=lambda: poll)),
         (cluster.sockets, "watch_other", lambda reader: own().watch(reader)),
@@ -104,17 +106,16 @@ class Mount:
                 root = await fs.get_status(FOLDER)
             except AlluxioError:
                 await asyncio.sleep(0.1)
-        tree = Tree(fs, root, MountOptions(attr_timeout=0.1, entry_timeout=0))
-        tree.copies.send, tree.drop_pages = self._keep, self._drop_pages
+        kernel = CachelessKernel(0)
+        kernel.drop_pages = self._drop_pages
+        tree = Tree(fs, root, MountOptions(attr_timeout=0.1, entry_timeout=0), kernel, self._keep)
         memory = shared_memory.SharedMemory(self._memory)
         memory.secret = self._cluster.chance(f"secret of {self.name}").getrandbits(63)
         fs.context.session.continue_as(memory.secret, self.name)
         requests = Requests(tree, memory)
         taken = memory.take_over()
         last_reply = await requests.continuation.restore((each.request for each in taken), dict(self._copies))
-        served = Connection(0, requests, memory, 0)
-        requests.cached_reads.send = served.write_reply
-        served.take_over(taken, last_reply)
+        Connection(kernel, requests, memory, 0).take_over(taken, last_reply)
 
     def _keep(self, number: int, descriptor: int | None) -> bool:
         if descriptor is None:

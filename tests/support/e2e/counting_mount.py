@@ -15,6 +15,7 @@ from types import FrameType
 from typing import Any
 
 from pyalluxio.client.masters.master_client import MasterClient
+from pyalluxio.fuse.kernel.channel import KernelChannel
 from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.protocol import Op
 from pyalluxio.fuse.ops.metadata import Metadata
@@ -28,7 +29,7 @@ _COUNTED = {
     MasterClient._acquire.__code__: "masters",
     MasterClient.check_access.__code__: "CheckAccess",
     ReadLink.ask.__code__: "workers",
-    Connection.write_reply.__code__: "replies",
+    KernelChannel.write_reply.__code__: "replies",
     Stream.write.__code__: "steps of gRPC",
     ThreadPoolExecutor.submit.__code__: "thread switches",
     Staged.read.__code__: "copies of staged bytes",

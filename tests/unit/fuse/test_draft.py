@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.write.content import Budget
 from pyalluxio.fuse.write.draft import Draft
 from pyalluxio.fuse.write.staging import Staging
 from tests.support.client.users import UserFiles
 from tests.support.master.master_harness import OWNER, Disk
+from tests.support.unmounted import unmounted_tree
 
 
 @pytest.mark.parametrize("is_before", [True, False], ids=["before the upload", "during it"])
@@ -30,7 +30,7 @@ async def test_a_commit_keeps_the_change(tmp_path: Path, monkeypatch: pytest.Mon
             return writer or await create(path, **wanted)
 
         monkeypatch.setattr(fs, "create_file", create_and_change)
-        tree = Tree(fs, await fs.get_status("/"), options, user=OWNER)
+        tree = unmounted_tree(fs, await fs.get_status("/"), options, user=OWNER)
         node = await tree.look_up(tree.nodes.root, "f")
         assert node is not None
         draft = Draft(tree, node, Budget(Staging(options)))

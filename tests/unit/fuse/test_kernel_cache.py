@@ -10,10 +10,10 @@ import pytest
 from pyalluxio.fuse.inodes.former_number import OPENED_WITHIN_S
 from pyalluxio.fuse.inodes.kernel_cache import KernelCache
 from pyalluxio.fuse.inodes.missing_names import Name
-from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.options import MountOptions
 from tests.support.client.users import UserFiles
 from tests.support.master.master_harness import OWNER, Disk
+from tests.support.unmounted import unmounted_tree
 
 
 @pytest.mark.parametrize("threads", [(7, 8), (0, 0)], ids=["known threads", "another namespace"])
@@ -27,9 +27,9 @@ async def test_a_wrong_name_that_may_still_be_renewed_is_removed(threads: tuple[
 
     async with Disk().master() as cluster:
         fs = UserFiles(cluster, OWNER)
-        tree = Tree(fs, await fs.get_status("/"), MountOptions(entry_timeout=600), user=OWNER)
+        tree = unmounted_tree(fs, await fs.get_status("/"), MountOptions(entry_timeout=600), user=OWNER)
         cache = KernelCache(tree)
-        cache.drop_names = drop_names
+        tree.kernel.drop_names = drop_names
         for name, thread in zip("ab", threads, strict=True):
             await fs.write_empty(f"/{name}")
             node = await tree.look_up(tree.nodes.root, name)
@@ -49,7 +49,7 @@ async def test_an_open_may_follow_a_stat_from_just_before_a_grant() -> None:
     """With a long `attr_timeout`, the time for the open of `cp` was counted from the lookup, and had passed."""
     async with Disk().master() as cluster:
         fs = UserFiles(cluster, OWNER)
-        tree = Tree(fs, await fs.get_status("/"), MountOptions(attr_timeout=600), user=OWNER)
+        tree = unmounted_tree(fs, await fs.get_status("/"), MountOptions(attr_timeout=600), user=OWNER)
         cache = KernelCache(tree)
         await fs.write_empty("/f")
         old = await tree.look_up(tree.nodes.root, "f")

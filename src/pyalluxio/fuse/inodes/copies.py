@@ -19,6 +19,9 @@ from pyalluxio.fuse.rules.logs import Log
 
 log = logging.getLogger(__name__)
 
+# Gives the supervisor a number and its descriptor, or None to close it; returns whether it could.
+SendCopy = Callable[[int, int | None], bool]
+
 
 class Copy(Struct, array_like=True, gc=False):
     """What a draft needs besides its bytes; the fields are named after those of `DraftState`.
@@ -42,16 +45,15 @@ class Copy(Struct, array_like=True, gc=False):
 class Copies:
     """The kept copies of one mount, by node id.
 
-    send  gives the supervisor a number and its descriptor, or None to close it; returns whether it could
-    save  logs the nodes that have changed
+    save  logs the nodes that have changed. It is None until they are restored: the log must not get half a state
     """
 
-    def __init__(self, nodes: Nodes) -> None:
+    def __init__(self, nodes: Nodes, send: SendCopy) -> None:
         self._nodes = nodes
         self._numbers = count(1)
         self.kept: dict[int, Copy | Log] = {}
-        self.send: Callable[[int, int | None], bool] = lambda _number, _descriptor: False
-        self.save: Callable[[], None] = lambda: None
+        self.send = send
+        self.save: Callable[[], None] | None = None
 
     def continue_ids(self, after: int) -> None:
         """Give new copies numbers above one up to which earlier processes have used them."""
@@ -87,7 +89,8 @@ class Copies:
     def save_now(self, node: Node) -> None:
         """Log a node with the facts of its copy."""
         self._nodes.unsaved.add(node)
-        self.save()
+        if self.save is not None:
+            self.save()
 
     def drop(self, node: Node) -> None:
         """End a node's copy, if it has one."""

@@ -17,7 +17,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import stat
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from time import monotonic
 
 from pyalluxio.bounded_map import BoundedMap
@@ -34,19 +34,11 @@ RENEWALS_MAX, RENEWAL_LAG_S = 256, 30.0
 
 
 class KernelCache:
-    """That of one mount. The owner of the connection sets these:
-
-    expire            makes the kernel drop the attributes of a node
-    drop_names        as that of `Invalidation`
-    can_expire_names  returns whether that leaves a name in place until it is looked up again
-    """
+    """Lends names and attributes to the kernel for one mount, and takes them back."""
 
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
         self.missing = MissingNames(tree.options.negative_timeout)
-        self.expire: Callable[[int], None] = lambda _: None
-        self.drop_names: Callable[[Sequence[Name], bool], Awaitable[bool]] = lambda *_: asyncio.sleep(0, True)
-        self.can_expire_names: Callable[[], bool] = lambda: True
         self._renewals: BoundedMap[int, tuple[Node, float]] = BoundedMap(RENEWALS_MAX)  # by thread
         options = tree.options
         self._longest_s = KERNEL_LAG_S + max(
@@ -123,10 +115,10 @@ class KernelCache:
         for node in nodes:
             if (cached := node.cached_attributes) and cached[0] <= changed_s and cached[1] > expired_s:
                 node.cached_attributes, node.expired_s = None, monotonic()
-                self.expire(node.id)
+                self._tree.kernel.expire(node.id)
             if (cached := node.cached_name) and cached[0] <= changed_s and cached[1] > expired_s:
                 named[node] = cached
-        if not self.can_expire_names():
+        if not self._tree.kernel.can_expire_names():
             named = {node: cached for node, cached in named.items() if not await self._must_keep_name(node)}
         names = [*missing, *((node.last_parent.id, node.name.encode()) for node in named if node.last_parent)]
         await self._drop_names(names, removes=False)
@@ -135,9 +127,10 @@ class KernelCache:
                 node.cached_name = None
 
     async def _drop_names(self, names: Sequence[Name], *, removes: bool) -> None:
+        kernel = self._tree.kernel
         with contextlib.suppress(TimeoutError):  # they have expired by themselves
             async with asyncio.timeout(self._longest_s):
-                while names and not await self.drop_names(names, removes):  # noqa: ASYNC110 - no event reports that
+                while names and not await kernel.drop_names(names, removes):  # noqa: ASYNC110 - no event reports that
                     await asyncio.sleep(RETRY_S)
 
     async def _must_keep_name(self, node: Node) -> bool:

@@ -27,7 +27,7 @@ from pyalluxio.client.status_cache import StatusCache, is_cached_file
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.fuse.inodes import owners
 from pyalluxio.fuse.inodes.attributes import Attributes
-from pyalluxio.fuse.inodes.copies import Copies
+from pyalluxio.fuse.inodes.copies import Copies, SendCopy
 from pyalluxio.fuse.inodes.early_opens import EarlyOpens
 from pyalluxio.fuse.inodes.links import Links, is_unclear
 from pyalluxio.fuse.inodes.local_users import ACTING, ClusterUser
@@ -37,6 +37,7 @@ from pyalluxio.fuse.inodes.nodes import Node, Nodes
 from pyalluxio.fuse.inodes.openers import Openers
 from pyalluxio.fuse.inodes.page_cache import PageCache
 from pyalluxio.fuse.inodes.path_gate import PathGate
+from pyalluxio.fuse.kernel.channel import KernelChannel
 from pyalluxio.fuse.kernel.device import read_ahead_bytes
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
@@ -66,16 +67,24 @@ class Tree:
     """What all operations share. Methods that call the master expect their caller to be inside the gate."""
 
     def __init__(
-        self, fs: AsyncFileSystem, root: FileInfo, options: MountOptions, source: str = "", user: str = ""
+        self,
+        fs: AsyncFileSystem,
+        root: FileInfo,
+        options: MountOptions,
+        kernel: KernelChannel,
+        send_copy: SendCopy,
+        source: str = "",
+        user: str = "",
     ) -> None:
         """source  the path or URI of `root` as the user has named it
         user    of `fs`, if that is not the name with which it logs in
         """
         self.own = ClusterUser(user or login_user(fs.configuration), fs)
         self.options = options
+        self.kernel = kernel
         self.source = source or root.path
         self.nodes = Nodes(root.path, Attributes.of(root), monotonic(), only_kernel_checks=options.only_kernel_checks)
-        self.copies = Copies(self.nodes)
+        self.copies = Copies(self.nodes, send_copy)
         self._statuses = StatusCache(options.open_timeout)
         self._permissions_changed_s = -math.inf  # of a directory, through this mount
         self._ahead = LookupsAhead(min(options.attr_timeout, options.entry_timeout))
@@ -90,9 +99,6 @@ class Tree:
         self._kernel_read_ahead = 0, -math.inf  # in bytes, and until when that is valid
         self.users = owners.users(self.own.name, options.uid)
         self.groups = owners.groups(options.gid)
-        # As `Invalidation.drop_pages` and `store`; set by the owner of the connection.
-        self.drop_pages: Callable[[int, int], Awaitable[bool]] = lambda _id, _offset: asyncio.sleep(0, True)
-        self.store_bytes: Callable[[int, int, bytes], Awaitable[bool]] = lambda *_: asyncio.sleep(0, True)
         self.outdated_s = -math.inf  # no status counts that was requested until then; see `kernel_cache`
         self._dropping: dict[Node, asyncio.Future[None]] = {}  # the last task of each
         self._renewed_soon: set[Node] = set()
@@ -430,13 +436,13 @@ class Tree:
     async def _show_growth(self, node: Node) -> None:
         old_bytes, new_bytes = node.shown_bytes, node.attributes.size_bytes
         if old_bytes is not None:
-            await self.drop_pages(node.id, old_bytes)
+            await self.kernel.drop_pages(node.id, old_bytes)
             if node.shown_bytes is not None and node.shown_bytes <= new_bytes:
                 node.shown_bytes = new_bytes if new_bytes < node.attributes.size_bytes else None
 
     async def _drop_all_pages(self, node: Node) -> None:
         self._renewed_soon.remove(node)
-        if not await self.drop_pages(node.id, 0):
+        if not await self.kernel.drop_pages(node.id, 0):
             self.nodes.detach(node)
             node.attributes.file_id = NO_FILE_ID
             raise Refused(errno.EIO, f'The kernel still has an old version of "{node.name}". Open it again.')

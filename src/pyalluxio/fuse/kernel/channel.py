@@ -1,4 +1,4 @@
-"""Makes the kernel drop the attributes and cached pages of a file, or a name.
+"""What a mount sends to the kernel: replies, and notifications that make it drop attributes, pages or names.
 
 The kernel waits for pages that are being read, and no signal ends that wait. A mount's process that was killed in it
 could neither answer the read nor exit, so its supervisor would never replace it. Therefore a small child process sends
@@ -9,13 +9,18 @@ way for the requests in its directory.
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
+import os
 import socket
+import struct
 import subprocess
 import sys
 from collections.abc import Sequence
 
 from pyalluxio.fuse.kernel import protocol
+from pyalluxio.fuse.kernel.protocol import OUT_HEADER
+from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 
 log = logging.getLogger(__name__)
 
@@ -43,14 +48,37 @@ while (received := socket.recv_fds(parent, 65536, 1))[0]:
 """
 
 
-class Invalidation:
-    """Notifies the kernel through the descriptor of one mount's device."""
+class KernelChannel:
+    """Writes to the device of one mount, and owns its `descriptor`, which is -1 after `close`."""
 
-    _channel: socket.socket
+    _to_child: socket.socket
 
-    def __init__(self, descriptor: int) -> None:
-        self._descriptor = descriptor
+    def __init__(self, descriptor: int, memory: SharedMemory) -> None:
+        self.descriptor = descriptor
+        self._memory = memory
         self._child: subprocess.Popen[bytes] | None = None
+
+    def write_reply(self, request_id: int, result: bytes | memoryview, error: int = 0) -> None:
+        """Hand a reply to the kernel, in any thread. It ignores one for a request that has been answered."""
+        try:
+            os.writev(self.descriptor, (OUT_HEADER.pack(OUT_HEADER.size + len(result), error, request_id), result))
+        except OSError as failure:
+            if failure.errno not in (errno.ENOENT, errno.ENODEV) and self.descriptor >= 0:  # unmounted meanwhile
+                log.error("The kernel refused a reply of %d bytes: %s", len(result), failure)
+
+    def prune(self, node_ids: Sequence[int]) -> None:
+        """Ask the kernel to forget those of the nodes that are not in use; older kernels wait for memory pressure."""
+        if self._memory.kernel_minor >= protocol.MINOR_WITH_PRUNE:
+            ids = struct.pack(f"={len(node_ids)}Q", *node_ids)
+            self.write_reply(0, protocol.PRUNE_OUT.pack(len(node_ids)) + ids, protocol.NOTIFY_PRUNE)
+
+    def expire(self, node_id: int) -> None:
+        """Make the kernel drop the attributes of a node. Unlike dropping pages, that never waits."""
+        self.write_reply(0, protocol.INVAL_INODE_OUT.pack(node_id, -1, 0), protocol.NOTIFY_INVAL_INODE)
+
+    def can_expire_names(self) -> bool:
+        """Return whether `drop_names` can leave a name in place until it is looked up again."""
+        return self._memory.kernel_minor >= protocol.MINOR_WITH_EXPIRE_ONLY
 
     async def drop_pages(self, node_id: int, offset: int) -> bool:
         """Drop a node's attributes, and its pages from the one with this offset on; return whether that is done."""
@@ -76,14 +104,16 @@ class Invalidation:
         return True
 
     async def _notify(self, kind: int, *bodies: bytes) -> bool:
-        batch = [protocol.OUT_HEADER.pack(protocol.OUT_HEADER.size + len(body), kind, 0) + body for body in bodies]
+        if self.descriptor < 0:
+            return False
+        batch = [OUT_HEADER.pack(OUT_HEADER.size + len(body), kind, 0) + body for body in bodies]
         try:
             if self._child is None or self._child.poll() is not None:
                 self._start()
             answer, theirs = socket.socketpair()
             with answer:
                 with theirs:
-                    socket.send_fds(self._channel, batch, [theirs.fileno()])
+                    socket.send_fds(self._to_child, batch, [theirs.fileno()])
                 answer.setblocking(False)
                 async with asyncio.timeout(TIMEOUT_S):
                     return bool(await asyncio.get_running_loop().sock_recv(answer, 1))
@@ -92,18 +122,24 @@ class Invalidation:
             return False
 
     def close(self) -> None:
+        """Disconnect; programs with open files get ENOTCONN."""
+        descriptor, self.descriptor = self.descriptor, -1
+        os.close(descriptor)
+        self._end_child()
+
+    def _end_child(self) -> None:
         """Let the child end, which closes its copy of the device."""
         if self._child is not None:
-            self._channel.close()
+            self._to_child.close()
 
     def _start(self) -> None:
-        self.close()
-        self._channel, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
-        self._channel.setblocking(False)
+        self._end_child()
+        self._to_child, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        self._to_child.setblocking(False)
         with theirs:
             self._child = subprocess.Popen(
                 [sys.executable, "-I", "-S", "-c", _CHILD],
                 stdin=theirs.fileno(),
-                stdout=self._descriptor,
+                stdout=self.descriptor,
                 stderr=subprocess.DEVNULL,
             )

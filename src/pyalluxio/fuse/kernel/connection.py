@@ -33,7 +33,8 @@ from typing import NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.fuse.kernel import callers, protocol
-from pyalluxio.fuse.kernel.protocol import IN_HEADER, OUT_HEADER, WITHOUT_REPLY, Feature, Op, Request
+from pyalluxio.fuse.kernel.channel import KernelChannel
+from pyalluxio.fuse.kernel.protocol import IN_HEADER, WITHOUT_REPLY, Feature, Op, Request
 from pyalluxio.fuse.kernel.refusals import errno_of
 from pyalluxio.fuse.kernel.shared_memory import REQUESTS_MAX, SharedMemory, Taken
 
@@ -101,7 +102,7 @@ class Connection:
 
     def __init__(
         self,
-        descriptor: int,
+        kernel: KernelChannel,
         operations: Operations,
         memory: SharedMemory,
         read_ahead_bytes: int,
@@ -110,7 +111,7 @@ class Connection:
     ) -> None:
         self._wants_passthrough = wants_passthrough
         self._memory = memory
-        self._descriptor = descriptor
+        self._kernel = kernel
         self._operations = operations
         self._read_ahead_bytes = read_ahead_bytes
         self._loop = asyncio.get_running_loop()
@@ -122,10 +123,10 @@ class Connection:
         if memory.kernel_minor:
             self.started.set_result(None)
         self.ended = asyncio.Event()
-        os.set_blocking(descriptor, False)
+        os.set_blocking(kernel.descriptor, False)
         self._waiting = select.poll()
-        self._waiting.register(descriptor, select.POLLIN)
-        self._loop.add_reader(descriptor, self._receive)
+        self._waiting.register(kernel.descriptor, select.POLLIN)
+        self._loop.add_reader(kernel.descriptor, self._receive)
 
     @property
     def is_changing(self) -> bool:
@@ -135,12 +136,12 @@ class Connection:
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
         """Take no further requests in the block; they wait in the kernel."""
-        self._loop.remove_reader(self._descriptor)
+        self._loop.remove_reader(self._kernel.descriptor)
         try:
             yield
         finally:
             if not self.ended.is_set():
-                self._loop.add_reader(self._descriptor, self._receive)
+                self._loop.add_reader(self._kernel.descriptor, self._receive)
 
     def take_over(self, taken: Sequence[Taken], last_reply: Reply | None) -> None:
         """Answer the requests that earlier processes have left. The last one may have ended before its last reply."""
@@ -165,24 +166,9 @@ class Connection:
         tasks = [task for _, task in self._running.values()]
         if tasks:
             await asyncio.wait(tasks, timeout=timeout_s)
-        descriptor, self._descriptor = self._descriptor, -1
-        os.close(descriptor)
+        self._kernel.close()
         for task in tasks:
             task.cancel()
-
-    def prune(self, node_ids: Sequence[int]) -> None:
-        """Ask the kernel to forget those of the nodes that are not in use; older kernels wait for memory pressure."""
-        if self._memory.kernel_minor >= protocol.MINOR_WITH_PRUNE:
-            count = len(node_ids)
-            self._send(0, protocol.NOTIFY_PRUNE, protocol.PRUNE_OUT.pack(count) + struct.pack(f"={count}Q", *node_ids))
-
-    def expire(self, node_id: int) -> None:
-        """Make the kernel drop the attributes of a node. Unlike dropping pages, that never waits."""
-        self._send(0, protocol.NOTIFY_INVAL_INODE, protocol.INVAL_INODE_OUT.pack(node_id, -1, 0))
-
-    def can_expire_names(self) -> bool:
-        """Return whether the kernel knows `EXPIRE_ONLY`."""
-        return self._memory.kernel_minor >= protocol.MINOR_WITH_EXPIRE_ONLY
 
     def _receive(self) -> None:
         """Take the requests that are waiting. Handling several in one turn of the event loop saves CPU time."""
@@ -193,7 +179,7 @@ class Connection:
 
     def _receive_one(self) -> None:
         try:
-            length = os.readv(self._descriptor, [self._buffer])
+            length = os.readv(self._kernel.descriptor, [self._buffer])
         except (BlockingIOError, FileNotFoundError):  # the latter: the request was withdrawn
             return
         except OSError as error:
@@ -206,7 +192,7 @@ class Connection:
             return
         stated_length, op, request_id, node_id, uid, gid, pid = IN_HEADER.unpack_from(self._buffer)
         if op not in _KNOWN:  # the kernel has its own fallback. It asks again only for IOCTL, as in each isatty(3)
-            self.write_reply(request_id, b"", -errno.ENOSYS)
+            self._kernel.write_reply(request_id, b"", -errno.ENOSYS)
             self._memory.clear_inbox()
             return
         request = Request(op, request_id, node_id, uid, gid, pid, self._buffer[IN_HEADER.size : length].tobytes())
@@ -214,7 +200,7 @@ class Connection:
             self._refuse_malformed(request)
         elif op in _OFTEN_AT_ONCE and (result := self._operations.result_at_once(request)) is not None:
             self._save(request)
-            self.write_reply(request_id, result)
+            self._kernel.write_reply(request_id, result)
             self._memory.clear_inbox()
         elif op in _WITHOUT_SLOT or self._memory.keep(request_id, length):
             self._memory.clear_inbox()
@@ -244,7 +230,7 @@ class Connection:
 
     def _stop_receiving(self) -> None:
         if not self.ended.is_set():
-            self._loop.remove_reader(self._descriptor)
+            self._loop.remove_reader(self._kernel.descriptor)
             self.ended.set()
         while self._idle:
             self._idle.pop()[0].cancel()
@@ -305,18 +291,10 @@ class Connection:
             os._exit(1)
 
     def _send(self, request_id: int, error: int, result: bytes = b"") -> None:
-        if self._descriptor < 0:
+        if self._kernel.descriptor < 0:
             return
-        self.write_reply(request_id, result, error)
+        self._kernel.write_reply(request_id, result, error)
         self._memory.drop(request_id)
-
-    def write_reply(self, request_id: int, result: bytes | memoryview, error: int = 0) -> None:
-        """Hand a reply to the kernel, in any thread. It ignores one for a request that has been answered."""
-        try:
-            os.writev(self._descriptor, (OUT_HEADER.pack(OUT_HEADER.size + len(result), error, request_id), result))
-        except OSError as failure:
-            if failure.errno not in (errno.ENOENT, errno.ENODEV):  # unmounted meanwhile
-                log.error("The kernel refused a reply of %d bytes: %s", len(result), failure)
 
     def _handle_here(self, request: Request) -> None:
         body = request.body

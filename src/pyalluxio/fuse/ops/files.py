@@ -94,7 +94,7 @@ class Files:
         self._holder = Holder(self._read_from_cluster)
         self._page_cache = tree.page_cache
         self._readers: dict[int, tuple[float, int]] = {}  # by handle: when it was opened, and its node's `read_bytes`
-        self.cached_reads = CachedReads()
+        self._cached_reads = CachedReads(tree.kernel.write_reply)
         self.lockers: set[int] = set()  # the handles that have asked for a lock
         self._appending: set[int] = set()  # the handles that were opened with O_APPEND
         self._restored: set[int] = set()  # the writers of the mount's last process, whose flags are unknown
@@ -307,7 +307,7 @@ class Files:
         handle = self.handle(handle_id)
         node, pid = handle.node, request.pid
         node.read_bytes += count
-        if node not in self._drafts and await handle.reading.send_hit(self.cached_reads, request.id, offset, count):
+        if node not in self._drafts and await handle.reading.send_hit(self._cached_reads, request.id, offset, count):
             return SENT
         if node in self._drafts and self._drafts[node].copy.is_new_stream and self._belongs_to_writer(handle):
             # Git reads a pack before it closes it. If this reader is killed, another process may still want the file.
@@ -318,7 +318,7 @@ class Files:
             draft = self._drafts.get(node)
             try:
                 if draft is None and count <= TRANSFER_BYTES_MAX:
-                    await self.cached_reads.answer_miss(request.id, partial(handle.reading.read, offset, count))
+                    await self._cached_reads.answer_miss(request.id, partial(handle.reading.read, offset, count))
                     return SENT
                 data = None if draft is None else await draft.read(offset, count)
                 return await handle.reading.read(offset, count) if data is None else data
@@ -455,7 +455,7 @@ class Files:
             async with self._tree.gate.using(node):
                 last = bytes(await handle.reading.read(version.size_bytes - 1, 1)) if version.size_bytes else b""
         if last and version == node.attributes.version and not node.is_dirty:
-            await self._tree.store_bytes(node.id, version.size_bytes - 1, last)
+            await self._tree.kernel.store(node.id, version.size_bytes - 1, last)
             if node.is_dirty or version != node.attributes.version:  # a program without the lock has changed it
                 self._tree.renew_pages(node)
                 await self._tree.settle_pages(node)
@@ -611,7 +611,7 @@ class Files:
         unmounted_s  when the kernel disconnected, if it did: it drops the RELEASE of a file that was closed just before
         """
         self._holder.close()
-        self.cached_reads.close()
+        self._cached_reads.close()
         half_written = {handle.node for handle in self._handles.values() if handle.unwritten}
         for node, draft in list(self._drafts.items()):
             is_closed = (is_unused or draft.state.is_closed_by(unmounted_s)) and node not in half_written

@@ -35,12 +35,11 @@ _Jobs = SimpleQueue[tuple[_Work, asyncio.Future[_Result]] | None]
 class CachedReads:
     """The buffers and threads of one mount, which are made when they are needed.
 
-    send  replies to a request, in any thread; set by the owner of the connection
+    send  replies to a request, in any thread
     """
 
-    send: Callable[[int, memoryview], None]
-
-    def __init__(self) -> None:
+    def __init__(self, send: Callable[[int, memoryview], None]) -> None:
+        self.send = send
         self._buffers: deque[memoryview] = deque(maxlen=IDLE_BUFFERS_MAX)
         self._threads: list[_Jobs] = []
         self._idle: list[_Jobs] = []

@@ -54,11 +54,11 @@ class _OpenNode:
 
 
 class Passthrough:
-    """The backing files of one mount, which has to `join` every handle. `descriptor` is that of its connection."""
+    """The backing files of one mount, which has to `join` every handle."""
 
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
-        self.descriptor = -1
+        self._kernel = tree.kernel
         self._is_available = True
         self._open: dict[Node, _OpenNode] = {}
         self._nodes: dict[int, Node] = {}  # by handle
@@ -91,7 +91,7 @@ class Passthrough:
         del self._open[node]
         if opened.backing_id:
             with contextlib.suppress(OSError):  # the last process has closed it, and ended before its reply
-                fcntl.ioctl(self.descriptor, _BACKING_CLOSE, _BACKING_ID.pack(opened.backing_id))
+                fcntl.ioctl(self._kernel.descriptor, _BACKING_CLOSE, _BACKING_ID.pack(opened.backing_id))
         await self._close_block(opened)
 
     def _add(self, handle_id: int, node: Node) -> _OpenNode:
@@ -126,7 +126,7 @@ class Passthrough:
 
     def _register(self, descriptor: int) -> int:
         try:
-            return int(fcntl.ioctl(self.descriptor, _BACKING_OPEN, bytearray(_BACKING_MAP.pack(descriptor))))
+            return int(fcntl.ioctl(self._kernel.descriptor, _BACKING_OPEN, bytearray(_BACKING_MAP.pack(descriptor))))
         except OSError as error:
             self._is_available = error.errno not in _UNAVAILABLE
             needs = "It needs Linux 6.9 with CONFIG_FUSE_PASSTHROUGH, and CAP_SYS_ADMIN outside a user namespace."
