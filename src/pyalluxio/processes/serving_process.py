@@ -91,12 +91,11 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     transfers = HostedTransfers(link, mounts, partial(channel_options, conf, streaming=True))
     await transfers.begin()
     borrower = Borrower(link, conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes"), transfers)
-    handlers = borrower.handlers(settings.calls)
     hits = BorrowedHits(link)
     options = channel_options(conf)
     leader = MasterLink(LeaderFinder.of(conf, master_rpc_addresses(conf), options), options)
     replies = await hits.replies(leases, borrower, Misses(leases, leader.once, mounts, borrower), borrower.disks)
-    borrower.replies = replies
+    handlers = borrower.handlers(settings.calls, replies)
     gc.freeze()
     gc.set_threshold(*settings.gc_threshold)
     stop = asyncio.Event()

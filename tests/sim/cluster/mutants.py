@@ -43,7 +43,7 @@ from pyalluxio.wire.links.read_link import ReadLink
 from pyalluxio.wire.server import read_port
 from pyalluxio.worker.disk import open_blocks
 from pyalluxio.worker.disk.blocks import PINNED_BIT, BlockFiles
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import NewBlocks
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.leases import tenure
 from pyalluxio.worker.masters.writers_pins import Judgement, WritersPins
@@ -192,7 +192,7 @@ def object_version_not_compared() -> list[Change]:
 @mutant("keeps a reservation|keeps the temporary file", "kill_some_client", calls=("write_stream",))
 def unfinished_block_kept() -> list[Change]:
     """A stream that breaks off leaves its block and its reservation."""
-    return [(LocalBlocks, "end_session", lambda self, session_id: None)]
+    return [(NewBlocks, "end_session", lambda self, session_id: None)]
 
 
 @mutant("keeps a descriptor")

@@ -20,7 +20,8 @@ from pyalluxio.wire.methods import method
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import ASYNCIO, Server
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.extensions import Extensions
+from pyalluxio.worker.disk.local_blocks import LocalBlocks, NewBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.hits.misses import Misses
 from pyalluxio.worker.leases.renewals import Renewals
@@ -42,10 +43,12 @@ from pyalluxio.worker.serving.mounts import BorrowedMounts
 from pyalluxio.worker.serving.ranges import HostedRanges, RangeHosts
 from pyalluxio.worker.serving.transfers import HostedTransfers, TransferHosts
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
+from pyalluxio.worker.ufs.fetches import Fetches
 from pyalluxio.worker.ufs.known_files import KnownFile, KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
 from pyalluxio.worker.uploads.upload import Uploader
+from tests.support.worker.local_blocks import Cluster, adding_to
 
 MOUNT_ID = 1
 TASKS_MAX = 2  # blocks that are cached at the same time
@@ -101,6 +104,8 @@ class WorkerUnderTest:
     caching: CacheRequests
     reads: ReadStreams
     hits: SharedHits
+    new_blocks: NewBlocks
+    cluster: Cluster
     committed: dict[int, int] = field(default_factory=dict)
     committed_in_ufs: dict[int, int] = field(default_factory=dict)
     commit_error: AlluxioError | None = None
@@ -186,6 +191,9 @@ async def running_worker(
     async def commit_in_ufs(block_id: int, length: int) -> None:
         await worker.commit_in_ufs(block_id, length)
 
+    async def may_grow() -> bool:
+        return True
+
     async def mount_info(mount_id: int) -> MountInfo:
         return MountInfo(str(store) if mount_id == MOUNT_ID else "", {})
 
@@ -193,7 +201,11 @@ async def running_worker(
     files = NamesOfOneFile(store)
     ranges = RangeHosts()
     ufs_blocks = UfsBlocks(mounts, KnownFiles(files), open_hosted=ranges.open)
-    reads = ReadStreams(blocks, ufs_blocks, commit, metrics)
+    new_blocks = adding_to(blocks, cluster := Cluster())
+    extensions = Extensions(new_blocks, may_grow)
+    reads = ReadStreams(
+        Fetches(new_blocks, ufs_blocks, commit, commit, lambda: None, metrics), extensions.open_outgrown
+    )
     caching = CacheRequests(
         reads.fetches,
         mounts,
@@ -203,33 +215,33 @@ async def running_worker(
         queue_max=cache_queue_max,
     )
 
-    async def may_grow() -> bool:
-        return True
-
     async def commit_all(made: Any) -> None:
         for block in made:
             await commit(block)
 
     hosts = TransferHosts(mounts, partial(metrics.add, BYTES_WRITTEN_PER_UFS))
-    uploader = Uploader(blocks, mounts, metrics, ChannelOptions(user="tester"), hosts.anywhere)
+    uploader = Uploader(new_blocks.readers, mounts, metrics, ChannelOptions(user="tester"), hosts.anywhere)
+    leases = leases or LeaseTable()
+    hits = SharedHits(blocks, reads, metrics, leases, guard, Renewals(leases, None), mounts)
+    writes = WriteStreams(
+        new_blocks, uploader, lambda file: cluster.overflowing_file(file), commit, commit_in_ufs, metrics
+    )
     service = BlockWorkerService(
-        blocks,
+        new_blocks,
+        lambda file_ids: cluster.stored_files(file_ids),
         metrics,
+        hits.read_block,
         reads,
-        WriteStreams(uploader, commit, commit_in_ufs, metrics),
-        ShortCircuit(blocks, commit, metrics),
+        writes,
+        ShortCircuit(new_blocks, lambda block: cluster.length_of(block), commit, metrics),
         caching,
-        Extending(blocks, commit_all, may_grow, metrics),
+        Extending(extensions, commit_all, metrics),
     )
     handlers = [handler for name in (SERVICE, SMALL_BLOCKS, BLOCK_LINKS) for handler in handlers_of(name, service)]
     links, mistakes = [], []
-    leases = leases or LeaseTable()
-    hits = SharedHits(blocks, reads, metrics, leases, guard, Renewals(leases, None), mounts)
     replies, counting = hits.replies, asyncio.create_task(hits.counter.run())
     if is_lent:
-        lender = Lender(
-            handlers, reads, service.writes, mistakes.append, guard=guard, hits=hits, hosts=hosts, ranges=ranges
-        )
+        lender = Lender(handlers, reads, writes, mistakes.append, guard=guard, hits=hits, hosts=hosts, ranges=ranges)
         ends = socket.socketpair()
         links = [Link(ends[0], partial(lender.answer, no_upkeep)), Link(ends[1])]
         calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
@@ -242,8 +254,8 @@ async def running_worker(
         replies = await BorrowedHits(links[1]).replies(
             leases, borrower, Misses(leases, None, mounts, borrower), borrower.disks
         )
-        handlers, borrower.replies = borrower.handlers(calls), replies
-    keep_silent = LinkedLogins(links[1]).keep_silent if is_lent else service.writes.paused.keep
+        handlers = borrower.handlers(calls, replies)
+    keep_silent = LinkedLogins(links[1]).keep_silent if is_lent else writes.paused.keep
     server = Server(
         "127.0.0.1",
         0,
@@ -258,7 +270,9 @@ async def running_worker(
         server.direct.pass_links(read_port.adopt, read_port.adopt)
     caching.start()
     channel = Channel(f"127.0.0.1:{server.port}", ChannelOptions(user="tester", tls=options.tls if options else None))
-    worker = WorkerUnderTest(blocks, metrics, folder, store, server, channel, files, caching, reads, hits)
+    worker = WorkerUnderTest(
+        blocks, metrics, folder, store, server, channel, files, caching, reads, hits, new_blocks, cluster
+    )
     try:
         yield worker
     finally:

@@ -14,6 +14,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.masters.heartbeat import ReportSettings
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
+from tests.support.worker.local_blocks import adding_to
 
 WRITER = SessionId(5)
 A, B, C = block_id(1, 0), block_id(1, 1), block_id(2, 0)
@@ -28,8 +29,8 @@ def open_blocks(path: Path, capacity: int = 1000) -> LocalBlocks:
 
 
 async def put(blocks: LocalBlocks, block: BlockId, data: bytes, pin: bool = False) -> CommittedBlock:
-    Path(await blocks.create(WRITER, block, len(data), pin=pin)).write_bytes(data)
-    return await blocks.commit(WRITER, block)
+    Path(await adding_to(blocks).create(WRITER, block, len(data), pin=pin)).write_bytes(data)
+    return await adding_to(blocks).commit(WRITER, block)
 
 
 @asynccontextmanager

@@ -22,6 +22,7 @@ from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
 from tests.support.waiting import until
+from tests.support.worker.local_blocks import adding_to
 
 ONLY, COPY, READ, PINNED, NEW = (block_id(number, 0) for number in range(1, 6))
 
@@ -50,8 +51,8 @@ def no_serving_processes(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 async def site(tmp_path: Path) -> AsyncIterator[Site]:
     site = Site(tmp_path)
-    await site.blocks.put(ONLY, bytes(100), pin=True)
-    await site.blocks.put(COPY, bytes(100))
+    await adding_to(site.blocks).put(ONLY, bytes(100), pin=True)
+    await adding_to(site.blocks).put(COPY, bytes(100))
     yield site
     site.blocks.close()
 
@@ -59,7 +60,7 @@ async def site(tmp_path: Path) -> AsyncIterator[Site]:
 async def test_only_unused_copies_make_room(site: Site) -> None:
     """However full the disk is, evicting a block that exists nowhere else would lose a file."""
     for block in (READ, PINNED, NEW):
-        await site.blocks.put(block, bytes(100))
+        await adding_to(site.blocks).put(block, bytes(100))
     site.blocks.change_master_pins([file_id_of_block(PINNED)], [])
     site.store.lock(READ)
     site.store.limit_to_disk(site.where, 450)
@@ -74,21 +75,21 @@ async def test_only_unused_copies_make_room(site: Site) -> None:
 
 async def test_a_disk_comes_back_with_its_only_copies(site: Site, tmp_path: Path) -> None:
     """They must be reported and protected again. A fetch from before the failure must not change the accounts."""
-    pages = await site.blocks.create_partial(READ, 500, 100)
+    pages = await adding_to(site.blocks).create_partial(READ, 500, 100)
     (tmp_path / "host").rename(tmp_path / "away")
     await site.check.look()
     await site.check.take_back(site.where)
     assert not site.block_ids() and not (tmp_path / "host").exists()
     assert [site.store.offered_bytes_on_tiers(is_only_worker=each)["SSD"] for each in (False, True)] == [0, 1000]
     with pytest.raises(OutOfSpace, match="has failed, or is read-only"):
-        await site.blocks.put(NEW, b"new")
+        await adding_to(site.blocks).put(NEW, b"new")
     changes = site.store.open_change_log()
     (tmp_path / "away").rename(tmp_path / "host")
     await site.check.take_back(site.where)
     assert changes.take() == {ONLY, COPY} and not site.blocks.lost_storage and is_in_use(site.path)
     with pytest.raises(Unavailable):
         site.store.resize_partial(pages, 200)
-    await site.blocks.put(NEW, bytes(900))
+    await adding_to(site.blocks).put(NEW, bytes(900))
     assert site.block_ids() == {ONLY, NEW}
 
 
@@ -168,6 +169,6 @@ async def test_a_worker_starts_without_its_disk(tmp_path: Path, monkeypatch: pyt
         await site.check.take_back(site.where)
         assert site.blocks.lost_storage == {"SSD": [str(site.path)]}
     await site.check.take_back(site.where)
-    await site.blocks.put(NEW, b"new")
+    await adding_to(site.blocks).put(NEW, b"new")
     assert site.block_ids() == {NEW}
     site.blocks.close()

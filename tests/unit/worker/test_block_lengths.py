@@ -22,6 +22,7 @@ from pyalluxio.worker.store import DirectorySpec
 from tests.support.waiting import until
 from tests.support.worker.fake_master import running_master
 from tests.support.worker.harness import running_worker
+from tests.support.worker.local_blocks import adding_to
 
 A, B, C = (block_id(n, 0) for n in (1, 2, 3))
 HOUR_S = 3600.0
@@ -73,10 +74,11 @@ async def test_an_only_copy_that_is_cut_outlives_a_restart(tmp_path: Path) -> No
     (tmp_path / ".worker").write_text('{"format": 3}')
     with closing(LocalBlocks.open([directory], ".tmp_blocks", 1024)) as blocks:
         for block in (A, B):
-            await blocks.create(session := new_session(), block, len(content), pin=block == A)
-            with closing(blocks.open_writer(session, block)) as writer:
+            new_blocks = adding_to(blocks)
+            await new_blocks.create(session := new_session(), block, len(content), pin=block == A)
+            with closing(new_blocks.open_writer(session, block)) as writer:
                 await writer.write(content)
-            await blocks.commit(session, block, checksums=writer.checksums)
+            await new_blocks.commit(session, block, checksums=writer.checksums)
             os.truncate(tmp_path / str(block), 2 * PIECE_BYTES + 5)
     async with running_master() as (master, link):
         master.lengths = dict.fromkeys((A, B), len(content))
@@ -84,7 +86,7 @@ async def test_an_only_copy_that_is_cut_outlives_a_restart(tmp_path: Path) -> No
             await LengthCheck(blocks, lengths_of(link)).look()
             assert [(block.block_id, block.length_bytes) for block in blocks.store.blocks()] == [(A, len(content))]
             assert blocks.store.directories[0].committed_bytes == len(content)
-            assert await blocks.open_for_client(A) is None
+            assert await blocks.open_for_client(A, 0) is None
             reader = await blocks.open_reader(A, len(content))
             assert reader is not None
             with closing(reader):
@@ -150,7 +152,7 @@ async def test_a_client_opens_no_file_that_was_cut(tmp_path: Path) -> None:
         (folder / str(block)).write_bytes(b"cut")
     async with running_master() as (master, link), running_worker(tmp_path) as worker:
         master.lengths = {A: 9, B: 3}
-        worker.blocks.length_of = LengthCheck(worker.blocks, lengths_of(link)).length_of
+        worker.cluster.length_of = LengthCheck(worker.blocks, lengths_of(link)).length_of
 
         async def path_of(block: BlockId) -> str:
             stream = await worker.stream("OpenLocalBlock")
@@ -177,9 +179,9 @@ async def test_without_a_master_files_are_opened_as_they_are(tmp_path: Path) -> 
         asked.append(block)
         raise Unavailable("no master leads")
 
-    blocks.length_of = LengthCheck(blocks, ask).length_of
+    length_of = LengthCheck(blocks, ask).length_of
     for block in (A, B):
-        reader = await blocks.open_for_client(block)
+        reader = await blocks.open_for_client(block, await length_of(block))
         assert reader is not None
         reader.close()
     assert asked == [A] and blocks.unchecked == {A, B}

@@ -59,6 +59,7 @@ from tests.support import archives
 from tests.support.waiting import until
 from tests.support.worker.damage import flip
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.worker.local_blocks import adding_to
 
 A, B = BlockId(1 << 24), BlockId(2 << 24)
 CONTENT = random.Random(43).randbytes(5 * SPAN_BYTES + 1234)
@@ -89,7 +90,7 @@ class Workers:
         async def file_info(file_id: int) -> Any:
             return self.info
 
-        worker.blocks.mend = Mender(
+        worker.cluster.mend = Mender(
             worker.blocks,
             UfsBlocks(worker.caching._mounts, KnownFiles(worker.files)),
             file_info,
@@ -182,7 +183,7 @@ async def test_damage_without_a_good_copy_is_an_error_and_the_block_stays(worker
     transfer = LocalTransfer(None, None, None)
     transfer.write = lambda data: pytest.fail("damaged bytes would be stored")
     with pytest.raises(DataLoss):
-        await Upload(one.blocks, None, transfer).append_block(A)
+        await Upload(one.new_blocks.readers, None, transfer).append_block(A)
     with pytest.raises(DataLoss):
         request = pb.CacheRequest(block_id=A, length=len(CONTENT), source_host="127.0.0.1", source_port=one.server.port)
         await empty.unary("Cache", request)
@@ -211,7 +212,7 @@ async def test_the_file_of_a_block_with_known_damage_is_not_handed_out(workers: 
     for offset in (5, 3 * SPAN_BYTES):
         flip(worker.folder / str(A), offset)
     with pytest.raises(DataLoss):
-        await scrub.scrub(worker.blocks, worker.metrics, A)
+        await scrub.scrub(worker.new_blocks.readers, worker.metrics, A)
     assert not await may_open_file(worker)
     workers.persist()
     assert await worker.read_block(A, 0, 10) == CONTENT[:10]
@@ -237,12 +238,12 @@ async def test_an_only_copy_whose_file_is_cut_keeps_its_other_pieces(workers: Wo
     os.truncate(path := worker.folder / str(A), 4 * SPAN_BYTES + 7)
     assert not await may_open_file(worker)
     with pytest.raises(DataLoss, match=f"the piece at byte {4 * SPAN_BYTES} "):
-        await scrub.scrub(worker.blocks, worker.metrics, A)
+        await scrub.scrub(worker.new_blocks.readers, worker.metrics, A)
     assert await worker.read_block(A, 0, 4 * SPAN_BYTES) == CONTENT[: 4 * SPAN_BYTES]
     await workers.add()
     assert await worker.read_block(A, len(CONTENT) - 5, 5) == CONTENT[-5:]
     assert not await may_open_file(worker), "the file has its length again, but a hole"
-    assert (await scrub.scrub(worker.blocks, worker.metrics, A)).is_mended
+    assert (await scrub.scrub(worker.new_blocks.readers, worker.metrics, A)).is_mended
     assert path.read_bytes() == CONTENT
     assert await may_open_file(worker)
     assert counts(worker) == (9, 9)
@@ -254,7 +255,7 @@ async def test_damage_at_the_end_and_inside_of_one_read_is_mended(workers: Worke
     workers.persist()
     for offset in (SPAN_BYTES, 2 * SPAN_BYTES + 1):
         flip(worker.folder / str(A), offset)
-    reader = await worker.blocks.open_reader(A)
+    reader = await worker.new_blocks.readers.open(A)
     assert reader is not None
     with closing(reader):
         assert await reader.read(5, 2 * SPAN_BYTES) == CONTENT[5:][: 2 * SPAN_BYTES]
@@ -416,13 +417,13 @@ async def test_checksums_follow_their_block(
     media = ("MEM", "SSD")
     tiers = [TierDirectory(DirectorySpec(n, name, name, 8 << 20), f"{tmp_path}/{name}") for n, name in enumerate(media)]
     blocks, session = LocalBlocks.open(tiers, ".tmp_blocks", 16), new_session()
-    Path(await blocks.create(session, A, length)).write_bytes(CONTENT[:length])
-    await blocks.commit(session, A)
-    await blocks.link(new_session(), B, A, length)
-    await blocks.move(new_session(), A, "SSD")
+    Path(await adding_to(blocks).create(session, A, length)).write_bytes(CONTENT[:length])
+    await adding_to(blocks).commit(session, A)
+    await adding_to(blocks).link(new_session(), B, A, length)
+    await adding_to(blocks).move(new_session(), A, "SSD")
     flip(tmp_path / "MEM" / str(B), 0)
     with pytest.raises(DataLoss):
-        await blocks.move(new_session(), B, "SSD")
+        await adding_to(blocks).move(new_session(), B, "SSD")
     blocks.close()
     flip(tmp_path / "SSD" / str(A), length - 1)
     (tmp_path / "SSD" / FOLDER).mkdir(exist_ok=True)
@@ -450,7 +451,7 @@ async def test_the_scrub_adopts_mends_and_keeps_its_rate(workers: Workers, monke
     os.removexattr(path := worker.folder / str(A), ATTRIBUTE)  # as an older worker has stored it
     uses, pauses, sleep = [block.last_use for block in worker.blocks.store.blocks()], [], asyncio.sleep
     monkeypatch.setattr(scrub, "asyncio", SimpleNamespace(sleep=lambda seconds: pauses.append(seconds) or sleep(0)))
-    scrubber = scrub.BackgroundScrub(worker.blocks, worker.metrics, scrub.BLOCK_BYTES_MIN, 3600)
+    scrubber = scrub.BackgroundScrub(worker.new_blocks.readers, worker.metrics, scrub.BLOCK_BYTES_MIN, 3600)
     await scrubber.scrub_all()
     assert sum(pauses) == pytest.approx(len(CONTENT) / scrub.BLOCK_BYTES_MIN + 1)
     flip(path, len(CONTENT) - 1)
@@ -482,7 +483,7 @@ async def test_blocks_of_released_versions_are_adopted(tmp_path: Path, sample: P
             return await reader.read(0, reader.length_bytes)
 
     assert {block_id: await read(block_id) for block_id in contents} == contents
-    await scrub.BackgroundScrub(blocks, WorkerMetrics(), 1 << 40, 3600).scrub_all()
+    await scrub.BackgroundScrub(adding_to(blocks).readers, WorkerMetrics(), 1 << 40, 3600).scrub_all()
     for block_id, content in contents.items():
         assert await read(block_id) == content == (folder / str(block_id)).read_bytes()
         flip(folder / str(block_id), 0)

@@ -28,6 +28,7 @@ from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.masters.lowered_quota import ASKED_AT_ONCE, settle
 from pyalluxio.worker.store import DirectorySpec
 from tests.support.waiting import until
+from tests.support.worker.local_blocks import adding_to
 
 WRITER = SessionId(5)
 OWN_ID = 7
@@ -42,8 +43,8 @@ def open_blocks(found: list[TierDirectory]) -> LocalBlocks:
 
 
 async def put(blocks: LocalBlocks, block: BlockId, size: int = 100) -> None:
-    Path(await blocks.create(WRITER, block, size)).write_bytes(b"x" * size)
-    await blocks.commit(WRITER, block)
+    Path(await adding_to(blocks).create(WRITER, block, size)).write_bytes(b"x" * size)
+    await adding_to(blocks).commit(WRITER, block)
 
 
 def names_in(path: Path) -> set[int]:

@@ -21,6 +21,7 @@ from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec, Location
 from tests.support.waiting import until
+from tests.support.worker.local_blocks import adding_to
 
 WRITER = SessionId(5)
 A, B, C = (block_id(n, 0) for n in (1, 2, 3))
@@ -38,8 +39,8 @@ def blocks(tmp_path: Path) -> Iterator[LocalBlocks]:
 
 
 async def put(blocks: LocalBlocks, block: BlockId, data: bytes) -> Location:
-    Path(await blocks.create(WRITER, block, len(data))).write_bytes(data)
-    return (await blocks.commit(WRITER, block)).location
+    Path(await adding_to(blocks).create(WRITER, block, len(data))).write_bytes(data)
+    return (await adding_to(blocks).commit(WRITER, block)).location
 
 
 async def get(blocks: LocalBlocks, block: BlockId) -> bytes | None:
@@ -131,12 +132,12 @@ async def test_a_block_that_comes_back_keeps_its_new_file(blocks: LocalBlocks) -
     blocks.disk(where).post(lambda: may_go_on.wait(PATIENCE_S) and None)
     removal = asyncio.create_task(blocks.remove(B))
     await until(lambda: blocks.store.committed(B) is None)
-    again = asyncio.create_task(blocks.create(WRITER, B, 3))
+    again = asyncio.create_task(adding_to(blocks).create(WRITER, B, 3))
     await asyncio.sleep(0)
     assert not again.done()
     may_go_on.set()
     Path(await again).write_bytes(b"new")
-    assert (await blocks.commit(WRITER, B)).location == where
+    assert (await adding_to(blocks).commit(WRITER, B)).location == where
     assert await removal
     assert await get(blocks, B) == b"new"
 
@@ -147,7 +148,7 @@ async def test_a_cancelled_writer_leaves_nothing(blocks: LocalBlocks, tmp_path: 
     where = await put(blocks, B, b"b")
     may_go_on = threading.Event()
     blocks.disk(where).post(lambda: may_go_on.wait(PATIENCE_S) and None)
-    creating = asyncio.create_task(blocks.create(WRITER, C, 10))
+    creating = asyncio.create_task(adding_to(blocks).create(WRITER, C, 10))
     await until(lambda: blocks.store.temporary(C) is not None)
     creating.cancel()
     may_go_on.set()

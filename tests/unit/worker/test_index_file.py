@@ -26,7 +26,7 @@ from pyalluxio.worker.store.saved_policy import restore
 from pyalluxio.worker.store.saved_store import load, saved
 from tests.support.cache_traces import LOADS, Loads, Trace
 from tests.support.waiting import until
-from tests.support.worker.local_blocks import get
+from tests.support.worker.local_blocks import adding_to, get
 from tests.support.worker.stores import MB, cache, full_store, new_store, replay
 
 A, B, C, MISSED, NEW = (block_id(file, 0) for file in range(1, 6))
@@ -125,7 +125,7 @@ async def test_a_clean_stop_keeps_everything_and_spares_the_disk(folder: Path, e
 async def test_pins_and_later_blocks_of_a_file_are_kept(folder: Path) -> None:
     """An only copy would be evicted."""
     async with started(folder, 4) as (blocks, index):
-        await blocks.put(BlockId(A + 1), b"y")
+        await adding_to(blocks).put(BlockId(A + 1), b"y")
         blocks.keep(A)
         blocks.change_master_pins([file_id_of_block(B)], ())
         await index.save(is_last=True)
@@ -159,11 +159,13 @@ async def test_nothing_is_evicted_after_a_crash_until_pins_are_known(folder: Pat
     for is_stopped_early in (True, False):
         async with started(folder) as (blocks, index):
             with pytest.raises(OutOfSpace, match="after a crash"):
-                await blocks.put(MISSED, b"x")
+                await adding_to(blocks).put(MISSED, b"x")
             if is_stopped_early:
                 await index.save(is_last=True)
                 continue
-            await asyncio.gather(blocks.create(new_session(), NEW, 2, pin=True), found_blocks.examine(blocks))
+            await asyncio.gather(
+                adding_to(blocks).create(new_session(), NEW, 2, pin=True), found_blocks.examine(blocks)
+            )
             assert [block.block_id for block in blocks.store.blocks()] == [A] and blocks.counts.lost == 1
 
 

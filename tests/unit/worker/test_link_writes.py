@@ -19,7 +19,7 @@ from pyalluxio.wire.blocks.read_frames import CALL_PREFACE
 from pyalluxio.wire.links import read_links
 from pyalluxio.wire.server import link_call, read_port
 from pyalluxio.wire.server.engine import ServerOptions
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import NewBlocks
 from tests.support.certificates import Authority
 from tests.support.configuration import conf_of
 from tests.support.waiting import until
@@ -47,7 +47,7 @@ async def worker(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterato
 
 @pytest.fixture
 def waits_for_space(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(LocalBlocks, "grow", lambda *_, **__: asyncio.Event().wait())
+    monkeypatch.setattr(NewBlocks, "grow", lambda *_, **__: asyncio.Event().wait())
 
 
 async def begin(worker: WorkerUnderTest, block: int = A, **limits: Any) -> RemoteWriter:

@@ -10,7 +10,7 @@ import pytest
 
 from pyalluxio.errors import BlockDoesNotExist, OutOfSpace
 from pyalluxio.ids import file_id_of_block
-from tests.support.worker.local_blocks import WRITER, A, C, get, open_at, put
+from tests.support.worker.local_blocks import WRITER, A, C, adding_to, get, open_at, put
 
 
 @pytest.mark.parametrize("has_links", [True, False])
@@ -26,7 +26,7 @@ async def test_it_outlives_its_source_and_stays_pinned(
         monkeypatch.setattr(os, "link", refuse)
     blocks = open_at(tmp_path)
     await put(blocks, A, b"hello")
-    await blocks.link(WRITER, C, A, 5)
+    await adding_to(blocks).link(WRITER, C, A, 5)
     assert (tmp_path / "alluxioworker" / str(C)).stat().st_nlink == 1 + has_links
     blocks.release_creation_pins([file_id_of_block(A)])
     await blocks.remove(A)
@@ -41,8 +41,8 @@ async def test_a_refused_link_leaves_nothing_behind(tmp_path: Path, monkeypatch:
     blocks = open_at(tmp_path, capacity=8)
     await put(blocks, A, b"hello")
     with pytest.raises(BlockDoesNotExist):
-        await blocks.link(WRITER, C, A, 4)
+        await adding_to(blocks).link(WRITER, C, A, 4)
     with pytest.raises(OutOfSpace):
-        await blocks.link(WRITER, C, A, 5)
+        await adding_to(blocks).link(WRITER, C, A, 5)
     assert await get(blocks, A) == b"hello" and blocks.store.temporary(C) is None
     assert await blocks.remove(A, timeout_s=5)

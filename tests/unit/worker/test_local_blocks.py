@@ -16,19 +16,19 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
 from tests.support.waiting import until
-from tests.support.worker.local_blocks import WRITER, A, B, C, directory_at, get, open_at, put
+from tests.support.worker.local_blocks import WRITER, A, B, C, adding_to, directory_at, get, open_at, put
 
 
 async def test_layout_is_that_of_2_9(tmp_path: Path) -> None:
     """Official clients on this machine open these paths themselves, as other users."""
     blocks = open_at(tmp_path)
     folder = tmp_path / "alluxioworker"
-    path = Path(await blocks.create(WRITER, A, 10))
+    path = Path(await adding_to(blocks).create(WRITER, A, 10))
     assert path == folder / ".tmp_blocks" / str(0x1234ABCD % 1024) / f"1234abcd-{A}"
     for where in (path, path.parent, path.parent.parent, folder):
         assert stat.S_IMODE(where.stat().st_mode) == 0o777
     path.write_bytes(b"by client")
-    await blocks.commit(WRITER, A)
+    await adding_to(blocks).commit(WRITER, A)
     assert (folder / str(A)).read_bytes() == b"by client"
     assert not path.exists()
 
@@ -37,7 +37,7 @@ async def test_restart_finds_blocks_and_deletes_the_rest(tmp_path: Path) -> None
     """After kill -9 half-written blocks must vanish and whole ones stay."""
     blocks = open_at(tmp_path)
     await put(blocks, A, b"whole")
-    half = Path(await blocks.create(WRITER, B, 10))
+    half = Path(await adding_to(blocks).create(WRITER, B, 10))
     half.write_bytes(b"half")
     folder = tmp_path / "alluxioworker"
     (folder / "notes.txt").write_text("x")
@@ -75,8 +75,8 @@ async def test_one_broken_directory_is_lost_storage(tmp_path: Path) -> None:
     blocks = LocalBlocks.open(directories, ".tmp_blocks", 1024)
     assert blocks.lost_storage == {"SSD": [f"{tmp_path}/bad/alluxioworker"]}
     assert blocks.store.capacity_bytes_on_tiers() == {"SSD": 100}
-    Path(await blocks.create(WRITER, A, 10)).write_bytes(b"x")
-    await blocks.commit(WRITER, A)
+    Path(await adding_to(blocks).create(WRITER, A, 10)).write_bytes(b"x")
+    await adding_to(blocks).commit(WRITER, A)
     assert (tmp_path / "good" / "alluxioworker" / str(A)).exists()
 
 
@@ -92,14 +92,15 @@ async def test_evicted_file_is_gone(tmp_path: Path) -> None:
 async def test_writer_grows_its_reservation(tmp_path: Path) -> None:
     """Streams reserve less than they write; the quota must hold all the same."""
     blocks = open_at(tmp_path, capacity=1000)
-    await blocks.create(WRITER, A, 10)
-    writer = blocks.open_writer(WRITER, A)
+    await adding_to(blocks).create(WRITER, A, 10)
+    new_blocks = adding_to(blocks)
+    writer = new_blocks.open_writer(WRITER, A)
     await writer.write(b"x" * 900)
     with pytest.raises(OutOfSpace):
         await writer.write(b"x" * 200)
     assert writer.position == 900
     writer.close()
-    blocks.abort(WRITER, A)
+    new_blocks.abort(WRITER, A)
     assert blocks.store.used_bytes_on_tiers() == {"MEM": 0}
     await until(lambda: not list((tmp_path / "alluxioworker").rglob(f"*-{A}")))
 
@@ -107,13 +108,13 @@ async def test_writer_grows_its_reservation(tmp_path: Path) -> None:
 async def test_short_circuit_client_that_writes_too_much_is_counted(tmp_path: Path) -> None:
     """The client writes the file itself; only at commit does the worker see how much."""
     blocks = open_at(tmp_path, capacity=1000)
-    Path(await blocks.create(WRITER, A, 10)).write_bytes(b"x" * 500)
-    await blocks.commit(WRITER, A)
+    Path(await adding_to(blocks).create(WRITER, A, 10)).write_bytes(b"x" * 500)
+    await adding_to(blocks).commit(WRITER, A)
     assert blocks.store.used_bytes_on_tiers() == {"MEM": 500}
-    Path(await blocks.create(WRITER, B, 10)).write_bytes(b"x" * 1001)
+    Path(await adding_to(blocks).create(WRITER, B, 10)).write_bytes(b"x" * 1001)
     with pytest.raises(OutOfSpace):
-        await blocks.commit(WRITER, B)
-    blocks.end_session(WRITER)
+        await adding_to(blocks).commit(WRITER, B)
+    adding_to(blocks).end_session(WRITER)
     assert blocks.store.used_bytes_on_tiers() == {"MEM": 500}
 
 
@@ -158,8 +159,8 @@ async def test_writers_pin_survives_a_crash(tmp_path: Path) -> None:
     blocks = open_at(tmp_path, capacity=100)
     Identity([directory_at(tmp_path)]).keep(77, "c")
     for block, pin in ((A, True), (C, False)):
-        Path(await blocks.create(WRITER, block, 40, pin=pin)).write_bytes(b"x" * 40)
-        await blocks.commit(WRITER, block)
+        Path(await adding_to(blocks).create(WRITER, block, 40, pin=pin)).write_bytes(b"x" * 40)
+        await adding_to(blocks).commit(WRITER, block)
     blocks.close()
     again = open_at(tmp_path, capacity=100)
     assert [again.store.has_creation_pin(block) for block in (A, C)] == [True, False]
@@ -183,9 +184,9 @@ async def test_blocks_of_a_folder_without_marks_are_kept(tmp_path: Path) -> None
 async def test_second_writer_is_refused(tmp_path: Path) -> None:
     """Two clients in one block would mix their bytes."""
     blocks = open_at(tmp_path)
-    await blocks.create(WRITER, A, 10)
+    await adding_to(blocks).create(WRITER, A, 10)
     with pytest.raises(BlockAlreadyExists):
-        await blocks.create(SessionId(5), A, 10)
+        await adding_to(blocks).create(SessionId(5), A, 10)
 
 
 async def test_block_moves_between_media(tmp_path: Path) -> None:
@@ -196,7 +197,7 @@ async def test_block_moves_between_media(tmp_path: Path) -> None:
     ]
     blocks = LocalBlocks.open(directories, ".tmp_blocks", 1024)
     await put(blocks, A, b"content")
-    await blocks.move(SessionId(-3), A, "HDD")
+    await adding_to(blocks).move(SessionId(-3), A, "HDD")
     assert (tmp_path / "hdd" / str(A)).read_bytes() == b"content"
     await until(lambda: not (tmp_path / "mem" / str(A)).exists())
     assert blocks.store.used_bytes_on_tiers() == {"MEM": 0, "HDD": 7}

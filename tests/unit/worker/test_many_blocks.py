@@ -30,6 +30,7 @@ from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.freeing import free_all
 from pyalluxio.worker.store import BlockStore, DirectorySpec
 from tests.support.scale import rounds
+from tests.support.worker.local_blocks import adding_to
 
 USUAL_BLOCKS = 5000
 BLOCKS = rounds("PYALLUXIO_WORKER_BLOCKS", USUAL_BLOCKS, 1_000_000)
@@ -132,7 +133,7 @@ async def registered(blocks: LocalBlocks, reporter: MasterReporter, master: Mast
 
 
 async def evicted_for_a_large_block(blocks: LocalBlocks, reporter: MasterReporter, master: Master) -> None:
-    await blocks.create(SessionId(5), block_id(BLOCKS + 1, 0), BLOCKS * BLOCK_BYTES)
+    await adding_to(blocks).create(SessionId(5), block_id(BLOCKS + 1, 0), BLOCKS * BLOCK_BYTES)
     assert blocks.store.block_count == 0
 
 

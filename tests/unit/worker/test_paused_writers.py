@@ -48,15 +48,15 @@ def lose_pings(monkeypatch: pytest.MonkeyPatch) -> None:
 
 async def reserve(worker: WorkerUnderTest, block: BlockId, length: int, user: str = "tester") -> None:
     count_for(user)
-    worker.blocks.stored_files = lambda _: asyncio.sleep(0, ())  # the new file needs the cache
-    await worker.blocks.create(new_session(), block, length, pin=True)
+    worker.cluster.stored_files = lambda _: asyncio.sleep(0, ())  # the new file needs the cache
+    await worker.new_blocks.create(new_session(), block, length, pin=True)
 
 
 @pytest.mark.parametrize("why", ["time", "space", "space with shares", "space after a wait", "drain"])
 async def test_a_dead_writer_frees_its_space(
     worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch, why: str
 ) -> None:
-    writer, paused = await begin(worker), worker.blocks.waiting_writers.paused
+    writer, paused = await begin(worker), worker.new_blocks.paused
     lose_pings(monkeypatch)
     await until(lambda: paused._kept)
     assert worker.blocks.store.temporary(A) is not None
@@ -70,7 +70,7 @@ async def test_a_dead_writer_frees_its_space(
             monkeypatch.setattr(waiting_writers, "SPARES_SILENT_S", 0.1)
         await reserve(worker, B, 3 * MB)
     else:
-        paused.is_in_service = lambda: False
+        worker.cluster.is_in_service = lambda: False
     await until(lambda: worker.blocks.store.temporary(A) is None)
     with pytest.raises(AlluxioError):
         await writer.close()
@@ -95,7 +95,7 @@ async def test_a_paused_writer_is_not_dropped_in_vain(
     else:
         await worker.write_block(B, bytes(DATA), space_to_reserve=MB)
     lose_pings(monkeypatch)
-    await until(lambda: waiting.paused._kept)
+    await until(lambda: worker.new_blocks.paused._kept)
     if why == "room comes":
         waiting.is_persisting = True
         monkeypatch.setattr(waiting, "_log_wait", lambda: worker.blocks.release_creation_pins([file_id_of_block(B)]))
@@ -103,13 +103,13 @@ async def test_a_paused_writer_is_not_dropped_in_vain(
     else:
         with pytest.raises(OutOfSpace):
             await reserve(worker, C, 4 * MB if why == "it has no block" else MB // 3, "other")
-    assert waiting.paused._kept
+    assert worker.new_blocks.paused._kept
     await writer.close()
 
 
 async def test_only_a_client_that_writes_is_kept(worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch) -> None:
     """A dead reader would keep its blocks locked, and a writer that is back would be dropped for space."""
-    writer, paused = await begin(worker), worker.blocks.waiting_writers.paused
+    writer, paused = await begin(worker), worker.new_blocks.paused
     lose_pings(monkeypatch)
     await until(lambda: paused._kept)
     silence = set(paused._kept)

@@ -18,6 +18,7 @@ from pyalluxio.worker.disk.index_file import IndexFile
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
+from tests.support.worker.local_blocks import adding_to
 
 NOBODY = 65534
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
@@ -46,8 +47,8 @@ def another_user_can(*words: str | Path) -> bool:
 async def test_a_used_directory_is_closed_and_opened_again(folder: Path) -> None:
     """Blocks from before would stay readable; and after the way back, official clients could not write."""
     with closing(opened(folder, is_private=False)) as blocks:
-        await blocks.put(BlockId(1), b"cached")
-        await blocks.put(BlockId(2), b"the only copy")
+        await adding_to(blocks).put(BlockId(1), b"cached")
+        await adding_to(blocks).put(BlockId(2), b"the only copy")
         blocks.files.pin(blocks.store.locations[0], BlockId(2))
         os.close(blocks.files.create_partial(blocks.store.locations[0], BlockId(3)))
     assert another_user_can("cat", folder / "1")
@@ -55,8 +56,8 @@ async def test_a_used_directory_is_closed_and_opened_again(folder: Path) -> None
     assert another_user_can("sh", "-c", f"cd {folder} && mv .tmp_blocks ../mine && ln -s ../mine .tmp_blocks")
 
     with closing(opened(folder, is_private=True)) as blocks:
-        await blocks.put(BlockId(5), b"new")
-        await blocks.create(new_session(), BlockId(6), 10)
+        await adding_to(blocks).put(BlockId(5), b"new")
+        await adding_to(blocks).create(new_session(), BlockId(6), 10)
         os.close(blocks.files.create_partial(blocks.store.locations[0], BlockId(7)))
         blocks.store.note_read(BlockId(1))
         await IndexFile(blocks, Identity(())).save()
@@ -69,7 +70,7 @@ async def test_a_used_directory_is_closed_and_opened_again(folder: Path) -> None
 
     with closing(opened(folder, is_private=False)) as blocks:
         assert another_user_can("cat", folder / "1", folder / "5")
-        assert another_user_can("cp", folder / "1", await blocks.create(new_session(), BlockId(8), 10))
+        assert another_user_can("cp", folder / "1", await adding_to(blocks).create(new_session(), BlockId(8), 10))
         assert (folder / "2").stat().st_mode & stat.S_ISVTX
 
 

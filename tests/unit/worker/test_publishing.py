@@ -16,7 +16,6 @@ from pyalluxio.ufs.reserved_paths import persist_path
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.ufs import publishing
@@ -71,8 +70,9 @@ async def write(master: Master, data: bytes = b"12345") -> None:
         raise AssertionError("no block is written")
 
     mounts = UfsMounts(mount_info)
-    blocks: LocalBlocks = Mock(spec=["waiting_writers"])
-    streams = WriteStreams(Uploader(blocks, mounts, WorkerMetrics(), None), unused, unused, WorkerMetrics(), master.ask)
+    new_blocks = Mock(spec=[], blocks=None, readers=None, paused=Mock())
+    uploader = Uploader(new_blocks.readers, mounts, WorkerMetrics(), None)
+    streams = WriteStreams(new_blocks, uploader, unused, unused, unused, WorkerMetrics(), master.ask)
     assert [reply async for reply in streams.write_block(requests(), None)] == []
 
 

@@ -82,7 +82,7 @@ class Site:
 
     async def rest_in_long_reply(self) -> bytes:
         """Return the first frame of block A."""
-        await self.blocks.put(A, LONG)
+        await self.worker.new_blocks.put(A, LONG)
         self.link.ask(A, 0, len(LONG))
         return (await self.link.frame()).data
 
@@ -143,7 +143,7 @@ class Permissions:
 async def test_any_range_has_its_checksums(start: Start, is_lent: bool, on_disk: bool) -> None:
     """A wrong checksum at the edge of a piece, a span or a frame would make readers take a good block for damaged."""
     site = await start(is_lent, on_disk)
-    await site.blocks.put(A, DATA)
+    await site.worker.new_blocks.put(A, DATA)
     edges = [0, 1, PIECE_BYTES, PIECE_BYTES + 9, SPAN_BYTES - 1, SPAN_BYTES, (1 << 20) + 1, len(DATA) - 1, len(DATA)]
     ranges = [(begin, end) for begin in edges for end in edges if begin < end]
     for begin, end in ranges:
@@ -245,7 +245,7 @@ async def test_a_damaged_page_within_a_miss_is_fetched_again(start: Start, is_le
 
 async def test_a_path_gets_its_status_or_its_range(start: Start) -> None:
     site = await start(leases=Files())
-    await site.blocks.put(A, SMALL)
+    await site.worker.new_blocks.put(A, SMALL)
     alone, size = (LAST, b"status", b""), len(SMALL)
     for request, expected in {
         (b"/small", 0, 1 << 20, frames.ONLY_WHOLE): (LAST | HAS_RANGE, b"", SMALL),
@@ -260,7 +260,7 @@ async def test_a_path_gets_its_status_or_its_range(start: Start) -> None:
     }.items():
         assert await site.link.path(*request) == (frames.OK, *expected, True), request
     assert (await site.link.path(b"/other", 0, 1)).code == MISS
-    await site.blocks.put(B, DATA[size : 2 * size])
+    await site.worker.new_blocks.put(B, DATA[size : 2 * size])
     assert (await site.link.path(b"/two", size + 3, 2)).data == DATA[size + 3 : size + 5]
 
 
@@ -268,7 +268,7 @@ async def test_a_path_gets_its_status_or_its_range(start: Start) -> None:
 async def test_damage_reaches_the_reader_as_a_mismatch(start: Start, damaged_at: int) -> None:
     """A checksum that the worker computes for a cut piece must not vouch for damaged bytes."""
     site = await start()
-    await site.blocks.put(A, SMALL)
+    await site.worker.new_blocks.put(A, SMALL)
     flip(site.worker.folder / str(A), damaged_at)
     assert not (await site.link.block(A, 20_000, 50_000, CACHED_ONLY)).is_intact
 
@@ -276,7 +276,7 @@ async def test_damage_reaches_the_reader_as_a_mismatch(start: Start, damaged_at:
         (site.worker.folder / str(A)).write_bytes(SMALL)
 
     assert (await site.link.block(A, 20_000, 50_000, CHECKED)).code == Status.DATA_LOSS
-    site.blocks.mend = mend
+    site.worker.cluster.mend = mend
     assert await site.link.read(A, 20_000, 50_000, CACHED_ONLY | CHECKED) == SMALL[20_000:70_000]
 
 
@@ -284,7 +284,7 @@ async def test_damage_reaches_the_reader_as_a_mismatch(start: Start, damaged_at:
 async def test_blocks_that_are_cut_or_lack_checksums(start: Start, is_lent: bool, on_disk: bool) -> None:
     site = await start(is_lent, on_disk)
     for block in (A, B):
-        await site.blocks.put(block, SMALL)
+        await site.worker.new_blocks.put(block, SMALL)
     os.truncate(site.worker.folder / str(A), 50_000)
     assert await site.link.read(A, 0, len(SMALL), **site.stored(SMALL)) == SMALL
     site.blocks.files.remove(site.blocks.store.locations[0], B)
@@ -297,7 +297,7 @@ async def test_a_block_is_not_served_after_the_store_has_dropped_it(start: Start
     """Its file may still exist, or be that of a new copy with other bytes."""
     site = await start(is_lent, on_disk)
     for content in (DATA * 2, DATA[::-1] * 2):
-        await site.blocks.put(A, content)
+        await site.worker.new_blocks.put(A, content)
         assert await site.link.read(A, 0, 10, CACHED_ONLY) == content[:10]
         assert await site.link.read(A, len(content) - 10, 10, CACHED_ONLY) == content[-10:]
         site.blocks.store.remove(A)
@@ -308,7 +308,7 @@ async def test_a_block_is_not_served_after_the_store_has_dropped_it(start: Start
         )
     )
     assert f"{site.worker.folder}/{A}" not in Path("/proc/self/maps").read_text()
-    await site.blocks.put(B, SMALL)
+    await site.worker.new_blocks.put(B, SMALL)
     await site.blocks.lose(site.blocks.store.locations[0], "it hangs")
     assert (await site.link.block(B, 0, 10, CACHED_ONLY)).code == MISS
 
@@ -324,7 +324,7 @@ async def test_a_hit_takes_few_calls_and_nothing_else(
     monkeypatch.setattr(hit_log, "IDLE_S", 3600)
     monkeypatch.setattr(read_port, "SWEEP_S", 3600)
     site, calls = await start(on_disk=on_disk, leases=Files()), list[str]()
-    await site.blocks.put(A, SMALL)
+    await site.worker.new_blocks.put(A, SMALL)
     await site.link.block(B, 0, 10, CACHED_ONLY)  # the user and the subject are known, but the block is new
     try:
         os.getxattr(site.worker.folder / str(A), ATTRIBUTE)
@@ -368,7 +368,7 @@ async def test_a_hit_from_the_disk_takes_one_request_and_one_step_of_a_thread(
     """It took a second request and a task, in every data set that is larger than memory."""
     monkeypatch.setattr(disk_hits, "DISK_WAIT_S", 60)
     site, steps, transfer = await start(on_disk=True, leases=Files()), [], Disk.transfer_then
-    await site.blocks.put(A, SMALL)
+    await site.worker.new_blocks.put(A, SMALL)
     with monkeypatch.context() as patch:
         patch.delattr(read_port.ReadLink, "_begin_task")
         patch.setattr(Disk, "transfer_then", lambda *arguments: steps.append(transfer(*arguments)))
@@ -383,7 +383,7 @@ async def test_a_hit_from_the_disk_takes_one_request_and_one_step_of_a_thread(
 async def test_a_hanging_disk_delays_no_other_reader(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
     site = await start(on_disk=True, leases=Files())
     for block in (A, B):
-        await site.blocks.put(block, SMALL)
+        await site.worker.new_blocks.put(block, SMALL)
         await site.link.read(block, 0, 1)
     drop_from_memory(site, A)
     hangs, answers, pread = threading.Event(), threading.Event(), os.pread
@@ -411,9 +411,9 @@ async def test_an_eviction_sees_the_hits_before_it(start: Start, monkeypatch: py
     site = await start(capacity=2 * len(SMALL))
     site.blocks.store.policy.is_lru = True
     for block in (A, B):
-        await site.blocks.put(block, SMALL)
+        await site.worker.new_blocks.put(block, SMALL)
     await site.link.read(A, 0, len(SMALL))
-    await site.blocks.put(C, SMALL)
+    await site.worker.new_blocks.put(C, SMALL)
     assert {block.block_id for block in site.blocks.store.blocks()} == {A, C}
 
 
@@ -422,7 +422,7 @@ async def test_no_hit_is_lost_while_the_main_process_is_behind(start: Start, mon
     for name, value in {"IDLE_S": 3600, "RING_BYTES": 512, "UNREAD_BYTES_MAX": 200}.items():
         monkeypatch.setattr(hit_log, name, value)
     site = await start()
-    await site.blocks.put(A, SMALL)
+    await site.worker.new_blocks.put(A, SMALL)
     for offset in range(100):
         assert await site.link.read(A, offset, 10, CACHED_ONLY) == SMALL[offset : offset + 10]
     assert site.worker.metrics.value(counters.BYTES_READ_CACHE) == 1000
@@ -434,7 +434,7 @@ async def test_a_resting_reply_keeps_its_block_until_it_ends(start: Start, is_le
     site = await start(is_lent, on_disk, capacity=len(LONG))
     first = await site.rest_in_long_reply()
     with pytest.raises(OutOfSpace, match=f"{len(LONG)} are being read"):
-        await site.blocks.put(B, SMALL)
+        await site.worker.new_blocks.put(B, SMALL)
     assert site.worker.metrics.active_reads == 1
     removing = asyncio.create_task(site.blocks.remove(A))
     assert first + (await site.link.reply()).data == LONG
@@ -444,7 +444,7 @@ async def test_a_resting_reply_keeps_its_block_until_it_ends(start: Start, is_le
 @pytest.mark.parametrize("flags", [0, CHECKED])
 async def test_a_reply_can_be_stopped_or_left(start: Start, flags: int) -> None:
     site = await start()
-    await site.blocks.put(A, LONG)
+    await site.worker.new_blocks.put(A, LONG)
     site.link.ask(A, 0, len(LONG), flags)
     site.link.writer.write(frames.request(frames.STOP))
     sent = (await site.link.reply()).data
@@ -484,7 +484,7 @@ async def test_a_link_needs_the_secret_and_a_login_and_ends_with_it(start: Start
 async def test_a_right_is_for_one_file_and_ends(start: Start, is_lent: bool) -> None:
     site = await start(is_lent, guard=(guard := Permissions(3600)))
     for block in (A, B, C):
-        await site.blocks.put(block, SMALL)
+        await site.worker.new_blocks.put(block, SMALL)
     await site.link.read(A, 0, 10)
     guard.valid_s = 0
     await site.link.read(B, 0, 10)
@@ -533,7 +533,7 @@ async def test_tls_demands_a_certificate_and_bounds_its_memory(start: Start, tmp
 
 async def test_bad_requests_are_refused(start: Start) -> None:
     site = await start()
-    await site.blocks.put(A, SMALL)
+    await site.worker.new_blocks.put(A, SMALL)
     for request in ((-1, 0, 1), (A, -1, 1), (A, 0, 0), (A, 5, -1)):
         assert (await site.link.block(*request)).code == Status.INVALID_ARGUMENT
     site.link.writer.write(frames.request(frames.BLOCK, 0, A, 0, 1, b"\xff"))
@@ -561,7 +561,7 @@ async def test_an_error_after_the_last_frame_is_no_second_reply(
         raise OSError(errno.EIO, "The file cannot be closed")
 
     site = await start()
-    await site.blocks.put(A, content)
+    await site.worker.new_blocks.put(A, content)
     with monkeypatch.context() as patch:
         patch.setattr(CachedBlocks, "release", fail)
         patch.setattr(CachedBlocks, "close", fail)
@@ -591,7 +591,7 @@ async def test_a_full_direct_port_still_takes_read_links(start: Start, monkeypat
     """A job has more processes than that port has places."""
     monkeypatch.setattr(direct_port, "LINKS_MAX", 1)
     site = await start(options=ServerOptions())
-    await site.blocks.put(A, SMALL)
+    await site.worker.new_blocks.put(A, SMALL)
     greeting = sasl_pb2.SaslMessage(clientId=site.worker.channel.channel_id, directSecret=site.offer.secret)
     async with AsyncExitStack() as ending:
         for status in (Status.OK, Status.UNAVAILABLE):
@@ -604,7 +604,7 @@ async def test_a_full_direct_port_still_takes_read_links(start: Start, monkeypat
 
 async def test_a_user_with_many_requests_lets_another_in(start: Start) -> None:
     site = await start()
-    await site.blocks.put(A, SMALL)
+    await site.worker.new_blocks.put(A, SMALL)
     site.worker.server.registry.register("other", Identity("bob", "bob"), 0)
     other = await site.connect(greets=False)
     await other.greet("other", site.offer.secret)

@@ -35,6 +35,7 @@ from pyalluxio.worker.uploads.upload import Uploader
 from tests.support.configuration import conf_of
 from tests.support.waiting import until
 from tests.support.worker.fake_master import FakeMaster, running_master
+from tests.support.worker.local_blocks import adding_to
 from tests.support.worker.reporting import ADDRESS, QUICK, A, B, C, in_background, open_blocks, put, reported
 
 
@@ -370,7 +371,8 @@ async def persisting(tmp_path: Path) -> AsyncIterator[tuple[FakeMaster, LocalBlo
         persister = Persister(
             link,
             lambda: 77,
-            Uploader(blocks, mounts, WorkerMetrics(), None),
+            Uploader(adding_to(blocks).readers, mounts, WorkerMetrics(), None),
+            lambda block: asyncio.sleep(0),
             None,
             WorkerMetrics(),
             interval_s=0.01,

@@ -26,34 +26,34 @@ from pyalluxio.worker.store import DirectorySpec
 from pyalluxio.worker.store.shares import Rules
 from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
-from tests.support.worker.local_blocks import open_at, put
+from tests.support.worker.local_blocks import Cluster, adding_to, open_at, put
 
 MB = 1 << 20
 DATA = random.Random(41).randbytes(3 * MB)
 both_processes = pytest.mark.parametrize("is_lent", [False, True], ids=["main process", "serving process"])
 
 
-async def none_is_stored(file_ids: Sequence[InodeId]) -> list[InodeId]:
-    return []
+class NothingStored(Cluster):
+    async def stored_files(self, file_ids: Sequence[InodeId]) -> list[InodeId]:
+        return []
 
 
 async def begin(blocks: LocalBlocks, number: int, length: int = MB) -> None:
     """Begin the first block of a file, as a client."""
-    await blocks.create(SessionId(number), block_id(number, 0), length, pin=True)
+    await adding_to(blocks, NothingStored()).create(SessionId(number), block_id(number, 0), length, pin=True)
 
 
 async def finish(blocks: LocalBlocks, number: int) -> None:
     Path(blocks.files.temporary_path(blocks.store.locations[0], SessionId(number), block_id(number, 0))).write_bytes(
         DATA[:MB]
     )
-    await blocks.commit(SessionId(number), block_id(number, 0))
+    await adding_to(blocks).commit(SessionId(number), block_id(number, 0))
 
 
 @pytest.fixture
 def blocks(tmp_path: Path) -> Iterator[LocalBlocks]:
     """A cache for one block, whose files are not stored."""
     opened = open_at(tmp_path, MB)
-    opened.stored_files = none_is_stored
     yield opened
     opened.close()
 
@@ -83,7 +83,7 @@ async def test_a_writer_at_his_own_limit_waits_without_delaying_other_users(tmp_
         await finish(blocks, number)
 
     with closing(open_at(tmp_path, 4 * MB)) as blocks:
-        blocks.stored_files, blocks.waiting_writers.is_persisting = none_is_stored, True
+        blocks.waiting_writers.is_persisting = True
         blocks.store.set_rules(Rules(4 * MB, 0.75, 0.25))
         await asyncio.create_task(write("him", 1))
         his = asyncio.create_task(write("him", 2))
@@ -121,14 +121,10 @@ async def test_a_wait_ends_and_is_not_repeated_in_vain(blocks: LocalBlocks, monk
 
 async def test_a_file_that_is_written_through_does_not_wait(blocks: LocalBlocks) -> None:
     """It can go on without the cache."""
-
-    async def all_are_stored(file_ids: Sequence[InodeId]) -> Sequence[InodeId]:
-        return file_ids
-
     await begin(blocks, 1)
-    blocks.waiting_writers.is_persisting, blocks.stored_files = True, all_are_stored
+    blocks.waiting_writers.is_persisting = True
     with pytest.raises(OutOfSpace):
-        await asyncio.wait_for(begin(blocks, 2), 30)
+        await asyncio.wait_for(adding_to(blocks).create(SessionId(2), block_id(2, 0), MB, pin=True), 30)
 
 
 async def test_a_block_that_begins_small_is_placed_where_it_can_grow(tmp_path: Path) -> None:
@@ -136,9 +132,9 @@ async def test_a_block_that_begins_small_is_placed_where_it_can_grow(tmp_path: P
     tiers = [DirectorySpec(0, "MEM", "MEM", 6 * MB), DirectorySpec(1, "SSD", "SSD", 6 * MB)]
     blocks = LocalBlocks.open([TierDirectory(spec, f"{tmp_path}/{spec.medium}") for spec in tiers], ".tmp_blocks", 16)
     for number in (1, 2):
-        await blocks.create(SessionId(number), block_id(number, 0), MB, pin=True, planned_bytes=4 * MB)
+        await adding_to(blocks).create(SessionId(number), block_id(number, 0), MB, pin=True, planned_bytes=4 * MB)
     for number in (1, 2):
-        await blocks.grow(SessionId(number), block_id(number, 0), 3 * MB)
+        await adding_to(blocks).grow(SessionId(number), block_id(number, 0), 3 * MB)
     assert blocks.store.used_bytes_on_tiers() == {"MEM": 4 * MB, "SSD": 4 * MB}
     blocks.close()
 
@@ -147,7 +143,7 @@ def allow_overflow(worker: WorkerUnderTest, block_bytes: int) -> None:
     async def overflowing_file(file_id: InodeId) -> Any:
         return FileInfo(mountId=MOUNT_ID, blockSizeBytes=block_bytes)
 
-    worker.blocks.overflowing_file = overflowing_file
+    worker.cluster.overflowing_file = overflowing_file
 
 
 @both_processes

@@ -163,7 +163,7 @@ async def test_a_passed_call_keeps_its_caller(metadata: tuple[tuple[str, Any], .
 
     lender = lender_of(Handler(method(SERVICE, "RemoveBlock"), handle, True, False))
     with linked(partial(lender.answer, no_upkeep)) as link:
-        (handler,) = Borrower(link, 1, None).handlers([(SERVICE, "RemoveBlock", True)])
+        (handler,) = Borrower(link, 1, None).handlers([(SERVICE, "RemoveBlock", True)], None)
         call = Call(Identity("bob", "hive"), "channel", metadata, Client())
         assert await handler.function(b"", call) == b"reply"
     expected = [Identity("bob", "hive"), "channel", Client().peer(), Client().auth_context(), call.request_id]
@@ -191,7 +191,7 @@ async def test_requests_that_break_off_are_not_a_half_close() -> None:
     answered = asyncio.Event()
     lender = lender_of(Handler(method(SERVICE, "CreateLocalBlock"), handle, True, False))
     with linked(partial(lender.answer, no_upkeep)) as link:
-        (handler,) = Borrower(link, 1, None).handlers([(SERVICE, "CreateLocalBlock", True)])
+        (handler,) = Borrower(link, 1, None).handlers([(SERVICE, "CreateLocalBlock", True)], None)
         with pytest.raises(Unavailable, match="broken"):
             async for _ in handler.function(broken(), Call(Identity("", ""))):
                 answered.set()
@@ -246,5 +246,5 @@ async def test_many_writers_wait_for_a_busy_main_process(chunk_bytes: int, count
     rpc, chunk = method(SERVICE, "CreateLocalBlock"), bytes(chunk_bytes)
     length = max(2 * chunk_bytes, WINDOW_BYTES)
     with linked(partial(lender_of(Handler(rpc, write_block, True, True)).answer, no_upkeep)) as link:
-        (passing,) = Borrower(link, 0, None).handlers([(rpc.service, rpc.name, True)])
+        (passing,) = Borrower(link, 0, None).handlers([(rpc.service, rpc.name, True)], None)
         assert await asyncio.gather(*map(write, range(count))) == [[b"%d" % length]] * count

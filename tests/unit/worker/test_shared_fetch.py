@@ -185,7 +185,7 @@ async def test_a_disk_that_is_full_once_loses_no_byte(bucket: Bucket, monkeypatc
         write_all(descriptor, data, position)
 
     monkeypatch.setattr(range_copy, "write_all", full_once)
-    monkeypatch.setattr(bucket.worker.blocks, "grow_partial", lambda *_: asyncio.sleep(0))  # as if it had evicted
+    monkeypatch.setattr(bucket.worker.new_blocks, "grow_partial", lambda *_: asyncio.sleep(0))  # as if it had evicted
     monkeypatch.setattr(shared_fetch, "STEP_S", 0)  # as with a slow bucket, steps end within pieces
     assert len(await bucket.fetched_for(0, len(CONTENT))) == 11
     assert not full_at and (bucket.worker.folder / str(BLOCK)).read_bytes() == CONTENT

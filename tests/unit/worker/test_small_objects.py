@@ -15,13 +15,14 @@ from pyalluxio.errors import OutOfRange
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.disk import blocks as block_files
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import NewBlocks
 from pyalluxio.worker.ufs import budget, fetches, memory_fetch
 from pyalluxio.worker.ufs.memory_fetch import OVERHEAD_BYTES
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.worker.local_blocks import adding_to
 
 CONTENT = bytes(range(250)) * 4
 A, B = BlockId(1 << 24), BlockId((1 << 24) + 1)
@@ -75,13 +76,13 @@ async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
 async def test_readers_share_one_request_and_do_not_wait_for_the_cache(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    put, has_space = LocalBlocks.put, asyncio.Event()
+    put, has_space = NewBlocks.put, asyncio.Event()
 
     async def put_later(*arguments: Any) -> Any:
         await has_space.wait()
         return await put(*arguments)
 
-    monkeypatch.setattr(LocalBlocks, "put", put_later)
+    monkeypatch.setattr(NewBlocks, "put", put_later)
     site.answers.clear()
     readers = asyncio.gather(*(site.read() for _ in range(3)))
     await until(lambda: site.worker.metrics.active_reads == 3)
@@ -153,7 +154,7 @@ async def test_a_write_that_the_disk_refuses(
 ) -> None:
     """A full disk evicts another block. Any other error costs only the copy, and leaves neither file nor space."""
     blocks, write_all = site.worker.blocks, block_files.write_all
-    await blocks.put(B, CONTENT * 4)
+    await adding_to(blocks).put(B, CONTENT * 4)
 
     def refuse_once(descriptor: int, data: bytes, offset: int) -> None:
         monkeypatch.setattr(block_files, "write_all", write_all)

@@ -638,7 +638,7 @@ async def test_free_worker_keeps_what_only_the_cache_has(worker: WorkerUnderTest
     async def stored_files(file_ids: Sequence[InodeId]) -> list[InodeId]:
         return [file_id for file_id in file_ids if file_id == file_id_of_block(stored)]
 
-    worker.blocks.stored_files = stored_files
+    worker.cluster.stored_files = stored_files
     freed = await worker.unary("FreeWorker", pb.FreeWorkerRequest())
     assert (freed.freedBlocks, freed.onlyCopies, freed.blocksInUse) == (1, 1, 0)
     assert [block.block_id for block in worker.blocks.store.blocks()] == [cached]

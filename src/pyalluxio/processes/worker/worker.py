@@ -14,13 +14,14 @@ import gc
 import logging
 import signal
 import time
-from collections.abc import Callable, Coroutine, Mapping, Sequence
-from contextlib import AsyncExitStack, suppress
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from contextlib import AsyncExitStack, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import uvloop
+from msgspec import Struct
 
 from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.client.copy_process import CopyProcess
@@ -51,8 +52,8 @@ from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.web.worker_app import WorkerPages
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.tls import ENABLED, SECURE, Tls
-from pyalluxio.wire.auth.verifier import Verifier
 from pyalluxio.wire.blocks.small_blocks import FIRST_READS
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.links.call_frames import Offer
 from pyalluxio.wire.properties import properties_of
@@ -60,20 +61,22 @@ from pyalluxio.wire.server.access import Access
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.wire.server.handlers import Handler, handlers_of
 from pyalluxio.wire.server.options import direct_port, group_mapping
-from pyalluxio.wire.server.server import KeepSilent, Server
+from pyalluxio.wire.server.server import Server
 from pyalluxio.wire.server.version_service import SERVICE as VERSION_SERVICE
 from pyalluxio.wire.server.version_service import ServiceVersionService
 from pyalluxio.worker.disk import index_file
 from pyalluxio.worker.disk.disk import in_own_thread
+from pyalluxio.worker.disk.extensions import Extensions
 from pyalluxio.worker.disk.headroom import Headroom
 from pyalluxio.worker.disk.identity import Identity, Membership, are_missing
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import BlockReaders, LocalBlocks, NewBlocks
+from pyalluxio.worker.disk.paused_writers import PausedWriters
 from pyalluxio.worker.disk.scrub import BackgroundScrub
 from pyalluxio.worker.disk.startup import Saved
 from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import permissions, tier_directories
 from pyalluxio.worker.leases.renewals import Renewals
-from pyalluxio.worker.leases.table import LeaseTable
+from pyalluxio.worker.leases.table import LeaseTable, Shared
 from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
 from pyalluxio.worker.masters.heartbeat import ReportSettings
 from pyalluxio.worker.masters.lowered_quota import settle
@@ -102,6 +105,7 @@ from pyalluxio.worker.serving.ranges import RangeHosts
 from pyalluxio.worker.serving.transfers import TransferHosts
 from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
+from pyalluxio.worker.ufs.fetches import Fetches
 from pyalluxio.worker.ufs.known_files import KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
@@ -156,226 +160,153 @@ async def _main(conf: Configuration) -> int:
 
 
 async def _serve(conf: Configuration) -> None:
+    """Start the parts, each of which needs only earlier ones. They stop in the reverse order."""
     async with AsyncExitStack() as on_exit:
-        tls = Tls.of_server(conf, worker_host(conf))
-        listener = bind(
-            conf.text("alluxio.worker.web.bind.host"),
-            conf.integer("alluxio.worker.web.port"),
-            "alluxio.worker.web.port",
-        )
-        on_exit.callback(listener.close)
-        web_port = int(listener.getsockname()[1])
-        others = OtherMasters(channel_options(conf), time.monotonic)
-        on_exit.push_async_callback(others.close)
-        pages = WorkerPages(
-            conf, partial(_master_pages, others, master_rpc_addresses(conf)), worker_host(conf), tls=tls
-        )
-        pages_guard = _guard_of_pages(pages, on_exit)
-        web = WebServer(worker_app.build(pages, pages_guard), listener, tls)
-        # Opened first, so that it shows what a missing worker waits for.
-        web.start()
-        on_exit.push_async_callback(web.stop)
-        finder = LeaderFinder.of(conf, master_rpc_addresses(conf), channel_options(conf))
+        # Opened first, so that they show what a missing worker waits for.
+        pages, web_port, are_pages_guarded = _open_pages(conf, on_exit)
         membership = Membership()
         to_masters = channel_options(conf)._replace(more_headers=membership.headers)
-        link = MasterLink(finder, to_masters)
+        link = MasterLink(LeaderFinder.of(conf, master_rpc_addresses(conf), channel_options(conf)), to_masters)
         on_exit.push_async_callback(link.close)
         conf = pages.conf = await _with_cluster_defaults(pages, link)
-
-        if conf.boolean(SECURE) and pages_guard is None:  # its pages are open already
+        if conf.boolean(SECURE) and not are_pages_guarded:
             raise ConfigurationError(f"The masters are in secure mode: set {SECURE}=true on this worker, too.")
         refuse_foreign(conf)
         process_count = serving_pool.process_count(conf)
-        # Its pages are served meanwhile.
-        is_lru = conf.is_set_by_user("alluxio.worker.block.annotator.class")
-        blocks = await in_own_thread(_open_blocks, conf, await index_file.load(tier_directories(conf), is_lru=is_lru))
-        on_exit.callback(blocks.close)
-        # Otherwise the first reader of each worker would wait for it, one worker after the other.
-        await in_own_thread(load_libraries, conf.text("alluxio.master.mount.table.root.ufs"))
-        # The data of a million blocks stays in memory; scanning it again and again would pause the worker.
-        gc.freeze()
-        if warning := blocks_after_logout.warning(conf):
-            log.warning("%s", warning)
-        lost = {path for paths in blocks.lost_storage.values() for path in paths}
-        identity = Identity(tier_directories(conf), lost)
-        membership.begin(identity, blocks)
-        index = index_file.IndexFile(blocks, identity)
-        await index.import_history()
-        on_exit.push_async_callback(index.close)
-        blocks.abandoned = await _abandoned(identity)
+
+        disks = await open_disks(conf, on_exit)
+        membership.begin(disks.identity, disks.blocks)
         metrics = WorkerMetrics()
-        metrics.watch(blocks.store)
-        mounts = UfsMounts(link.mount_info, conf, link.take_allowance)
-        on_exit.push_async_callback(mounts.close)
-        # The address holds the RPC port, which is known once the server listens; the server needs the reporter.
-        address = common_pb2.WorkerNetAddress()
+        metrics.watch(disks.blocks.store)
         leases = LeaseTable()
         renewals = Renewals(leases, link.once)
         table_bytes = conf.size_bytes("alluxio.worker.lease.table.size")
-        await renewals.open_saved(table_bytes, index.folder, has_same_blocks=blocks.is_as_saved)
-        report_settings = _report_settings(conf, holds_leases=renewals.shared is not None)
-        reporting = Reporting(
-            link,
-            blocks,
-            metrics,
-            address,
-            report_settings,
-            lambda: properties_of(conf, "WORKER"),
-            identity=identity,
-            masters=_reported_masters(conf),
-            may_grow=conf.is_set(RPC_ADDRESSES_FILE),
-            options=to_masters,
-            same_master=lambda one, other: _same_master(conf, one, other),
-        )
-        on_exit.push_async_callback(reporting.close)
-        peers = Peers(link, lambda: reporting.worker_id, channel_options(conf, streaming=True))
-        on_exit.push_async_callback(peers.close)
-        spares = SpareReplicas(blocks.store, peers, conf.size_bytes("alluxio.worker.block.hot.read.rate"))
-        attributes = FetchedAttributes(link.report_attributes)
-        hosts = TransferHosts(mounts, partial(metrics.add, BYTES_WRITTEN_PER_UFS))
-        on_exit.push_async_callback(hosts.close)
-        uploader = Uploader(blocks, mounts, metrics, channel_options(conf, streaming=True), hosts.anywhere)
-        timeout_s = _timeout_s(conf, PERSIST_TIMEOUT_S)
-        persister = Persister(link, lambda: reporting.worker_id, uploader, peers.holders, metrics, timeout_s=timeout_s)
-        ranges = RangeHosts()
-        service, cache_requests = _service(
-            conf, link, uploader, persister.early.follow, reporting, metrics, address, peers, spares, attributes, ranges
-        )
-        on_exit.push_async_callback(service.reads.fetches.close)
-        cache_requests.start()
-        on_exit.push_async_callback(cache_requests.close)
-        pins = PinList(link, blocks, timeout_s=_timeout_s(conf, REPORT_TIMEOUT_S))
-        blocks.make_room = pins.make_room
-        blocks.stored_files = pins.writers.stored_files
-        # Before the first writer: its block must not evict one that waits to be persisted.
-        await _until_it_works(pins.refresh, "load the list of pinned files", pages)
-        shares = ShareSync(link, blocks, lambda: reporting.worker_id, lambda: pins.has_shares)
-        await _until_it_works(shares.refresh, "load the quotas", pages)
-        lengths = LengthCheck(blocks, lengths_of(link), many_lengths_of(link))
-        blocks.length_of = lengths.length_of
-        await _until_it_works(lengths.look, "compare the lengths of blocks", pages)
-        await settle(
-            blocks,
-            link,
-            lambda place: _is_place_of(place, identity.worker_id, _own_hosts(conf)),
-            partial(_keep_elsewhere, BlockFetches(channel_options(conf), KEEP_TIMEOUT_S)),
-        )
-        times = CallTimes()
-        groups = group_mapping(conf)
-        verifier = worker_port.verifier_if_secure(conf)
-        if verifier is not None:
-            on_exit.push_async_callback(verifier.close)
+        await renewals.open_saved(table_bytes, disks.index.folder, has_same_blocks=disks.blocks.is_as_saved)
+        masters = MasterSync(conf, link, to_masters, disks, metrics, renewals, on_exit)
+        await masters.catch_up(partial(_until_it_works, pages=pages))
+        data = DataPath(conf, disks.blocks, masters, leases, metrics, on_exit)
 
-        async def metrics_text() -> str:
-            return text_of(worker_app.numbers_of(pages))
-
-        check_superuser = superusers_of_worker(conf, groups)
-        process = ProcessService(conf, metrics_text, check_superuser)
-        copies = CopyProcess(conf)
-        on_exit.push_async_callback(copies.close)
-        block_handlers = [
-            *handlers_of(SERVICE, service),
-            *handlers_of(SMALL_BLOCKS, service),
-            *handlers_of(FIRST_READS, FirstReadService(service.reads.fetches, reporting.report_changes)),
-            *handlers_of(BLOCK_LINKS, service),
-        ]
-        access = BlockAccess(link, peers, service.short_circuit) if conf.boolean(SECURE) else None
-        if access is not None:
-            on_exit.push_async_callback(access.close)
-            block_handlers = access.guard.guarded(block_handlers)
-        own_handlers = [
-            *block_handlers,
-            *handlers_of(process_service.SERVICE, process),
-            *handlers_of(copy_service.SERVICE, CopyService(copies, check_superuser)),
-        ]
-        of_pages = own_handlers if pages_guard is None else Access(check_superuser).enforced(own_handlers)
-        pages.own_calls.serve(of_pages, times=times, on_fatal=worker_port.die)
-        versions = ServiceVersionService({"BLOCK_WORKER_CLIENT_SERVICE"})
-        handlers = [*own_handlers, *handlers_of(VERSION_SERVICE, versions, authenticated=False)]
-        port = Port(conf.integer("alluxio.worker.rpc.port"), process_count > 1, tls)
-        hits = SharedHits(blocks, service.reads, metrics, leases, access.guard if access else None, renewals, mounts)
-        on_exit.callback(hits.close)
-        server = await _listen(conf, port, handlers, groups, verifier, times, service.writes.paused.keep)
-        hits.serve_links(server)
-        service.writes.paused.is_in_service = reporting.is_in_service
-        settings = _settings(conf, port._replace(number=server.port), server.offer, handlers)
-        lender = Lender(
-            handlers,
-            service.reads,
-            service.writes,
-            worker_port.die,
-            server.registry,
-            access.guard if access else None,
-            server.shares,
-            hits,
-            hosts,
-            ranges,
-        )
-        pool = ServingPool(process_count - 1, settings._replace(leases=renewals.shared), lender, times, blocks.given_up)
+        times, groups = CallTimes(), group_mapping(conf)
+        handlers = _handlers(pages, data, groups, times, on_exit, are_pages_guarded=are_pages_guarded)
+        server = await _listen(pages, data, handlers, groups, times, on_exit, is_shared=process_count > 1)
+        settings = _settings(conf, Port(server.port, True, pages.tls), server.offer, handlers, renewals.shared)
+        pool = ServingPool(process_count - 1, settings, data.lender(server, handlers), times, disks.blocks.given_up)
         # Once the last stream has ended: until then writers commit their blocks.
-        on_exit.push_async_callback(reporting.announce_stop)
-        on_exit.push_async_callback(cache_requests.close)
-        on_exit.push_async_callback(_stop, server, pool, blocks)
-        address.CopyFrom(_address(conf, server.port, web_port))
+        on_exit.push_async_callback(masters.reporting.announce_stop)
+        on_exit.push_async_callback(data.cache_requests.close)
+        on_exit.push_async_callback(_stop, server, pool, disks.blocks)
 
-        await _until_it_works(reporting.register, "register", pages)
-        pages.status = WorkerStatus(conf, blocks, metrics, reporting, f"{address.host}:{server.port}", times)
-        persister.start()
-        on_exit.push_async_callback(persister.close)
-        ready.announce(rpc=f"{address.host}:{server.port}", web=f"{address.host}:{web_port}")
-        log.info("Serving blocks on %s:%d, pages on port %d", address.host, server.port, web_port)
+        masters.address.CopyFrom(_address(conf, server.port, web_port))
+        await _until_it_works(masters.reporting.register, "register", pages)
+        rpc_address = f"{masters.address.host}:{server.port}"
+        pages.status = WorkerStatus(conf, disks.blocks, metrics, masters.reporting, rpc_address, times, processes=pool)
+        data.persister.start()
+        on_exit.push_async_callback(data.persister.close)
+        ready.announce(rpc=rpc_address, web=f"{masters.address.host}:{web_port}")
+        log.info("Serving blocks on %s, pages on port %d", rpc_address, web_port)
         pool.start()
-        pages.status.processes = pool
         OF_THIS_PROCESS.serving_pids = pool.pids
-        storage = StorageCheck(blocks, identity=identity)
-        journal, metastore = conf.text("alluxio.master.journal.folder"), conf.text("alluxio.master.metastore.dir")
-        headroom = Headroom(blocks, Path(journal), Path(metastore))
-        scrub = BackgroundScrub(
-            blocks,
-            metrics,
-            conf.size_bytes("alluxio.worker.block.scrub.rate"),
-            conf.duration_ms("alluxio.worker.block.scrub.interval") / 1000,
-        )
-        renewals.identify(f"{reporting.worker_id} at {address.host}:{server.port}")
+        renewals.identify(f"{masters.worker_id()} at {rpc_address}")
         # First, since recalls are no longer answered.
-        on_exit.push_async_callback(lambda: renewals.close(index.folder, index.stop_timeout_s))
-        await _all_of(
-            pool.watch(),
-            hits.counter.run(),
-            hits.arrivals.run(),
-            reporting.run(),
-            pins.run(),
-            renewals.run(lambda: reporting.worker_id),
-            shares.run(),
-            persister.run(),
-            persister.watch(),
-            cache_requests.watch(),
-            storage.run(),
-            storage.run_lists(),
-            *map(headroom.run, headroom.locations),
-            scrub.run(),
-            index.run(),
-            spares.run(),
-            attributes.run(),
-            lengths.run(),
-            lengths.run_found(),
-            *([] if access is None else [access.run(server.registry)]),
-        )
+        on_exit.push_async_callback(lambda: renewals.close(disks.index.folder, disks.index.stop_timeout_s))
+        await _all_of(pool.watch(), *masters.loops(), *data.loops(server), *disks.loops(conf))
+
+
+def _open_pages(conf: Configuration, on_exit: AsyncExitStack) -> tuple[WorkerPages, int, bool]:
+    """Serve the web pages; return them, their port, and whether they ask for a login."""
+    tls, port_key = Tls.of_server(conf, worker_host(conf)), "alluxio.worker.web.port"
+    listener = bind(conf.text("alluxio.worker.web.bind.host"), conf.integer(port_key), port_key)
+    on_exit.callback(listener.close)
+    port = int(listener.getsockname()[1])
+    others = OtherMasters(channel_options(conf), time.monotonic)
+    on_exit.push_async_callback(others.close)
+    pages = WorkerPages(conf, partial(_master_pages, others, master_rpc_addresses(conf)), worker_host(conf), tls=tls)
+    guard = _guard_of_pages(pages, on_exit)
+    web = WebServer(worker_app.build(pages, guard), listener, tls)
+    web.start()
+    on_exit.push_async_callback(web.stop)
+    return pages, port, guard is not None
+
+
+def _handlers(
+    pages: WorkerPages,
+    data: DataPath,
+    groups: GroupMapping,
+    times: CallTimes,
+    on_exit: AsyncExitStack,
+    *,
+    are_pages_guarded: bool,
+) -> list[Handler]:
+    """Return the handlers of the RPC port, and let the pages call them."""
+
+    async def metrics_text() -> str:
+        return text_of(worker_app.numbers_of(pages))
+
+    check_superuser = superusers_of_worker(pages.conf, groups)
+    copies = CopyProcess(pages.conf)
+    on_exit.push_async_callback(copies.close)
+    handlers = [
+        *data.handlers,
+        *handlers_of(process_service.SERVICE, ProcessService(pages.conf, metrics_text, check_superuser)),
+        *handlers_of(copy_service.SERVICE, CopyService(copies, check_superuser)),
+    ]
+    of_pages = Access(check_superuser).enforced(handlers) if are_pages_guarded else handlers
+    pages.own_calls.serve(of_pages, times=times, on_fatal=worker_port.die)
+    versions = ServiceVersionService({"BLOCK_WORKER_CLIENT_SERVICE"})
+    return [*handlers, *handlers_of(VERSION_SERVICE, versions, authenticated=False)]
+
+
+async def _listen(
+    pages: WorkerPages,
+    data: DataPath,
+    handlers: Sequence[Handler],
+    groups: GroupMapping,
+    times: CallTimes,
+    on_exit: AsyncExitStack,
+    *,
+    is_shared: bool,
+) -> Server:
+    """Open the RPC port of the main process; serving processes can join a shared one."""
+    conf = pages.conf
+    if (verifier := worker_port.verifier_if_secure(conf)) is not None:
+        on_exit.push_async_callback(verifier.close)
+    host, configured = conf.text("alluxio.worker.bind.host"), conf.integer("alluxio.worker.rpc.port")
+    with worker_port.claimed(host, configured) if is_shared else nullcontext(configured) as number:
+        port, direct = Port(number, is_shared, pages.tls), direct_port(conf, "worker")
+        server = await worker_port.listen(conf, port, handlers, groups, verifier, times, data.paused.keep, direct)
+    data.hits.serve_links(server)
+    return server
+
+
+def _settings(
+    conf: Configuration, port: Port, offer: Offer | None, handlers: Sequence[Handler], leases: Shared | None
+) -> Settings:
+    calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
+    # A new configuration, without what this one has cached.
+    return Settings(conf.with_path_defaults({}), port, calls, gc.get_threshold(), offer, leases)
+
+
+def _address(conf: Configuration, rpc_port: int, web_port: int) -> Any:
+    host = worker_host(conf)
+    tiers = []
+    for name in conf.items("alluxio.locality.order"):
+        value = conf.text_or_none(f"alluxio.locality.{name}") or (host if name == "node" else None)
+        tiers.append(common_pb2.LocalityTier(tierName=name, value=value))
+    return common_pb2.WorkerNetAddress(
+        host=host,
+        containerHost=conf.text_or_none("alluxio.worker.container.hostname") or "",
+        rpcPort=rpc_port,
+        dataPort=rpc_port,
+        webPort=web_port,
+        domainSocketPath="",
+        tieredIdentity=common_pb2.TieredIdentity(tiers=tiers),
+    )
 
 
 async def _stop(server: Server, pool: ServingPool, blocks: LocalBlocks) -> None:
     """End the running calls of all processes within a few seconds, including those that wait for a hung disk."""
     with worker_port.giving_up(blocks.give_up):
         await asyncio.gather(pool.stop(), server.stop(STOP_GRACE_S))
-
-
-async def _abandoned(identity: Identity) -> dict[str, list[str]]:
-    """Return the directories that were left behind with blocks; one may have been left because its disk hangs."""
-    try:
-        return await in_own_thread(identity.abandoned, timeout_s=ABANDONED_TIMEOUT_S)
-    except TimeoutError:
-        log.warning("The previous directories of this worker do not answer and are skipped")
-        return {}
 
 
 async def _all_of(*parts: Coroutine[Any, Any, None]) -> None:
@@ -424,6 +355,66 @@ async def _until_it_works(attempt: Any, what: str, pages: WorkerPages) -> None:
                 raise Unavailable(f"This worker could not {what}: {error}") from error
 
 
+def _guard_of_pages(pages: WorkerPages, on_exit: AsyncExitStack) -> Guard | None:
+    """Return the guard in secure mode. The supergroup may only come with the defaults of the cluster."""
+    conf = pages.conf
+    verifier = worker_port.verifier_if_secure(conf) if conf.boolean(ENABLED) else None
+    if verifier is None:
+        return None
+    on_exit.push_async_callback(verifier.close)
+    groups = group_mapping(conf)
+    return Guard(conf, verifier, lambda user: superusers_of_worker(pages.conf, groups)(user))
+
+
+async def _master_pages(others: OtherMasters, addresses: Sequence[str]) -> Mapping[str, str]:
+    """Return the web addresses of the masters by their RPC address, as far as they are known."""
+    return (await others.peer_reports(addresses)).pages
+
+
+class Disks(Struct):
+    """The open directories of a worker: their blocks, and what they record about the worker and its cache."""
+
+    blocks: LocalBlocks
+    identity: Identity
+    index: index_file.IndexFile
+
+    def loops(self, conf: Configuration) -> list[Coroutine[Any, Any, None]]:
+        """Return the endless tasks that check the disks, keep space free on them, and save the index."""
+        storage = StorageCheck(self.blocks, identity=self.identity)
+        journal, metastore = conf.text("alluxio.master.journal.folder"), conf.text("alluxio.master.metastore.dir")
+        headroom = Headroom(self.blocks, Path(journal), Path(metastore))
+        return [storage.run(), storage.run_lists(), *map(headroom.run, headroom.locations), self.index.run()]
+
+
+async def open_disks(conf: Configuration, on_exit: AsyncExitStack) -> Disks:
+    """Find the blocks of the last run, in threads, so that the pages are served meanwhile."""
+    is_lru = conf.is_set_by_user("alluxio.worker.block.annotator.class")
+    blocks = await in_own_thread(_open_blocks, conf, await index_file.load(tier_directories(conf), is_lru=is_lru))
+    on_exit.callback(blocks.close)
+    # Otherwise the first reader of each worker would wait for it, one worker after the other.
+    await in_own_thread(load_libraries, conf.text("alluxio.master.mount.table.root.ufs"))
+    # The data of a million blocks stays in memory; scanning it again and again would pause the worker.
+    gc.freeze()
+    if warning := blocks_after_logout.warning(conf):
+        log.warning("%s", warning)
+    lost = {path for paths in blocks.lost_storage.values() for path in paths}
+    identity = Identity(tier_directories(conf), lost)
+    index = index_file.IndexFile(blocks, identity)
+    await index.import_history()
+    on_exit.push_async_callback(index.close)
+    blocks.abandoned = await _abandoned(identity)
+    return Disks(blocks, identity, index)
+
+
+async def _abandoned(identity: Identity) -> dict[str, list[str]]:
+    """Return the directories that were left behind with blocks; one may have been left because its disk hangs."""
+    try:
+        return await in_own_thread(identity.abandoned, timeout_s=ABANDONED_TIMEOUT_S)
+    except TimeoutError:
+        log.warning("The previous directories of this worker do not answer and are skipped")
+        return {}
+
+
 def _open_blocks(conf: Configuration, saved: Saved) -> LocalBlocks:
     if conf.enum("alluxio.worker.block.store.type") != "FILE":
         raise ConfigurationError("alluxio.worker.block.store.type must be FILE; a paged store is not offered.")
@@ -443,98 +434,70 @@ def _open_blocks(conf: Configuration, saved: Saved) -> LocalBlocks:
     return blocks
 
 
-def _service(
-    conf: Configuration,
-    link: MasterLink,
-    uploader: Uploader,
-    upload_early: Callable[[int], None],
-    reporting: Reporting,
-    metrics: WorkerMetrics,
-    address: Any,
-    peers: Peers,
-    spares: SpareReplicas,
-    attributes: FetchedAttributes,
-    ranges: RangeHosts,
-) -> tuple[BlockWorkerService, CacheRequests]:
-    async def report_changes() -> None:
-        await asyncio.gather(attributes.report(), reporting.report_changes())
+class MasterSync:
+    """Keeps a worker in step with the masters: reports, pins, quotas, the lengths of blocks, leases and peers."""
 
-    blocks, mounts = uploader.blocks, uploader.mounts
-    ufs_blocks = UfsBlocks(mounts, KnownFiles(link), attributes, ranges.open)
-    blocks.mend = Mender(
-        blocks,
-        ufs_blocks,
-        link.file_info,
-        metrics,
-        peers.channels,
-        lambda place: place.workerId == reporting.worker_id,
-    ).mend
-    chunk_bytes_max = conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes")
-    relay = OwnerRelay(peers, spares, mounts.is_limited)
-    reads = ReadStreams(
-        blocks,
-        ufs_blocks,
-        reporting.commit,
-        metrics,
-        chunk_bytes_max,
-        relay=relay,
-        heat=spares.heat,
-        commit_small=reporting.commit_fetched,
-    )
-    cache_requests = CacheRequests(
-        reads.fetches,
-        mounts,
-        own_hosts=_own_hosts(conf),
-        own_port=lambda: address.rpcPort,
-        channels=peers.channels,
-        report_changes=report_changes,
-        tasks_max=conf.integer("alluxio.worker.network.async.cache.manager.threads.max"),
-        queue_max=conf.integer("alluxio.worker.network.async.cache.manager.queue.max"),
-        relay=relay,
-        note_spare=spares.note_spare,
-    )
-    service = BlockWorkerService(
-        blocks,
-        metrics,
-        reads,
-        WriteStreams(
-            uploader,
-            reporting.commit,
-            link.commit_block_in_ufs,
+    def __init__(
+        self,
+        conf: Configuration,
+        link: MasterLink,
+        options: ChannelOptions,
+        disks: Disks,
+        metrics: WorkerMetrics,
+        renewals: Renewals,
+        on_exit: AsyncExitStack,
+    ) -> None:
+        self._conf = conf
+        self._disks = disks
+        self.link = link
+        self.renewals = renewals
+        # The address holds the RPC port, which is known once the server listens; the server needs the reporter.
+        self.address = common_pb2.WorkerNetAddress()
+        self.reporting = Reporting(
+            link,
+            disks.blocks,
             metrics,
-            link.ask_of_mount,
-            reporting.commit_small,
-            upload_early,
-        ),
-        ShortCircuit(blocks, reporting.commit, metrics, upload_early),
-        cache_requests,
-        Extending(blocks, reporting.commit_all, reporting.may_grow_files, metrics),
-    )
-    return service, cache_requests
+            self.address,
+            _report_settings(conf, holds_leases=renewals.shared is not None),
+            lambda: properties_of(conf, "WORKER"),
+            identity=disks.identity,
+            masters=_reported_masters(conf),
+            may_grow=conf.is_set(RPC_ADDRESSES_FILE),
+            options=options,
+            same_master=partial(_same_master, conf),
+        )
+        on_exit.push_async_callback(self.reporting.close)
+        self.peers = Peers(link, self.worker_id, channel_options(conf, streaming=True))
+        on_exit.push_async_callback(self.peers.close)
+        self.spares = SpareReplicas(
+            disks.blocks.store, self.peers, conf.size_bytes("alluxio.worker.block.hot.read.rate")
+        )
+        self.attributes = FetchedAttributes(link.report_attributes)
+        self.pins = PinList(link, disks.blocks, timeout_s=periodic_timeout_s(conf, REPORT_TIMEOUT_S))
+        self.shares = ShareSync(link, disks.blocks, self.worker_id, self.pins)
+        self.lengths = LengthCheck(disks.blocks, lengths_of(link), many_lengths_of(link))
 
+    def worker_id(self) -> int:
+        return self.reporting.worker_id
 
-async def _listen(
-    conf: Configuration,
-    port: Port,
-    handlers: Sequence[Handler],
-    groups: GroupMapping,
-    verifier: Verifier | None,
-    times: CallTimes,
-    keep_silent: KeepSilent,
-) -> Server:
-    direct = direct_port(conf, "worker")
-    if not port.is_shared:
-        return await worker_port.listen(conf, port, handlers, groups, verifier, times, keep_silent, direct)
-    with worker_port.claimed(conf.text("alluxio.worker.bind.host"), port.number) as number:
-        return await worker_port.listen(
-            conf, port._replace(number=number), handlers, groups, verifier, times, keep_silent, direct
+    async def catch_up(self, until_it_works: Callable[[Callable[[], Awaitable[None]], str], Awaitable[None]]) -> None:
+        """Learn what must be known before the first call: a new block must not evict one that waits to be persisted."""
+        await until_it_works(self.pins.refresh, "load the list of pinned files")
+        await until_it_works(self.shares.refresh, "load the quotas")
+        await until_it_works(self.lengths.look, "compare the lengths of blocks")
+        await settle(
+            self._disks.blocks,
+            self.link,
+            lambda place: _is_place_of(place, self._disks.identity.worker_id, own_hosts(self._conf)),
+            partial(_keep_elsewhere, BlockFetches(channel_options(self._conf), KEEP_TIMEOUT_S)),
         )
 
+    async def report_changes(self) -> None:
+        await asyncio.gather(self.attributes.report(), self.reporting.report_changes())
 
-def _settings(conf: Configuration, port: Port, offer: Offer | None, handlers: Sequence[Handler]) -> Settings:
-    calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
-    # A new configuration, without what this one has cached.
-    return Settings(conf.with_path_defaults({}), port, calls, gc.get_threshold(), offer)
+    def loops(self) -> list[Coroutine[Any, Any, None]]:
+        parts = self.reporting, self.pins, self.shares, self.spares, self.attributes, self.lengths
+        return [*(part.run() for part in parts), self.lengths.run_found(), self.renewals.run(self.worker_id)]
 
 
 async def _keep_elsewhere(fetches: BlockFetches, place: Any, block_id: int, length_bytes: int) -> None:
@@ -547,26 +510,9 @@ def _is_place_of(place: Any, worker_id: int, hosts: set[str]) -> bool:
     return bool(place.workerId == worker_id if worker_id else place.workerAddress.host in hosts)
 
 
-def _own_hosts(conf: Configuration) -> set[str]:
+def own_hosts(conf: Configuration) -> set[str]:
     container = conf.text_or_none("alluxio.worker.container.hostname")
     return {worker_host(conf), *([container] if container else [])}
-
-
-def _address(conf: Configuration, rpc_port: int, web_port: int) -> Any:
-    host = worker_host(conf)
-    tiers = []
-    for name in conf.items("alluxio.locality.order"):
-        value = conf.text_or_none(f"alluxio.locality.{name}") or (host if name == "node" else None)
-        tiers.append(common_pb2.LocalityTier(tierName=name, value=value))
-    return common_pb2.WorkerNetAddress(
-        host=host,
-        containerHost=conf.text_or_none("alluxio.worker.container.hostname") or "",
-        rpcPort=rpc_port,
-        dataPort=rpc_port,
-        webPort=web_port,
-        domainSocketPath="",
-        tieredIdentity=common_pb2.TieredIdentity(tiers=tiers),
-    )
 
 
 def _reported_masters(conf: Configuration) -> list[str]:
@@ -583,7 +529,7 @@ def _same_master(conf: Configuration, one: str, other: str) -> bool:
 def _report_settings(conf: Configuration, *, holds_leases: bool = False) -> ReportSettings:
     return ReportSettings(
         interval_s=conf.duration_ms("alluxio.worker.block.heartbeat.interval") / 1000,
-        rpc_timeout_s=_timeout_s(conf, REPORT_TIMEOUT_S),
+        rpc_timeout_s=periodic_timeout_s(conf, REPORT_TIMEOUT_S),
         give_up_after_s=conf.duration_ms("alluxio.worker.block.heartbeat.timeout") / 1000,
         blocks_per_message_max=conf.integer("alluxio.worker.register.stream.batch.size"),
         register_deadline_s=conf.duration_ms("alluxio.worker.register.stream.deadline") / 1000,
@@ -594,7 +540,7 @@ def _report_settings(conf: Configuration, *, holds_leases: bool = False) -> Repo
     )
 
 
-def _timeout_s(conf: Configuration, own_s: float) -> float:
+def periodic_timeout_s(conf: Configuration, own_s: float) -> float:
     """Return the timeout of a periodic call: as set by the user, else less than the five minutes of 2.9.
 
     A paused master holds a call until its deadline, while another one leads; repeating a call is harmless.
@@ -603,17 +549,155 @@ def _timeout_s(conf: Configuration, own_s: float) -> float:
     return conf.duration_ms(key) / 1000 if conf.is_set_by_user(key) else own_s
 
 
-def _guard_of_pages(pages: WorkerPages, on_exit: AsyncExitStack) -> Guard | None:
-    """Return the guard in secure mode. The supergroup may only come with the defaults of the cluster."""
-    conf = pages.conf
-    verifier = worker_port.verifier_if_secure(conf) if conf.boolean(ENABLED) else None
-    if verifier is None:
-        return None
-    on_exit.push_async_callback(verifier.close)
-    groups = group_mapping(conf)
-    return Guard(conf, verifier, lambda user: superusers_of_worker(pages.conf, groups)(user))
+class DataPath:
+    """The parts that move the bytes of blocks between clients, disks and under storages, and their `handlers`."""
 
+    def __init__(
+        self,
+        conf: Configuration,
+        blocks: LocalBlocks,
+        masters: MasterSync,
+        leases: LeaseTable,
+        metrics: WorkerMetrics,
+        on_exit: AsyncExitStack,
+    ) -> None:
+        self._conf, self._masters, self._metrics = conf, masters, metrics
+        link, pins = masters.link, masters.pins
+        self._mounts = UfsMounts(link.mount_info, conf, link.take_allowance)
+        on_exit.push_async_callback(self._mounts.close)
+        self._ranges = RangeHosts()
+        ufs_blocks = UfsBlocks(self._mounts, KnownFiles(link), masters.attributes, self._ranges.open)
+        mender = Mender(
+            blocks,
+            ufs_blocks,
+            link.file_info,
+            metrics,
+            masters.peers.channels,
+            lambda place: place.workerId == masters.worker_id(),
+        )
+        self._readers = BlockReaders(blocks, mender.mend)
+        self.paused = PausedWriters(masters.reporting.is_in_service)
+        self._new_blocks = NewBlocks(
+            self._readers, self.paused, pins.make_room, pins.writers.stored_files, masters.shares.learn_pinner
+        )
+        self._extensions = Extensions(self._new_blocks, masters.reporting.may_grow_files)
+        self._hosts = TransferHosts(self._mounts, partial(metrics.add, BYTES_WRITTEN_PER_UFS))
+        on_exit.push_async_callback(self._hosts.close)
+        self._writes, self.persister = self._write_path()
+        self._reads, self.cache_requests = self._read_path(ufs_blocks, on_exit)
+        short_circuit = ShortCircuit(
+            self._new_blocks, masters.lengths.length_of, masters.reporting.commit, metrics, self.persister.early.follow
+        )
+        self._access = BlockAccess(link, masters.peers, short_circuit) if conf.boolean(SECURE) else None
+        if self._access is not None:
+            on_exit.push_async_callback(self._access.close)
+        self._guard = self._access.guard if self._access else None
+        self.hits = SharedHits(blocks, self._reads, metrics, leases, self._guard, masters.renewals, self._mounts)
+        on_exit.callback(self.hits.close)
+        self.handlers = self._guarded_handlers(short_circuit)
 
-async def _master_pages(others: OtherMasters, addresses: Sequence[str]) -> Mapping[str, str]:
-    """Return the web addresses of the masters by their RPC address, as far as they are known."""
-    return (await others.peer_reports(addresses)).pages
+    def _write_path(self) -> tuple[WriteStreams, Persister]:
+        conf, masters, metrics = self._conf, self._masters, self._metrics
+        peer_options = channel_options(conf, streaming=True)
+        uploader = Uploader(self._readers, self._mounts, metrics, peer_options, self._hosts.anywhere)
+        persister = Persister(
+            masters.link,
+            masters.worker_id,
+            uploader,
+            self._extensions.open_outgrown,
+            masters.peers.holders,
+            metrics,
+            timeout_s=periodic_timeout_s(conf, PERSIST_TIMEOUT_S),
+        )
+        writes = WriteStreams(
+            self._new_blocks,
+            uploader,
+            masters.pins.writers.overflowing_file,
+            masters.reporting.commit,
+            masters.link.commit_block_in_ufs,
+            metrics,
+            masters.link.ask_of_mount,
+            masters.reporting.commit_small,
+            persister.early.follow,
+        )
+        return writes, persister
+
+    def _read_path(self, ufs_blocks: UfsBlocks, on_exit: AsyncExitStack) -> tuple[ReadStreams, CacheRequests]:
+        conf, masters, reports = self._conf, self._masters, self._masters.reporting
+        fetches = Fetches(
+            self._new_blocks, ufs_blocks, reports.commit, reports.commit_fetched, reports.report_soon, self._metrics
+        )
+        on_exit.push_async_callback(fetches.close)
+        chunk_bytes_max = conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes")
+        relay = OwnerRelay(masters.peers, masters.spares, self._mounts.is_limited)
+        reads = ReadStreams(
+            fetches, self._extensions.open_outgrown, chunk_bytes_max, relay=relay, heat=masters.spares.heat
+        )
+        cache_requests = CacheRequests(
+            fetches,
+            self._mounts,
+            own_hosts=own_hosts(conf),
+            own_port=lambda: masters.address.rpcPort,
+            channels=masters.peers.channels,
+            report_changes=masters.report_changes,
+            tasks_max=conf.integer("alluxio.worker.network.async.cache.manager.threads.max"),
+            queue_max=conf.integer("alluxio.worker.network.async.cache.manager.queue.max"),
+            relay=relay,
+            note_spare=masters.spares.note_spare,
+        )
+        cache_requests.start()
+        on_exit.push_async_callback(cache_requests.close)
+        return reads, cache_requests
+
+    def _guarded_handlers(self, short_circuit: ShortCircuit) -> list[Handler]:
+        reporting = self._masters.reporting
+        service = BlockWorkerService(
+            self._new_blocks,
+            self._masters.pins.writers.stored_files,
+            self._metrics,
+            self.hits.read_block,
+            self._reads,
+            self._writes,
+            short_circuit,
+            self.cache_requests,
+            Extending(self._extensions, reporting.commit_all, self._metrics),
+        )
+        handlers = [
+            *handlers_of(SERVICE, service),
+            *handlers_of(SMALL_BLOCKS, service),
+            *handlers_of(FIRST_READS, FirstReadService(self._reads.fetches, reporting.report_changes)),
+            *handlers_of(BLOCK_LINKS, service),
+        ]
+        return handlers if self._guard is None else self._guard.guarded(handlers)
+
+    def lender(self, server: Server, handlers: Sequence[Handler]) -> Lender:
+        """Return what answers the serving processes that share the port of a server."""
+        return Lender(
+            handlers,
+            self._reads,
+            self._writes,
+            worker_port.die,
+            server.registry,
+            self._guard,
+            server.shares,
+            self.hits,
+            self._hosts,
+            self._ranges,
+        )
+
+    def loops(self, server: Server) -> list[Coroutine[Any, Any, None]]:
+        scrub = BackgroundScrub(
+            self._readers,
+            self._metrics,
+            self._conf.size_bytes("alluxio.worker.block.scrub.rate"),
+            self._conf.duration_ms("alluxio.worker.block.scrub.interval") / 1000,
+        )
+        return [
+            self.hits.counter.run(),
+            self.hits.arrivals.run(),
+            self.persister.run(),
+            self.persister.watch(),
+            self.cache_requests.watch(),
+            scrub.run(),
+            *([] if self._access is None else [self._access.run(server.registry)]),
+        ]

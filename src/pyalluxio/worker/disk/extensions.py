@@ -12,7 +12,7 @@ cluster can return to a release that would delete a block whose file is longer (
 
 Each version counts fully towards the quota, and a log may get hundreds of versions before the master's order to free
 the first arrives. So when a version is extended, which shows that it has won, the one before it is deleted. Its readers
-and its upload go on: `open_reader` finds their bytes at the start of the newer version.
+and its upload go on: `open_outgrown` finds their bytes at the start of the newer version.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from pyalluxio.ids import BlockId, InodeId, SessionId, block_id, container_id, f
 from pyalluxio.wire.blocks.checksums import ATTRIBUTE, Checksums, record_path
 from pyalluxio.worker.disk.block_io import write_all
 from pyalluxio.worker.disk.blocks import BlockFiles
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.local_blocks import NewBlocks, new_session
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.store import CommittedBlock, Location
 
@@ -44,6 +44,7 @@ LINKED_AT_ONCE = 64
 _COPY_BYTES = 2 << 20
 
 MayGrow = Callable[[], Awaitable[bool]]  # whether a file may become longer than its block
+OpenOutgrown = Callable[[BlockId], Awaitable[BlockReader | None]]
 
 
 class _Lineage(Struct):
@@ -64,15 +65,15 @@ class _Version(Struct, gc=False):
 class Extensions:
     """The growing files of one worker. What it knows of them is in memory only, and merely saves space and errors."""
 
-    def __init__(self, blocks: LocalBlocks, may_grow: MayGrow) -> None:
+    def __init__(self, new_blocks: NewBlocks, may_grow: MayGrow) -> None:
         self._may_grow = may_grow
-        self._blocks = blocks
+        self._new_blocks = new_blocks
+        self._blocks, self._readers = new_blocks.blocks, new_blocks.readers
         self._versions: BoundedMap[int, _Version] = BoundedMap(VERSIONS_MAX)
-        blocks.open_outgrown = self.open_reader
 
     # --- old versions -----------------------------------------------------------------------------------------------
 
-    async def open_reader(self, old_id: BlockId) -> BlockReader | None:
+    async def open_outgrown(self, old_id: BlockId) -> BlockReader | None:
         """Return a reader for a block of a version that was extended here; None if no newer one has its bytes."""
         version, number = self._versions.get(file_id_of_block(old_id)), sequence_number(old_id)
         if version is None or version.length_bytes is None:
@@ -81,7 +82,7 @@ class Extensions:
         lineage = version.lineage
         length_bytes = min(lineage.block_bytes, version.length_bytes - number * lineage.block_bytes)
         for file_id in (lineage.source_id, *lineage.attempt_ids) if length_bytes > 0 else ():
-            if reader := await self._blocks.open_reader(block_id(container_id(file_id), number), length_bytes):
+            if reader := await self._readers.open(block_id(container_id(file_id), number), length_bytes):
                 reader.length_bytes = length_bytes
                 return reader
         return None
@@ -123,7 +124,7 @@ class Extensions:
         if file_id in self._versions or blocks.store.has_blocks_of(InodeId(file_id)):
             raise FailedPrecondition(f"File {file_id} was begun on this worker before; append with a new one.")
         with ExitStack() as locks:
-            locks.callback(blocks.end_session, session)
+            locks.callback(self._new_blocks.end_session, session)
             sources = self._lock(source_id, source_bytes, block_bytes, locks)
             self._follow(file_id, source_id, source_bytes, block_bytes)
             full_count, last_bytes = divmod(source_bytes, block_bytes)
@@ -167,7 +168,7 @@ class Extensions:
         """Commit consecutive blocks with the content of some in one directory."""
         blocks, location = self._blocks, sources[0].location
         pairs = [(BlockId(new_id), source) for new_id, source in enumerate(sources, first_id)]
-        await blocks.reserve_in(location, session, {new_id: source.length_bytes for new_id, source in pairs})
+        await self._new_blocks.reserve_in(location, session, {new_id: source.length_bytes for new_id, source in pairs})
         try:
             await blocks.disk(location).change(_link_all, blocks.files, pairs)
             return [blocks.store.commit(session, new_id, source.length_bytes) for new_id, source in pairs]
@@ -180,20 +181,20 @@ class Extensions:
     ) -> CommittedBlock:
         """Commit a block that is another one followed by more bytes."""
         blocks, location = self._blocks, source.location
-        if (reader := await blocks.open_reader(source.block_id, is_use=False)) is None:
+        if (reader := await self._readers.open(source.block_id, is_use=False)) is None:
             raise BlockDoesNotExist(f"The file of block {source.block_id} is missing or too short.")
         with closing(reader):
             if reader.length_bytes != length_bytes:
                 raise BlockDoesNotExist(f"Block {source.block_id} has {reader.length_bytes} bytes, not {length_bytes}.")
             if length_bytes > COPIED_BYTES_MAX and await self._may_grow():
-                await blocks.reserve_in(location, session, {new_id: length_bytes + len(more)})
+                await self._new_blocks.reserve_in(location, session, {new_id: length_bytes + len(more)})
                 try:
                     if await blocks.disk(location).change(_grow, blocks.files, reader, new_id, more):
                         return blocks.store.commit(session, new_id, length_bytes + len(more))
                 except BaseException:
                     blocks.disk(location).post(blocks.files.remove, location, new_id)
                     raise
-                blocks.abort(session, new_id)
+                self._new_blocks.abort(session, new_id)
             return await self._write(session, new_id, location.medium, reader, more)
 
     async def _write(
@@ -201,13 +202,13 @@ class Extensions:
     ) -> CommittedBlock:
         """Commit a block with a file of its own, which the next append can extend."""
         blocks, start_bytes = self._blocks, 0 if start is None else start.length_bytes
-        await blocks.create(session, new_id, start_bytes + len(more), medium=medium, pin=True)
-        with closing(blocks.open_writer(session, new_id)) as writer:
+        await self._new_blocks.create(session, new_id, start_bytes + len(more), medium=medium, pin=True)
+        with closing(self._new_blocks.open_writer(session, new_id)) as writer:
             while start is not None and writer.position < start_bytes:
                 await writer.write(await start.read(writer.position, min(_COPY_BYTES, start_bytes - writer.position)))
                 await asyncio.sleep(0)
             await writer.write(more)
-        block = await blocks.commit(session, new_id, writer.checksums)
+        block = await self._new_blocks.commit(session, new_id, writer.checksums)
         if block.length_bytes > COPIED_BYTES_MAX:
             await writer.disk.change(blocks.files.detach_checksums, block.location, new_id, writer.checksums)
         return block

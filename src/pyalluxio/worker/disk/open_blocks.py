@@ -21,12 +21,16 @@ _COPY_BYTES = 2 << 20
 
 
 class Opener(Protocol):
-    """What readers and writers need of `LocalBlocks`."""
+    """What a reader needs of `LocalBlocks`."""
 
     files: BlockFiles
-    mend: Callable[[BlockId, int, int], Awaitable[None]] | None
 
     def unlock(self, block: CommittedBlock) -> None: ...
+
+
+class Creator(Protocol):
+    """What a writer needs of `NewBlocks`."""
+
     def keep_open(self, block: TemporaryBlock, descriptor: int) -> None: ...
     async def clear_disk(self, session_id: SessionId, block_id: BlockId, refused_bytes: int) -> None: ...
     async def grow(
@@ -37,13 +41,12 @@ class Opener(Protocol):
 class BlockReader:
     """A block open for reading. It cannot be removed until this is closed."""
 
-    def __init__(self, blocks: Opener, block: CommittedBlock, disk: Disk, opened: OpenBlock) -> None:
+    def __init__(self, blocks: Opener, block: CommittedBlock, disk: Disk, opened: OpenBlock, mend: Mend | None) -> None:
         self._blocks = blocks
         self.block = block
         self.length_bytes = block.length_bytes
         self.is_cut = opened.is_cut
         self.path = blocks.files.block_path(block.location, block.block_id)
-        mend: Mend | None = None if blocks.mend is None else partial(blocks.mend, block.block_id)
         self.file = ReadFile(disk, opened.descriptor, self.path, opened.checksums, mend)
         self._is_locked = True
 
@@ -61,7 +64,7 @@ class BlockReader:
 class BlockWriter:
     """Appends to a block being written and reserves room as it grows."""
 
-    def __init__(self, blocks: Opener, block: TemporaryBlock, disk: Disk, path: str) -> None:
+    def __init__(self, blocks: Creator, block: TemporaryBlock, disk: Disk, path: str) -> None:
         self._blocks = blocks
         self._block = block
         self.disk = disk
@@ -71,7 +74,7 @@ class BlockWriter:
         self.block_id = block.block_id
         self.position = 0
         self.may_wait = True  # for space, until other files are persisted
-        self.checksums = Checksums()  # for `LocalBlocks.commit`
+        self.checksums = Checksums()  # for `NewBlocks.commit`
 
     async def write(self, data: bytes | memoryview) -> None:
         """Append. Raises OutOfSpace, and the position stays, if there is no room for `data`."""

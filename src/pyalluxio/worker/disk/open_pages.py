@@ -16,7 +16,7 @@ from pyalluxio.ids import BlockId
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk import page_file
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import NewBlocks
 from pyalluxio.worker.disk.page_file import Pages, page_bytes, page_count
 from pyalluxio.worker.store import CommittedBlock, PartialBlock
 
@@ -26,13 +26,14 @@ log = logging.getLogger(__name__)
 class OpenPages:
     """Holds the lock of a partial block, or of the committed one that it has become, until `close` or `discard`."""
 
-    def __init__(self, blocks: LocalBlocks, block: PartialBlock, descriptor: int, found: Pages) -> None:
+    def __init__(self, new_blocks: NewBlocks, block: PartialBlock, descriptor: int, found: Pages) -> None:
         self.block = block
         self.found = found  # when it was opened
         self.checksums = found.checksums
         self.is_sealed = bool(found.version)
         self.whole: CommittedBlock | None = None
-        self._blocks = blocks
+        self._new_blocks = new_blocks
+        self._blocks = blocks = new_blocks.blocks
         self._disk = blocks.disk(block.location)
         self._path = blocks.files.partial_path(block.location, block.block_id)
         self._descriptor = descriptor
@@ -40,31 +41,33 @@ class OpenPages:
         self._unwritten_bytes = 0
 
     @classmethod
-    async def create(cls, blocks: LocalBlocks, block_id: BlockId, block_bytes: int, reserve_bytes: int) -> OpenPages:
-        """Create a partial block with space for its first pages. Raises as `LocalBlocks.create`."""
-        block = await blocks.create_partial(block_id, block_bytes, reserve_bytes)
+    async def create(cls, new_blocks: NewBlocks, block_id: BlockId, block_bytes: int, reserve_bytes: int) -> OpenPages:
+        """Create a partial block with space for its first pages. Raises as `NewBlocks.create`."""
+        blocks = new_blocks.blocks
+        block = await new_blocks.create_partial(block_id, block_bytes, reserve_bytes)
         block.is_trusted = True
         files, where = blocks.files, block.location
         create = partial(blocks.disk(where).change, files.create_partial, where, block_id, unclaimed=os.close)
-        clear_disk = partial(blocks.grow_partial, block, 0, 0)
+        clear_disk = partial(new_blocks.grow_partial, block, 0, 0)
         try:
             descriptor = await despite_full_disk(create, clear_disk, files.partial_path(where, block_id))
         except BaseException:
             blocks.unlock(block)
             blocks.discard_partial(block)
             raise
-        opened = cls(blocks, block, descriptor, Pages([], Checksums(block_bytes), b""))
+        opened = cls(new_blocks, block, descriptor, Pages([], Checksums(block_bytes), b""))
         opened._set_unwritten(reserve_bytes)
         return opened
 
     @classmethod
-    async def open(cls, blocks: LocalBlocks, block: PartialBlock, known: Pages | None) -> OpenPages | None:
+    async def open(cls, new_blocks: NewBlocks, block: PartialBlock, known: Pages | None) -> OpenPages | None:
         """Open a partial block; delete it and return None if its file is missing, or its record damaged.
 
         known  its record, if the caller remembers it
 
         Raises:   Unavailable: the file cannot be opened now, which does not prove any damage.
         """
+        blocks = new_blocks.blocks
 
         def open_file() -> tuple[int, Pages] | None:
             descriptor, found = -1, None
@@ -87,7 +90,7 @@ class OpenPages:
             blocks.unlock(block)
             raise
         if opened is not None:
-            return cls(blocks, block, *opened)
+            return cls(new_blocks, block, *opened)
         log.warning("The pages of block %d are missing or damaged, and are fetched again", block.block_id)
         blocks.unlock(block)
         blocks.discard_partial(block)
@@ -100,14 +103,14 @@ class OpenPages:
     async def fit(self, length_bytes: int, written_bytes: int) -> None:
         """Give the block space for `length_bytes`, of which the disk has `written_bytes`. Raises OutOfSpace."""
         if length_bytes > self.block.length_bytes:
-            await self._blocks.grow_partial(self.block, length_bytes - self.block.length_bytes)
+            await self._new_blocks.grow_partial(self.block, length_bytes - self.block.length_bytes)
         elif length_bytes < self.block.length_bytes:
             self._blocks.store.resize_partial(self.block, length_bytes)
         self._set_unwritten(length_bytes - written_bytes)
 
     async def write(self, copy: Callable[[ReadFile, int, int], Awaitable[Checksums]], begin: int, end: int) -> int:
         """Have `copy` write whole pages, as `RangeCopy.copy` does, and return where they end; `record` them next."""
-        clear_disk = partial(self._blocks.grow_partial, self.block, 0, end - begin)
+        clear_disk = partial(self._new_blocks.grow_partial, self.block, 0, end - begin)
         written = await despite_full_disk(partial(copy, self.file(), begin, end - begin), clear_disk, self._path)
         self.checksums.set_span(begin // page_bytes(), written.spans_record(0, written.length_bytes))
         self._set_unwritten(max(0, self._unwritten_bytes - written.length_bytes))
@@ -118,20 +121,15 @@ class OpenPages:
         if len(pages) < page_count(self.block.block_bytes):  # a whole block is about to be committed
             slots = (self._descriptor, self.block.block_id, self.checksums, pages)
             write = partial(self._disk.transfer, page_file.write_slots, *slots)
-            await despite_full_disk(write, partial(self._blocks.grow_partial, self.block, 0, 0), self._path)
+            await despite_full_disk(write, partial(self._new_blocks.grow_partial, self.block, 0, 0), self._path)
 
     async def seal(self, version: bytes) -> None:
         """Record the version of all present and later pages, from when on they survive a restart."""
         block = self.block
         footer = (self._descriptor, block.block_id, block.block_bytes, version)
         write = partial(self._disk.transfer, page_file.write_footer, *footer)
-        await despite_full_disk(write, partial(self._blocks.grow_partial, block, 0, 0), self._path)
+        await despite_full_disk(write, partial(self._new_blocks.grow_partial, block, 0, 0), self._path)
         self.is_sealed = True
-
-    def report(self, held_bytes: int) -> None:
-        """Let the masters count so many bytes as cached."""
-        if self._blocks.store.report_partial(self.block, held_bytes):
-            self._blocks.report_soon()
 
     async def damaged_pages(self) -> list[int]:
         """Read a block that has all its pages, and return those that fail their checksums. Raises Unavailable."""
@@ -150,7 +148,7 @@ class OpenPages:
         blocks.damaged.pop(block.block_id, None)  # of an earlier copy
         where = (block.location, block.block_id, self._descriptor, self.checksums)
         rename = partial(self._disk.change, blocks.files.complete_partial, *where)
-        await despite_full_disk(rename, partial(blocks.grow_partial, block, 0, 0), self._path)
+        await despite_full_disk(rename, partial(self._new_blocks.grow_partial, block, 0, 0), self._path)
         self.whole = blocks.store.complete_partial(block)
         blocks.share_checksums(self.whole, self.checksums)
         return self.whole

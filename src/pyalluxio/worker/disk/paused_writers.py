@@ -22,10 +22,10 @@ CHECK_S = 1.0
 
 
 class PausedWriters:
-    """Those of one worker, in whichever of its processes their connections are. Its owner sets `is_in_service`."""
+    """Those of one worker, in whichever of its processes their connections are."""
 
-    def __init__(self) -> None:
-        self.is_in_service: Callable[[], bool] = lambda: True
+    def __init__(self, is_in_service: Callable[[], bool]) -> None:
+        self._is_in_service = is_in_service
         # By channel id, which is "" without authentication: the user of each stream, or None if it has no block.
         self._streams: dict[str, list[str | None]] = {}
         self._kept: dict[asyncio.Event, Collection[str]] = {}  # setting one drops the client with these channels
@@ -69,4 +69,4 @@ class PausedWriters:
         return len(self._kept) < count
 
     def _may_stay(self, channel_ids: Collection[str]) -> bool:
-        return self.is_in_service() and any(each in self._streams for each in channel_ids)
+        return self._is_in_service() and any(each in self._streams for each in channel_ids)

@@ -19,7 +19,7 @@ from pyalluxio.errors import AlluxioError, DataLoss
 from pyalluxio.ids import BlockId
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import checksums_of
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import BlockReaders
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.metrics import WorkerMetrics
 
@@ -43,13 +43,14 @@ class Scrubbed(NamedTuple):
     is_missing: bool = False  # the block was here, but its file is not
 
 
-async def scrub(blocks: LocalBlocks, metrics: WorkerMetrics, block_id: BlockId) -> Scrubbed:
+async def scrub(readers: BlockReaders, metrics: WorkerMetrics, block_id: BlockId) -> Scrubbed:
     """Verify or adopt a block, if it is here.
 
     Raises:   DataLoss: a piece cannot be mended; the others are.  Unavailable: one cannot be read or mended now.
     """
+    blocks = readers.blocks
     is_here = blocks.store.committed(block_id) is not None
-    reader = await blocks.open_reader(block_id, is_use=False)
+    reader = await readers.open(block_id, is_use=False)
     if reader is None:
         return Scrubbed(is_missing=is_here)
     with closing(reader):
@@ -80,9 +81,9 @@ async def _verify(reader: BlockReader) -> Scrubbed:
     return Scrubbed(reader.length_bytes, reader.file.is_mended)
 
 
-async def sum_of(blocks: LocalBlocks, block_id: BlockId, *, wants_md5: bool) -> str:
+async def sum_of(readers: BlockReaders, block_id: BlockId, *, wants_md5: bool) -> str:
     """Return the CRC32C or the MD5 of a block in hex; "" if it is not here, or has no checksums. Raises as `scrub`."""
-    reader = await blocks.open_reader(block_id, is_use=False)
+    reader = await readers.open(block_id, is_use=False)
     if reader is None:
         return ""
     with closing(reader):
@@ -100,12 +101,12 @@ async def sum_of(blocks: LocalBlocks, block_id: BlockId, *, wants_md5: bool) -> 
 class BackgroundScrub:
     """Scrubs all blocks of a worker again and again, one at a time."""
 
-    def __init__(self, blocks: LocalBlocks, metrics: WorkerMetrics, bytes_per_s: int, interval_s: float) -> None:
+    def __init__(self, readers: BlockReaders, metrics: WorkerMetrics, bytes_per_s: int, interval_s: float) -> None:
         """
         bytes_per_s  the average rate; 0 turns the scrub off
         interval_s   from the start of one pass to that of the next, unless a pass takes longer
         """
-        self._blocks = blocks
+        self._readers = readers
         self._metrics = metrics
         self._bytes_per_s = bytes_per_s
         self._interval_s = interval_s
@@ -123,11 +124,11 @@ class BackgroundScrub:
     async def scrub_all(self) -> None:
         """Make one pass, at the configured rate."""
         owed_s, count, mended_count, failed_count = 0.0, 0, 0, 0
-        for part in self._blocks.store.parts():
+        for part in self._readers.blocks.store.parts():
             for block in part:
                 count += 1
                 try:
-                    mended_count += (await scrub(self._blocks, self._metrics, block.block_id)).is_mended
+                    mended_count += (await scrub(self._readers, self._metrics, block.block_id)).is_mended
                 except AlluxioError as error:
                     failed_count += 1
                     log.error("The scrub of block %d failed: %s", block.block_id, error)

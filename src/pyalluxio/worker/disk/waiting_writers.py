@@ -21,11 +21,11 @@ import itertools
 import logging
 import math
 import time
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import TypeVar
 
-from pyalluxio.errors import AlluxioError, OutOfSpace
+from pyalluxio.errors import OutOfSpace
 from pyalluxio.ids import InodeId
 from pyalluxio.obs.request_id import current_user
 from pyalluxio.worker.disk.paused_writers import PausedWriters
@@ -40,7 +40,6 @@ SPARES_SILENT_S = 30.0
 IDLE_S = 10.0
 # Each attempt asks the master which files are persisted by now.
 ATTEMPT_INTERVAL_S = 0.2
-ASK_TIMEOUT_S = 5.0
 # The time in which the blocks of a dropped client are discarded.
 DISCARDED_WITHIN_S = 5.0
 LOG_INTERVAL_S = 60.0
@@ -51,13 +50,8 @@ _T = TypeVar("_T")
 class WaitingWriters:
     """The queue of one worker."""
 
-    def __init__(
-        self, store: BlockStore, stored_files: Callable[[Sequence[InodeId]], Awaitable[Collection[InodeId]]]
-    ) -> None:
-        """stored_files  returns those of the files that are in the under storage, or deleted"""
+    def __init__(self, store: BlockStore) -> None:
         self._store = store
-        self._stored_files = stored_files
-        self.paused = PausedWriters()
         self.is_persisting = False  # the master is persisting a file of this worker; see `writers_pins`
         # By file, order of arrival and queue; the lowest of each queue is first.
         self._turns: dict[tuple[InodeId, int, str], asyncio.Event] = {}
@@ -88,10 +82,8 @@ class WaitingWriters:
         self._released_s, self._is_stuck = time.monotonic(), False
         self._wake_first()
 
-    async def until_room(self, file_id: InodeId, attempt: Callable[[], Awaitable[_T]]) -> _T:
+    async def until_room(self, file_id: InodeId, attempt: Callable[[], Awaitable[_T]], paused: PausedWriters) -> _T:
         """Repeat an attempt to reserve space, in turn; return its result. Raises the last attempt's OutOfSpace."""
-        if not await self._needs_cache(file_id):
-            return await attempt()
         began_s, turn = time.monotonic(), (file_id, next(self._arrivals), self._queue())
         woken = self._turns[turn] = asyncio.Event()
         try:
@@ -107,7 +99,7 @@ class WaitingWriters:
                             raise OutOfSpace(f"{error} The writer has waited for {WAIT_S_MAX:g} s.") from None
                         expects_room = self._expects_room()
                         is_patient = expects_room and time.monotonic() < began_s + SPARES_SILENT_S
-                        if not is_patient and self.paused.give_up(turn[2]):
+                        if not is_patient and paused.give_up(turn[2]):
                             self._dropped_s = time.monotonic()
                         elif not expects_room:
                             raise
@@ -119,13 +111,6 @@ class WaitingWriters:
         finally:
             del self._turns[turn]
             self._wake_first()
-
-    async def _needs_cache(self, file_id: InodeId) -> bool:
-        try:
-            async with asyncio.timeout(ASK_TIMEOUT_S):
-                return not await self._stored_files([file_id])
-        except (AlluxioError, TimeoutError):
-            return True
 
     def _expects_room(self) -> bool:
         if time.monotonic() - self._dropped_s < DISCARDED_WITHIN_S:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -76,7 +76,7 @@ class MasterLink(ReportCalls):
         self._retired = BackgroundTasks()
         self._shared_commits = SharedCommits(self._commit_block)
         self._heard_of: str | None = None
-        self.on_leader: Callable[[str], None] | None = None  # called with the address of each new leader
+        self.has_new_leader = asyncio.Event()  # is set whenever calls begin to go to another master
 
     async def close(self) -> None:
         if self._channel is not None:
@@ -154,8 +154,7 @@ class MasterLink(ReportCalls):
         if channel is None or channel.address != address:
             self._disconnect()
             self._channel = Channel(address, self._options)
-            if self.on_leader is not None:
-                self.on_leader(address)
+            self.has_new_leader.set()
             channel = self._channel
         return channel
 

@@ -42,6 +42,7 @@ from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ConditionFailed, CreateOptions, attributes, fingerprint
 from pyalluxio.wire.appends import stored_part_of
 from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk.extensions import OpenOutgrown
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.parallel_tasks import ParallelTasks
@@ -74,6 +75,7 @@ class Persister:
         link: MasterLink,
         worker_id: Callable[[], int],
         uploader: Uploader,
+        open_outgrown: OpenOutgrown,
         holders_of: Callable[[int], Awaitable[Sequence[WorkerAddress]]],
         metrics: WorkerMetrics,
         interval_s: float = 1.0,
@@ -82,6 +84,7 @@ class Persister:
         self._link = link
         self._worker_id = worker_id
         self._uploader = uploader
+        self._open_outgrown = open_outgrown
         self._holders_of = holders_of
         self._metrics = metrics
         self._interval_s = interval_s
@@ -288,8 +291,8 @@ class Persister:
 
     async def _append(self, upload: Upload, order: PersistOrder, block_id: BlockId) -> None:
         """Append a block from wherever it is. Raises BlockDoesNotExist."""
-        blocks, info = self._uploader.blocks, order.info
-        reader = await blocks.open_reader(block_id) or await blocks.open_outgrown(block_id)
+        info = order.info
+        reader = await self._uploader.readers.open(block_id) or await self._open_outgrown(block_id)
         if reader is not None or not order.is_scattered:
             await upload.append(require_block(block_id, reader))
             return

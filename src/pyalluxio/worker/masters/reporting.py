@@ -13,12 +13,13 @@ import asyncio
 import logging
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, Unavailable
+from pyalluxio.shielding import end_tasks
 from pyalluxio.wire import pace
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.worker.disk.identity import Identity
@@ -99,10 +100,8 @@ class Reporting:
             clock=clock,
         )
         self._reporters: dict[str, MasterReporter] = {}
-        blocks.report_soon = self._report_soon
         self._to_all = len(masters) > (0 if may_grow else 1)
         if self._to_all:
-            link.on_leader = self._leader_found
             for master in masters:
                 self._add(master)
         else:
@@ -189,11 +188,11 @@ class Reporting:
         is_burst = len(self._fetched_s) == BURST_BLOCKS and now_s - self._fetched_s[0] < SOON_S
         self._fetched_s.append(now_s)
         if is_burst:
-            self._report_soon()
+            self.report_soon()
         else:
             await self.commit_small(block)
 
-    def _report_soon(self) -> None:
+    def report_soon(self) -> None:
         for reporter in self._reporters.values():
             if reporter.is_answering:
                 reporter.report_soon()
@@ -342,11 +341,14 @@ class Reporting:
             self._link.forget_leader()
         return counts
 
-    def _leader_found(self, address: str) -> None:
-        """Report to a new leader now: it may have refused reports as a standby."""
-        reporter = self._reporters.get(address)
-        if reporter is not None and reporter.last_error is not None:
-            reporter.wake()
+    async def _report_to_new_leaders(self) -> None:
+        """Report to each new leader at once: it may have refused reports as a standby."""
+        while True:
+            await self._link.has_new_leader.wait()
+            self._link.has_new_leader.clear()
+            reporter = self._reporters.get(self._link.called) if self._to_all else None
+            if reporter is not None and reporter.last_error is not None:
+                reporter.wake()
 
     async def follow(self) -> None:
         """Report also to masters that only the leader names, since the quorum may differ from the configuration."""
@@ -370,9 +372,10 @@ class Reporting:
         for address in self._reporters:
             self._start(address)
         following = asyncio.create_task(self._follow(), name="follow-masters")
+        waking = asyncio.create_task(self._report_to_new_leaders(), name="new-leaders")
         try:
             while True:
-                tasks = [*self._tasks.values(), following]
+                tasks = [*self._tasks.values(), following, waking]
                 done, _ = await asyncio.wait(
                     tasks, timeout=self._settings.interval_s, return_when=asyncio.FIRST_COMPLETED
                 )
@@ -383,7 +386,7 @@ class Reporting:
                 self._link.poll_factor = pace.poll_factor(max(counts, default=0))
         finally:
             self._is_running = False
-            await _cancelled([*self._tasks.values(), following])
+            await end_tasks([*self._tasks.values(), following, waking])
 
     def _start(self, address: str) -> None:
         self._tasks[address] = asyncio.create_task(self._reporters[address].run(), name=f"report-{address}")
@@ -421,13 +424,6 @@ class Reporting:
     async def close(self) -> None:
         await asyncio.gather(*(reporter.close() for reporter in self._reporters.values()))
         await asyncio.gather(*(master.close() for master in self._channels))
-
-
-async def _cancelled(tasks: Iterable[asyncio.Task[None]]) -> None:
-    waiting = list(tasks)
-    for task in waiting:
-        task.cancel()
-    await asyncio.gather(*waiting, return_exceptions=True)
 
 
 class KnownLeader:

@@ -25,6 +25,7 @@ from pyalluxio.wire.gen import quota_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink
+from pyalluxio.worker.masters.pins import PinList
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.store.accounts import Priority
 from pyalluxio.worker.store.shares import Quota, Rules
@@ -46,22 +47,21 @@ _PRIORITIES = {"low": Priority.LOW, "normal": Priority.NORMAL, "high": Priority.
 
 
 class ShareSync:
-    """`has_shares` is what the master has said with its latest pin list; official and older masters never do."""
+    """Follows the quotas while the pin list says that there are any; official and older masters never say so."""
 
     def __init__(
         self,
         link: MasterLink,
         blocks: LocalBlocks,
         worker_id: Callable[[], int],
-        has_shares: Callable[[], bool],
+        pins: PinList,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._link = link
-        self._blocks = blocks
         self._store = blocks.store
         self._shares = blocks.store.shares
         self._worker_id = worker_id
-        self._has_shares = has_shares
+        self._pins = pins
         self._clock = clock
         self._table_id = self._places_id = self._moved_count = 0
         self._reported: list[pb.Usage] | None = None
@@ -69,7 +69,6 @@ class ShareSync:
         self._unknown: dict[InodeId, int] = {}  # how often each was asked about
         self._search_after_s = clock()
         self._restored_to = -1
-        blocks.learn_pinner = self.learn_pinner
 
     async def run(self) -> None:
         """Refresh until cancelled. After a failure the old rules stay."""
@@ -85,7 +84,7 @@ class ShareSync:
                 is_failing, self._reported = True, None
 
     async def refresh(self) -> None:
-        if not self._has_shares():
+        if not self._pins.has_shares:
             if self._shares.is_divided:
                 await self._dissolve()
             return
@@ -222,7 +221,7 @@ class ShareSync:
         elif self._clock() >= self._search_after_s:
             count = 0
             pinned = await self._pinned_files()
-            stored = {*await self._blocks.stored_files(pinned)}
+            stored = {*await self._pins.writers.stored_files(pinned)}
             for file_id in filter(stored.__contains__, pinned):
                 if shares.unevictable_room_bytes() >= 0:
                     break

@@ -64,7 +64,6 @@ class WritersPins:
         self._new: dict[InodeId, float] = {}
         self._unfinished: dict[InodeId, tuple[float, float]] = {}
         blocks.store.unfinished_files = self._unfinished.keys()
-        blocks.overflowing_file = self.overflowing_file
         self._searched_to = -1  # the position in the store's list where the next search continues
         self._searched_count = 0
         self._has_found_persisting = False  # since the last search of all files ended

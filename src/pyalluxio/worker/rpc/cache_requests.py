@@ -107,6 +107,7 @@ class CacheRequests:
         self._relay = relay
         self._note_spare = note_spare
         self._blocks = fetches.blocks
+        self._new_blocks, self._readers = fetches.new_blocks, fetches.new_blocks.readers
         self._mounts = mounts
         self._fetches = fetches
         self._metrics = fetches.metrics
@@ -184,7 +185,7 @@ class CacheRequests:
         response = pb.LoadResponse(status=pb.SUCCESS)
         for block_id in block_ids:
             try:
-                scrubbed = await scrub(self._blocks, self._metrics, BlockId(block_id))
+                scrubbed = await scrub(self._readers, self._metrics, BlockId(block_id))
                 if scrubbed.is_missing:
                     raise BlockDoesNotExist(f"The file of block {block_id} is missing or too short on its worker.")
             except AlluxioError as error:
@@ -202,14 +203,14 @@ class CacheRequests:
         response = pb.LoadResponse(status=pb.SUCCESS)
         for block_id in block_ids:
             await self._fetches.whole_objects.compare(BlockId(block_id), self._replace_if_other)  # not meanwhile
-            response.sums.append(await sum_of(self._blocks, BlockId(block_id), wants_md5=wants_md5))
+            response.sums.append(await sum_of(self._readers, BlockId(block_id), wants_md5=wants_md5))
             await asyncio.sleep(0)
         return response
 
     async def _replace_if_other(self, block: StoredBlock) -> bool:
         """Load a block again if the same version of its file has other bytes in the under storage; return whether."""
         block_id = block.block_id
-        cached = await sum_of(self._blocks, block_id, wants_md5=False)
+        cached = await sum_of(self._readers, block_id, wants_md5=False)
         if not cached or not block.ufs_path:
             return False
         crc = 0
@@ -449,19 +450,21 @@ class CacheRequests:
     async def _write(self, block_id: BlockId, source: CacheOrigin) -> CommittedBlock | None:
         session = new_session()
         try:
-            await self._blocks.create(session, block_id, source.block.length_bytes, pin=source.is_moving, is_copy=True)
+            await self._new_blocks.create(
+                session, block_id, source.block.length_bytes, pin=source.is_moving, is_copy=True
+            )
         except BlockAlreadyExists:
             return None
         try:
             if source.is_spare:
                 self._blocks.store.assign_role(block_id, Role.REPLICA)
             self._metrics.add(counters.CACHE_REMOTE_BLOCKS if source.worker else counters.CACHE_UFS_BLOCKS)
-            return await self._blocks.commit(session, block_id, await self._fill(session, block_id, source))
+            return await self._new_blocks.commit(session, block_id, await self._fill(session, block_id, source))
         finally:
-            self._blocks.end_session(session)
+            self._new_blocks.end_session(session)
 
     async def _fill(self, session: SessionId, block_id: BlockId, source: CacheOrigin) -> Checksums:
-        with closing(self._blocks.open_writer(session, block_id)) as writer:
+        with closing(self._new_blocks.open_writer(session, block_id)) as writer:
             if source.worker:
                 async with aclosing(self._from_worker(block_id, source)) as pieces:
                     async for piece in pieces:

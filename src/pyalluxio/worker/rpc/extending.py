@@ -11,8 +11,7 @@ from pyalluxio.wire.appends import EXTENSION_BLOCKS_MAX, EXTENSION_BYTES_MAX
 from pyalluxio.wire.blocks.checksums import crc32c, require_sent
 from pyalluxio.wire.gen.block_link_pb2 import ExtendBlocksResponse
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.extensions import Extensions, MayGrow
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.extensions import Extensions
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.store import CommittedBlock
 
@@ -22,8 +21,8 @@ CommitAll = Callable[[Sequence[CommittedBlock]], Awaitable[None]]  # reports blo
 class Extending:
     """Handles ExtendBlocks."""
 
-    def __init__(self, blocks: LocalBlocks, commit_all: CommitAll, may_grow: MayGrow, metrics: WorkerMetrics) -> None:
-        self._extensions = Extensions(blocks, may_grow)
+    def __init__(self, extensions: Extensions, commit_all: CommitAll, metrics: WorkerMetrics) -> None:
+        self._extensions = extensions
         self._commit_all = commit_all
         self._metrics = metrics
 

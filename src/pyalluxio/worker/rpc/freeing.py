@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from pyalluxio.errors import DeadlineExceeded
 from pyalluxio.ids import file_id_of_block
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks, StoredFiles
 from pyalluxio.worker.store import CommittedBlock
 
 log = logging.getLogger(__name__)
@@ -33,14 +33,14 @@ class Freed(Struct):
     in_use: int = 0
 
 
-async def free_all(blocks: LocalBlocks) -> Freed:
+async def free_all(blocks: LocalBlocks, stored_files: StoredFiles) -> Freed:
     """Delete all blocks whose files are in the under storage, or deleted.
 
     Raises:   Unavailable: no master says which files these are; blocks may have been deleted already.
     """
     freed = Freed()
     for part in _parts(blocks):
-        stored = set(await blocks.stored_files(sorted({file_id_of_block(block.block_id) for block in part})))
+        stored = set(await stored_files(sorted({file_id_of_block(block.block_id) for block in part})))
         for number, block in enumerate(part):
             if file_id_of_block(block.block_id) not in stored:
                 freed.only_copies += 1

@@ -45,7 +45,7 @@ Fetch = Callable[[int, int], Awaitable[bytes]]  # returns the bytes from a start
 
 
 class Mender:
-    """Mends the blocks of one worker; readers reach it through `LocalBlocks.mend`."""
+    """Mends the blocks of one worker; readers reach it through `BlockReaders`."""
 
     def __init__(
         self,

@@ -45,7 +45,7 @@ class OverflowedBlock:
         announce: Announce | None,
     ) -> None:
         """full_bytes  the block size of its file, if that is known"""
-        self._options = CreateOptions(mode=0o600) if uploader.blocks.files.is_private else CreateOptions()
+        self._options = CreateOptions(mode=0o600) if uploader.readers.blocks.files.is_private else CreateOptions()
         self._uploader = uploader
         self._mount_id = mount_id
         self._mount = mount

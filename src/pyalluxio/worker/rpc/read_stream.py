@@ -7,7 +7,7 @@ before the stream ends, so that the next read finds it.
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
 from typing import Any
@@ -17,54 +17,42 @@ from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for, current_user
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.blocks import BlockUnreadable
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.extensions import OpenOutgrown
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.fetched_ahead import FetchedAhead
 from pyalluxio.worker.rpc.owner_relay import OwnerRelay
-from pyalluxio.worker.rpc.sending import AtOnce, FileRange, Source, send_block, small_range
+from pyalluxio.worker.rpc.sending import FileRange, Source, small_range
 from pyalluxio.worker.rpc.stream_calls import MIGRATE
-from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.store.heat import Heat
 from pyalluxio.worker.ufs.fetches import Fetches
 from pyalluxio.worker.ufs.memory_fetch import HeldRange
 from pyalluxio.worker.ufs.shared_fetch import Follower
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
-from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 
 log = logging.getLogger(__name__)
 
-Commit = Callable[[CommittedBlock], Awaitable[None]]  # reports the block to the master
-
 
 class ReadStreams:
-    """Handles ReadBlock, GetBlock and FetchAhead."""
+    """Opens the sources of ReadBlock, and handles GetBlock and FetchAhead."""
 
     def __init__(
         self,
-        blocks: LocalBlocks,
-        ufs_blocks: UfsBlocks,
-        commit: Commit,
-        metrics: WorkerMetrics,
+        fetches: Fetches,
+        open_outgrown: OpenOutgrown,
         chunk_bytes_max: int = 2 << 20,
         *,
         relay: OwnerRelay | None = None,
         heat: Heat | None = None,
-        commit_small: Commit | None = None,
     ) -> None:
         self._relay = relay
         self.heat = heat
-        self._blocks = blocks
-        self._metrics = metrics
+        self._blocks, self.readers = fetches.blocks, fetches.new_blocks.readers
+        self._open_outgrown = open_outgrown
+        self._metrics = fetches.metrics
         self.chunk_bytes_max = chunk_bytes_max
-        self.at_once: AtOnce = lambda call, request: None  # until the worker has its `Replies`
-        self.fetches = Fetches(blocks, ufs_blocks, commit, commit_small or commit, metrics)
+        self.fetches = fetches
         self.ahead = FetchedAhead(self.fetches, self._opened, relay.spares.was_spare if relay else lambda _: False)
-
-    def read_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[bytes]:
-        return send_block(
-            requests, self.opened, min(self.chunk_bytes_max, call.chunk_bytes_max), partial(self.at_once, call)
-        )
 
     async def get_block(self, request: Any, call: Any) -> bytes:
         return await small_range(request, self.opened)
@@ -129,11 +117,6 @@ class ReadStreams:
         )
         return hit_bytes + miss_bytes
 
-    async def mend(self, block_id: BlockId, begin: int, end: int) -> None:
-        """Mend a range of a block in which a serving process has found damage."""
-        if self._blocks.mend is not None:
-            await self._blocks.mend(block_id, begin, end)
-
     async def _open(self, request: Any) -> LocalBlock | Follower | HeldRange:
         block_id = BlockId(request.block_id)
         options = request.open_ufs_block_options
@@ -143,12 +126,12 @@ class ReadStreams:
             await self.fetches.until_loaded(block_id)
         # If the under storage has a copy, a block that is shorter than the client expects is not read.
         try:
-            reader = await self._blocks.open_reader(block_id, options.block_size if options.ufs_path else 0)
+            reader = await self.readers.open(block_id, options.block_size if options.ufs_path else 0)
         except BlockUnreadable:
             if not options.ufs_path:
                 raise
             reader = None
-        reader = reader or await self._blocks.open_outgrown(block_id)
+        reader = reader or await self._open_outgrown(block_id)
         if reader is not None:
             if request.isForMending:
                 reader.file.checksums = None  # the other worker picks the good pieces by its own
@@ -170,7 +153,7 @@ class ReadStreams:
         if block is None or block.location.tier == top.tier:
             return
         try:
-            await self._blocks.move(MIGRATE, block_id, top.medium)
+            await self.fetches.new_blocks.move(MIGRATE, block_id, top.medium)
         except AlluxioError as error:
             log.info("Block %d stays in tier %s: %s", block_id, block.location.tier_alias, error)
 

@@ -27,9 +27,6 @@ from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
 
 CHUNK_BYTES_DEFAULT = 1 << 20
 
-# Gets a call and its ReadRequest; see `send_block`.
-AtOnce = Callable[[Any, Any], bytes | None]
-
 
 class Source(Protocol):
     """The bytes of one request."""

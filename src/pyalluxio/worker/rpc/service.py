@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.blocks import small_blocks
 from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.local_blocks import BlockCounts, LocalBlocks
+from pyalluxio.worker.disk.local_blocks import BlockCounts, NewBlocks, StoredFiles
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc import stream_calls
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
@@ -48,20 +49,20 @@ class BlockWorkerService:
 
     def __init__(
         self,
-        blocks: LocalBlocks,
+        new_blocks: NewBlocks,
+        stored_files: StoredFiles,
         metrics: WorkerMetrics,
+        read_block: Callable[[AsyncIterator[Any], Call], AsyncIterator[bytes]],
         reads: ReadStreams,
         writes: WriteStreams,
         short_circuit: ShortCircuit,
         cache_requests: CacheRequests,
         extending: Extending,
     ) -> None:
-        self._blocks = blocks
+        self._blocks, self._new_blocks = new_blocks.blocks, new_blocks
+        self._stored_files = stored_files
         self._metrics = metrics
-        self.reads = reads
-        self.writes = writes
-        self.short_circuit = short_circuit
-        self.read_block = reads.read_block
+        self.read_block = read_block
         self.write_block = writes.write_block
         self.get_block = reads.get_block
         self.fetch_ahead = reads.fetch_ahead
@@ -86,7 +87,7 @@ class BlockWorkerService:
 
     async def move_block(self, request: Any, call: Any) -> Any:
         check_block_id(request.block_id, "MoveBlock")
-        await self._blocks.move(MIGRATE, BlockId(request.block_id), request.medium_type)
+        await self._new_blocks.move(MIGRATE, BlockId(request.block_id), request.medium_type)
         return pb.MoveBlockResponse()
 
     async def clear_metrics(self, request: Any, call: Any) -> Any:
@@ -96,6 +97,6 @@ class BlockWorkerService:
 
     async def free_worker(self, request: Any, call: Any) -> Any:
         self._blocks.count_hits()
-        freed = await free_all(self._blocks)
+        freed = await free_all(self._blocks, self._stored_files)
         self._metrics.add(counters.BLOCKS_DELETED, freed.deleted)
         return pb.FreeWorkerResponse(freedBlocks=freed.deleted, onlyCopies=freed.only_copies, blocksInUse=freed.in_use)

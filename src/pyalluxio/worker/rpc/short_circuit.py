@@ -7,7 +7,7 @@ half-close ends it successfully, which commits a new block; after any other end 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvalidArgument, ResourceExhausted
@@ -17,12 +17,12 @@ from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.blocks import BlockUnreadable
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.local_blocks import NewBlocks, new_session
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.overflow import share_exceeded
-from pyalluxio.worker.rpc.read_stream import Commit
 from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
+from pyalluxio.worker.ufs.fetch_table import Commit
 
 KEPT_AFTER_FAILURE_S = 60.0
 NOTED_AT_ONCE_MAX = 500
@@ -34,13 +34,15 @@ class ShortCircuit:
 
     def __init__(
         self,
-        blocks: LocalBlocks,
+        new_blocks: NewBlocks,
+        length_of: Callable[[BlockId], Awaitable[int]],
         commit: Commit,
         metrics: WorkerMetrics,
         upload_early: Callable[[int], None] | None = None,
     ) -> None:
         self._upload_early = upload_early
-        self._blocks = blocks
+        self._blocks, self._new_blocks = new_blocks.blocks, new_blocks
+        self._length_of = length_of
         self._commit = commit
         self._metrics = metrics
 
@@ -75,7 +77,8 @@ class ShortCircuit:
         if is_use:
             self._blocks.store.note_read(block_id, user=current_user())
         try:
-            reader = await self._blocks.open_for_client(block_id)
+            length_bytes = await self._length_of(block_id) if block_id in self._blocks.unchecked else 0
+            reader = await self._blocks.open_for_client(block_id, length_bytes)
         except BlockUnreadable as error:
             # Only this status makes clients use ReadBlock, which can read the under storage instead.
             raise BlockDoesNotExist(str(error)) from error
@@ -118,7 +121,7 @@ class ShortCircuit:
         block_id: BlockId | None = None
         keeps_failed = False
         checksums: Checksums | None = None  # official clients send none
-        end_stream = self._blocks.waiting_writers.paused.begin_stream()
+        end_stream = self._new_blocks.paused.begin_stream()
         self._metrics.active_local += 1
         try:
             async for request in requests:
@@ -134,20 +137,20 @@ class ShortCircuit:
                         raise InvalidArgument(f"The checksums of block {block_id} are damaged. Write the file again.")
                 elif request.only_reserve_space and request.block_id == block_id:
                     if request.refusedBytes > 0:
-                        await self._blocks.clear_disk(session, block_id, request.refusedBytes)
+                        await self._new_blocks.clear_disk(session, block_id, request.refusedBytes)
                     else:
-                        await self._blocks.grow(session, block_id, request.space_to_reserve)
+                        await self._new_blocks.grow(session, block_id, request.space_to_reserve)
                     yield pb.CreateLocalBlockResponse()
                 else:
                     raise InvalidArgument(f"CreateLocalBlock creates one block per stream; this one is {block_id}.")
             if block_id is not None:
-                block = await self._blocks.commit(session, block_id, checksums)
+                block = await self._new_blocks.commit(session, block_id, checksums)
                 await self._commit(block)
                 self._metrics.add(counters.BYTES_WRITTEN_DIRECT, block.length_bytes)
         except ResourceExhausted as error:
             if keeps_failed:
                 # The client continues in the under storage, and reads the data written so far from here.
-                asyncio.get_running_loop().call_later(KEPT_AFTER_FAILURE_S, self._blocks.end_session, session)
+                asyncio.get_running_loop().call_later(KEPT_AFTER_FAILURE_S, self._new_blocks.end_session, session)
                 is_kept = True
             raise for_stream(error) from error
         except AlluxioError as error:
@@ -156,7 +159,7 @@ class ShortCircuit:
             self._metrics.active_local -= 1
             end_stream()
             if not is_kept:
-                self._blocks.end_session(session)
+                self._new_blocks.end_session(session)
 
     async def _create(self, session: SessionId, block_id: BlockId, request: Any) -> str:
         check_block_id(block_id, "CreateLocalBlock")
@@ -168,7 +171,7 @@ class ShortCircuit:
             length = max(request.space_to_reserve, request.plannedBytes)
             if self._blocks.store.displaces_too_much(block_id, length, file_bytes):
                 raise share_exceeded(block_id)
-        return await self._blocks.create(
+        return await self._new_blocks.create(
             session,
             block_id,
             request.space_to_reserve,

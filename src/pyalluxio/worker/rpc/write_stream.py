@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, OutOfSpace, ResourceExhausted, Unimplemented
-from pyalluxio.ids import BlockId, file_id_of_block
+from pyalluxio.ids import BlockId, InodeId, file_id_of_block
 from pyalluxio.ufs.interface import Original
 from pyalluxio.ufs.objects.object_store import key_of
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
@@ -24,13 +24,13 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.block_link_pb2 import BeginPartsRequest, BeginPartsResponse, LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.local_blocks import NewBlocks, new_session
 from pyalluxio.worker.disk.open_blocks import BlockWriter
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.overflow import CommitInUfs, OverflowedBlock, share_exceeded
-from pyalluxio.worker.rpc.read_stream import Commit
 from pyalluxio.worker.rpc.receiving import Target, receive_block
 from pyalluxio.worker.rpc.stream_calls import check_block_id
+from pyalluxio.worker.ufs.fetch_table import Commit
 from pyalluxio.worker.ufs.publishing import AskMaster, Publisher, target_of
 from pyalluxio.worker.uploads.part_file import PartFile
 from pyalluxio.worker.uploads.transfer import Transfer
@@ -48,7 +48,9 @@ class WriteStreams:
 
     def __init__(
         self,
+        new_blocks: NewBlocks,
         uploader: Uploader,
+        overflowing_file: Callable[[InodeId], Awaitable[Any | None]],
         commit: Commit,
         commit_in_ufs: CommitInUfs,
         metrics: WorkerMetrics,
@@ -64,13 +66,14 @@ class WriteStreams:
         self._publisher = None if ask_master is None else Publisher(ask_master)
         self._uploader = uploader
         self._upload_early = upload_early
-        self._blocks = uploader.blocks
+        self._blocks, self._new_blocks = new_blocks.blocks, new_blocks
+        self._overflowing_file = overflowing_file
         self._mounts = uploader.mounts
         self._commit = commit
         self._commit_small = commit_small or commit
         self._commit_in_ufs = commit_in_ufs
         self._metrics = metrics
-        self.paused = uploader.blocks.waiting_writers.paused
+        self.paused = new_blocks.paused
 
     def write_block(self, requests: AsyncIterator[bytes], call: Any) -> AsyncIterator[Any]:
         """`requests` are serialized WriteRequest messages."""
@@ -109,7 +112,7 @@ class WriteStreams:
         check_block_id(request.id, "PutBlock")
         self._metrics.active_writes += 1
         try:
-            block = await self._blocks.put(
+            block = await self._new_blocks.put(
                 BlockId(request.id),
                 data,
                 tier=request.tier,
@@ -156,7 +159,7 @@ class WriteStreams:
         block_id = BlockId(request.id)
         block = self._blocks.store.committed(block_id)  # if the call is repeated
         if block is None or block.length_bytes != request.length:
-            block = await self._blocks.link(new_session(), block_id, BlockId(request.sourceId), request.length)
+            block = await self._new_blocks.link(new_session(), block_id, BlockId(request.sourceId), request.length)
         await self._commit(block)
         return LinkBlockResponse()
 
@@ -234,7 +237,7 @@ class WriteStreams:
         block_id = BlockId(command.id)
         may_overflow = command.pin_on_create or command.type == pb.UFS_FALLBACK_BLOCK
         target = NewBlock(
-            self._blocks, partial(self._counted, commit), partial(self._overflow, command) if may_overflow else None
+            self._new_blocks, partial(self._counted, commit), partial(self._overflow, command) if may_overflow else None
         )
         length = command.space_to_reserve if command.HasField("space_to_reserve") else RESERVE_BYTES_DEFAULT
         file_bytes = command.fileBytes if command.HasField("fileBytes") else None
@@ -248,7 +251,7 @@ class WriteStreams:
                     return target
             session = new_session()
             try:
-                await self._blocks.create(
+                await self._new_blocks.create(
                     session,
                     block_id,
                     # Clients that do not know the length ask for a whole block, and most of them need much less.
@@ -262,7 +265,7 @@ class WriteStreams:
             except ResourceExhausted as refusal:
                 await target.overflow(refusal)
             else:
-                target.writer = self._blocks.open_writer(session, block_id)
+                target.writer = self._new_blocks.open_writer(session, block_id)
                 target.writer.may_wait = may_wait
         except BaseException:
             await target.discard()
@@ -276,7 +279,7 @@ class WriteStreams:
     async def _overflow(self, command: Any) -> OverflowedBlock | None:
         """Return the place of a block in the under storage; None if it must not go there."""
         block_id = BlockId(command.id)
-        info = await self._blocks.overflowing_file(file_id_of_block(block_id))
+        info = await self._overflowing_file(file_id_of_block(block_id))
         if command.type == pb.UFS_FALLBACK_BLOCK:
             mount_id = command.create_ufs_block_options.mount_id
         elif info is not None:
@@ -304,9 +307,9 @@ class NewBlock:
     """A block of this worker; if it may, it continues in the under storage when there is no space for it."""
 
     def __init__(
-        self, blocks: LocalBlocks, commit: Commit, overflow: Callable[[], Awaitable[OverflowedBlock | None]] | None
+        self, new_blocks: NewBlocks, commit: Commit, overflow: Callable[[], Awaitable[OverflowedBlock | None]] | None
     ) -> None:
-        self._blocks = blocks
+        self._new_blocks = new_blocks
         self._commit = commit
         self._overflow = overflow
         self.writer: BlockWriter | None = None  # None once it has overflowed
@@ -327,10 +330,10 @@ class NewBlock:
 
     async def take_over(self, block_id: BlockId, length: int) -> None:
         """Continue a block whose first `length` bytes another stream wrote to its temporary file here."""
-        block = self._blocks.store.temporary(block_id)
+        block = self._new_blocks.blocks.store.temporary(block_id)
         if block is None:
             raise InvalidArgument(f"Block {block_id} has no {length} bytes on this worker to continue from.")
-        self.writer = self._blocks.open_writer(block.session_id, block_id)
+        self.writer = self._new_blocks.open_writer(block.session_id, block_id)
         self.writer.position = length
         if length and not await self.writer.has_written():
             raise InvalidArgument(f"Block {block_id} has fewer than {length} bytes on this worker to continue from.")
@@ -383,7 +386,7 @@ class NewBlock:
             await self._there.commit()
             return None
         self.writer.close()
-        block = await self._blocks.commit(self.writer.session_id, self.writer.block_id, self.writer.checksums)
+        block = await self._new_blocks.commit(self.writer.session_id, self.writer.block_id, self.writer.checksums)
         # If the master fails, the block stays: the client retries, or a heartbeat reports it.
         await self._commit(block)
         return None
@@ -397,4 +400,4 @@ class NewBlock:
         if self.writer is not None:
             local, self.writer = self.writer, None
             local.close()
-            self._blocks.end_session(local.session_id)
+            self._new_blocks.end_session(local.session_id)

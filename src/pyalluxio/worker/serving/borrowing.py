@@ -42,8 +42,6 @@ _READ_BLOCK, _WRITE_BLOCK = method(SERVICE, "ReadBlock"), method(SERVICE, "Write
 class Borrower:
     """Serves the calls of one serving process, and is the `MainProcess` of its replies."""
 
-    replies: Replies  # its owner sets them before the first read
-
     def __init__(self, link: Link, chunk_bytes_max: int, transfers: HostedTransfers) -> None:
         self._transfers = transfers
         self.disks: dict[str, Disk] = {}  # by directory
@@ -51,13 +49,13 @@ class Borrower:
         self._arrivals: Exchange | None = None
         self._chunk_bytes_max = chunk_bytes_max
 
-    def handlers(self, calls: Iterable[tuple[str, str, bool]]) -> list[Handler]:
+    def handlers(self, calls: Iterable[tuple[str, str, bool]], replies: Replies) -> list[Handler]:
         """Return a handler for each (service, name, whether it needs a channel) that the main process has."""
-        return [self._handler(method(service, name), authenticated) for service, name, authenticated in calls]
+        return [self._handler(method(service, name), authenticated, replies) for service, name, authenticated in calls]
 
-    def _handler(self, rpc: Method, authenticated: bool) -> Handler:
+    def _handler(self, rpc: Method, authenticated: bool, replies: Replies) -> Handler:
         if rpc == _READ_BLOCK:
-            return Handler(rpc, self._read_block, authenticated, raw_request=False)
+            return Handler(rpc, partial(self._read_block, replies), authenticated, raw_request=False)
         if rpc == _WRITE_BLOCK:
             return Handler(rpc, self._write_block, authenticated, raw_request=True)
         passing = self._pass_streams if rpc.client_streaming else self._pass if rpc.server_streaming else self._ask
@@ -65,8 +63,8 @@ class Borrower:
 
     # --- blocks -----------------------------------------------------------------------------------------------------
 
-    def _read_block(self, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[bytes]:
-        replies, chunk_bytes_max = self.replies, min(self._chunk_bytes_max, call.chunk_bytes_max)
+    def _read_block(self, replies: Replies, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[bytes]:
+        chunk_bytes_max = min(self._chunk_bytes_max, call.chunk_bytes_max)
         return send_block(requests, partial(replies.source, call), chunk_bytes_max, partial(replies.at_once, call))
 
     @asynccontextmanager

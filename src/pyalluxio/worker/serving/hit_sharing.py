@@ -47,7 +47,7 @@ from pyalluxio.worker.leases.table import Expired, LeaseTable
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.arrivals import Arrival, Arrivals
 from pyalluxio.worker.rpc.read_stream import ReadStreams
-from pyalluxio.worker.rpc.sending import Source
+from pyalluxio.worker.rpc.sending import Source, send_block
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.messages import opening, packed, unpacked
@@ -87,7 +87,6 @@ class SharedHits:
         misses = Misses(leases, renewals.call, mounts, self)
         self._on_close.callback(misses.close)
         self.replies = Replies(cached, log, leases, self, misses, is_secure=guard is not None)
-        reads.at_once = partial(self.replies.at_once, is_checked=True)
         self._turns: deque[Exchange | None] = deque([None])  # None: this process
         self._wanted_links: dict[Exchange, int] = {}
         self._call_turns: deque[Exchange] = deque()
@@ -96,6 +95,11 @@ class SharedHits:
 
     def close(self) -> None:
         self._on_close.close()
+
+    def read_block(self, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[bytes]:
+        """Handle ReadBlock in the main process, whose guard has checked the caller."""
+        reads, at_once = self._reads, partial(self.replies.at_once, call, is_checked=True)
+        return send_block(requests, reads.opened, min(reads.chunk_bytes_max, call.chunk_bytes_max), at_once)
 
     def serve_links(self, server: Server) -> None:
         """Have the direct port of the main process's server take links, if there is one."""
@@ -205,7 +209,7 @@ class SharedHits:
         return await self._guard.reader_until_s(block_id, call.identity, grant)
 
     async def mend(self, call: Call, block_id: int, begin: int, end: int) -> None:
-        await self._reads.mend(BlockId(block_id), begin, end)
+        await self._reads.readers.mend(BlockId(block_id), begin, end)
 
 
 class BorrowedHits:

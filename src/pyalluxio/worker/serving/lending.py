@@ -108,7 +108,7 @@ class Lender:
         elif subject == messages.RANGES and self._ranges is not None:
             await self._ranges.keep(exchange)
         elif subject == messages.MEND:
-            await self._reads.mend(*unpacked(await _next(exchange)))
+            await self._reads.readers.mend(*unpacked(await _next(exchange)))
         elif subject == messages.LOGIN:
             await self._logins.keep(exchange, call)
         elif subject == messages.WHO:

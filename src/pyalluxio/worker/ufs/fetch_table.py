@@ -12,7 +12,7 @@ from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
 from pyalluxio.shielding import wait_for
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import NewBlocks
 from pyalluxio.worker.disk.page_file import Pages
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.store import CommittedBlock, PartialBlock
@@ -39,11 +39,19 @@ class FetchTable:
     """At most one fetch for each block; `commit_small` may report its blocks in batches."""
 
     def __init__(
-        self, blocks: LocalBlocks, ufs_blocks: UfsBlocks, commit: Commit, commit_small: Commit, metrics: WorkerMetrics
+        self,
+        new_blocks: NewBlocks,
+        ufs_blocks: UfsBlocks,
+        commit: Commit,
+        commit_small: Commit,
+        report_soon: Callable[[], None],
+        metrics: WorkerMetrics,
     ) -> None:
-        self.blocks = blocks
+        self.new_blocks = new_blocks
+        self.blocks = new_blocks.blocks
         self.ufs_blocks = ufs_blocks
         self.commit, self.commit_small = commit, commit_small
+        self._report_soon = report_soon
         self.metrics = metrics
         self.running: dict[BlockId, object] = {}  # a MemoryFetch, PageFetch or Load
         # By their paths in the storage: objects whose block has no id yet, each with what waits for that.
@@ -53,7 +61,7 @@ class FetchTable:
         self.borrowed_count = 0  # connections; see rule 5 of `shared_fetch`
         self.refused: dict[BlockId, list[Any]] = {}  # the Followers of blocks that were not admitted
         self.remembered: BoundedMap[BlockId, tuple[PartialBlock, Pages]] = BoundedMap(REMEMBERED_MAX)
-        self.whole_objects = WholeObjects(blocks, self.until_loaded)
+        self.whole_objects = WholeObjects(new_blocks.readers, self.until_loaded)
         self._tasks = BackgroundTasks(expected=AlluxioError)
 
     def unlist(self, block_id: BlockId, fetch: object) -> None:
@@ -74,7 +82,12 @@ class FetchTable:
         loop = asyncio.get_running_loop()
         if loop.time() >= self._report_s:
             self._report_s = loop.time() + REPORT_LATER_S
-            loop.call_at(self._report_s, self.blocks.report_soon)
+            loop.call_at(self._report_s, self._report_soon)
+
+    def report_partial(self, block: PartialBlock, held_bytes: int) -> None:
+        """Let the masters count so many bytes of a block as cached."""
+        if self.blocks.store.report_partial(block, held_bytes):
+            self._report_soon()
 
     def start(self, work: Coroutine[Any, Any, Any], name: str) -> asyncio.Task[Any]:
         """Run a task that ends with the worker at the latest."""

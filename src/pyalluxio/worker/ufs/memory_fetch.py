@@ -113,7 +113,7 @@ class MemoryFetch:
         try:
             try:
                 await asyncio.sleep(0)  # the reader's reply leaves first
-                committed = await table.blocks.put(self.block.block_id, content)
+                committed = await table.new_blocks.put(self.block.block_id, content)
             finally:
                 self._is_used_up = True
                 self.leave()

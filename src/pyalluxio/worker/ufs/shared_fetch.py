@@ -341,7 +341,7 @@ class PageFetch:
             owner.blocks.discard_partial(cached)  # one of the two clients is wrong about the block
         elif cached is not None:
             known_of, known = owner.remembered.pop(block.block_id, (None, None))
-            self._pages = await OpenPages.open(owner.blocks, cached, known if known_of is cached else None)
+            self._pages = await OpenPages.open(owner.new_blocks, cached, known if known_of is cached else None)
         if self._pages is not None and not self._pages.found.version.startswith(self.ranges.path_digest):
             renamed, self._pages = self._pages, None  # their version cannot be compared with that at the new path
             renamed.discard()
@@ -380,7 +380,7 @@ class PageFetch:
             self._sealing.add_done_callback(self._wake)
             return True
         if pages is not None:
-            pages.report(self._bytes_of(PRESENT))
+            self._owner.report_partial(pages.block, self._bytes_of(PRESENT))
         return bool(self._readers)
 
     def _wake(self, _: object) -> None:
@@ -433,7 +433,9 @@ class PageFetch:
         if self._pages is not None:
             await self._pages.fit(length_bytes, self._bytes_of(PRESENT))
         elif length_bytes:
-            self._pages = await OpenPages.create(self._owner.blocks, block.block_id, block.length_bytes, length_bytes)
+            self._pages = await OpenPages.create(
+                self._owner.new_blocks, block.block_id, block.length_bytes, length_bytes
+            )
 
     def _begin_requests(self) -> None:
         owner, states = self._owner, self._states

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import BlockReaders
 from pyalluxio.worker.disk.scrub import sum_of
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader
@@ -35,8 +35,9 @@ class WholeObjects:
     until_loaded  waits for a block that is about to be committed
     """
 
-    def __init__(self, blocks: LocalBlocks, until_loaded: Callable[[BlockId], Awaitable[None]]) -> None:
-        self._blocks = blocks
+    def __init__(self, readers: BlockReaders, until_loaded: Callable[[BlockId], Awaitable[None]]) -> None:
+        self._readers = readers
+        self._blocks = readers.blocks
         self._until_loaded = until_loaded
         self._current: BlockId | None = None  # not added when it is loaded again, or that might never end
         self._waiting: OrderedDict[BlockId, tuple[StoredBlock, UfsBlockReader]] = OrderedDict()
@@ -68,7 +69,7 @@ class WholeObjects:
             try:
                 await self._until_loaded(block_id)
                 expected = source.md5  # none, if another object has shown meanwhile that the ETags are no MD5s
-                found = expected and await sum_of(self._blocks, block_id, wants_md5=True)
+                found = expected and await sum_of(self._readers, block_id, wants_md5=True)
                 if not found:
                     return 0
                 if found != expected and not await replace_if_other(block) and self._blocks.store.committed(block_id):

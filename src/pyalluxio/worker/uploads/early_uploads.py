@@ -63,7 +63,7 @@ class EarlyUploads:
         on_committed: Callable[[], None],
     ) -> None:
         self._uploader = uploader
-        self._blocks = uploader.blocks
+        self._blocks, self._readers = uploader.readers.blocks, uploader.readers
         self._place_of = place_of
         self._on_committed = on_committed
         self._files: dict[int, _Followed] = {}
@@ -100,7 +100,7 @@ class EarlyUploads:
         transfer, crc, length_bytes = upload.transfer, 0, 0
         reached = block_ids[: -(-transfer.position // block_bytes)]
         for block_id in reached:
-            with closing(require_block(block_id, await self._blocks.open_reader(BlockId(block_id)))) as reader:
+            with closing(require_block(block_id, await self._readers.open(BlockId(block_id)))) as reader:
                 if reader.file.checksums is None:
                     return 0
                 crc = joined(crc, reader.file.checksums.of_block(), reader.length_bytes)
@@ -168,7 +168,7 @@ class EarlyUploads:
         if (unfinished := await self._blocks.open_unfinished(block_id)) is not None:
             opened.callback(unfinished.close)
             return unfinished, (await unfinished.disk.transfer(os.fstat, unfinished.descriptor)).st_size
-        if (reader := await self._blocks.open_reader(block_id, is_use=False)) is None:
+        if (reader := await self._readers.open(block_id, is_use=False)) is None:
             return None, 0
         opened.callback(reader.close)
         return reader.file, reader.length_bytes

@@ -16,7 +16,7 @@ from pyalluxio.errors import AlluxioError, BlockDoesNotExist
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import BlockReaders
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.ufs.publishing import Publication, Published
@@ -38,13 +38,13 @@ class Uploader:
 
     def __init__(
         self,
-        blocks: LocalBlocks,
+        readers: BlockReaders,
         mounts: UfsMounts,
         metrics: WorkerMetrics,
         peer_options: ChannelOptions,
         elsewhere: Callable[[], Transfer | None] = lambda: None,
     ) -> None:
-        self.blocks = blocks
+        self.readers = readers
         self.mounts = mounts
         self._count_sent = partial(metrics.add, counters.BYTES_WRITTEN_PER_UFS)
         self._peer_options = peer_options
@@ -59,7 +59,7 @@ class Uploader:
         length_bytes = destination.options.length_bytes
         if transfer is None and (length_bytes is None or length_bytes > SMALL_BYTES_MAX):
             transfer = self._elsewhere()
-        upload = Upload(self.blocks, destination, transfer or self.local_transfer())
+        upload = Upload(self.readers, destination, transfer or self.local_transfer())
         try:
             await upload.transfer.open(destination)
         except BaseException:
@@ -71,14 +71,14 @@ class Uploader:
 class Upload:
     """An unpublished file."""
 
-    def __init__(self, blocks: LocalBlocks, destination: Destination, transfer: Transfer) -> None:
+    def __init__(self, readers: BlockReaders, destination: Destination, transfer: Transfer) -> None:
         self.destination = destination
         self.transfer = transfer
-        self._blocks = blocks
+        self._readers = readers
 
     async def append_block(self, block_id: int) -> None:
         """Append a block of this worker. Raises BlockDoesNotExist; DataLoss: it is damaged."""
-        await self.append(require_block(block_id, await self._blocks.open_reader(BlockId(block_id))))
+        await self.append(require_block(block_id, await self._readers.open(BlockId(block_id))))
 
     async def append(self, reader: BlockReader, begin: int = 0) -> None:
         """Append an open block from a position on, and close it."""
