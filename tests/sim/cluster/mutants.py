@@ -43,7 +43,7 @@ from pyalluxio.wire.links.read_link import ReadLink
 from pyalluxio.wire.server import read_port
 from pyalluxio.worker.disk import open_blocks
 from pyalluxio.worker.disk.blocks import PINNED_BIT, BlockFiles
-from pyalluxio.worker.disk.local_blocks import NewBlocks
+from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.leases import tenure
 from pyalluxio.worker.masters.writers_pins import Judgement, WritersPins

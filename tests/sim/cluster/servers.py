@@ -28,8 +28,9 @@ from pyalluxio.master.rpc.meta_service import MasterStatus
 from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
 from pyalluxio.obs import request_id
 from pyalluxio.processes.master.master_services import Parts, handlers
+from pyalluxio.processes.worker import disks as worker_disks
+from pyalluxio.processes.worker import master_sync, worker_port
 from pyalluxio.processes.worker import worker as worker_process
-from pyalluxio.processes.worker import worker_port
 from pyalluxio.ufs import registry
 from pyalluxio.wire.auth import groups
 from pyalluxio.wire.client import channel, grpc_after_fork, tls_trouble
@@ -83,7 +84,7 @@ def rpc_address(peer_id: str) -> str:
 
 def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
     """Return the changes that connect the product to the simulated network, disks and bucket."""
-    open_blocks = worker_process._open_blocks
+    open_blocks = worker_disks._open_blocks
 
     def remembering_blocks(conf: Configuration, saved: Saved) -> LocalBlocks:
         blocks = cluster.workers[current().host].blocks = open_blocks(conf, saved)
@@ -128,14 +129,14 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (hit_log, "os", os),
         (saved_folder, "os", os),  # LMDB writes to its descriptors
         (worker_port, "die", lambda error: cluster.fail(error, current().name)),
-        (worker_process, "_open_blocks", remembering_blocks),
+        (worker_disks, "_open_blocks", remembering_blocks),
         (worker_process, "bind", lambda *_: _NoPages()),
         (worker_process, "WebServer", lambda *_: _NoPages()),
         (worker_process, "worker_app", StandIn(worker_process.worker_app, build=_nothing)),
         (worker_process, "ready", StandIn(worker_process.ready, announce=announce)),
-        (worker_process, "gc", StandIn(gc, freeze=_nothing)),
-        (worker_process, "blocks_after_logout", StandIn(worker_process.blocks_after_logout, warning=_nothing)),
-        (worker_process, "properties_of", lambda *_: []),  # only for reports, and slow
+        (worker_disks, "gc", StandIn(gc, freeze=_nothing)),
+        (worker_disks, "blocks_after_logout", StandIn(worker_disks.blocks_after_logout, warning=_nothing)),
+        (master_sync, "properties_of", lambda *_: []),  # only for reports, and slow
         (worker_process, "refuse_foreign", _nothing),
         (worker_process, "OF_THIS_PROCESS", NonCallableMock()),
     ]

@@ -21,7 +21,8 @@ from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import ASYNCIO, Server
 from pyalluxio.worker.disk.extensions import Extensions
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, NewBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.hits.misses import Misses
 from pyalluxio.worker.leases.renewals import Renewals

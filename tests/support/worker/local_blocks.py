@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from pyalluxio.ids import BlockId, InodeId, SessionId, block_id
-from pyalluxio.worker.disk.local_blocks import BlockReaders, LocalBlocks, NewBlocks
+from pyalluxio.worker.disk.local_blocks import BlockReaders, LocalBlocks
+from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.paused_writers import PausedWriters
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec

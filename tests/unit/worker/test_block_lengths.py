@@ -15,7 +15,8 @@ from pyalluxio.ids import BlockId, block_id
 from pyalluxio.wire.blocks.checksums import PIECE_BYTES
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.disk.blocks import UNWRITTEN_S_MAX, FoundBlock, unwritten
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.new_blocks import new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
 from pyalluxio.worker.store import DirectorySpec

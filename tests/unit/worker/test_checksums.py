@@ -46,7 +46,8 @@ from pyalluxio.wire.gen import file_system_master_pb2
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockRequest
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk import scrub
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.new_blocks import new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.mending import Mender

@@ -19,7 +19,8 @@ from pyalluxio.ids import BlockId, block_id, file_id_of_block
 from pyalluxio.worker.disk import found_blocks, index_file, startup
 from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.index_file import IndexFile
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.new_blocks import new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import BlockStore, DirectorySpec, Role
 from pyalluxio.worker.store.saved_policy import restore

@@ -19,7 +19,7 @@ from pyalluxio.wire.blocks.read_frames import CALL_PREFACE
 from pyalluxio.wire.links import read_links
 from pyalluxio.wire.server import link_call, read_port
 from pyalluxio.wire.server.engine import ServerOptions
-from pyalluxio.worker.disk.local_blocks import NewBlocks
+from pyalluxio.worker.disk.new_blocks import NewBlocks
 from tests.support.certificates import Authority
 from tests.support.configuration import conf_of
 from tests.support.waiting import until

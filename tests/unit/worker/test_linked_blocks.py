@@ -37,7 +37,7 @@ async def test_it_outlives_its_source_and_stays_pinned(
 
 async def test_a_refused_link_leaves_nothing_behind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The source must not be evicted for its own link, and must be removable afterwards."""
-    monkeypatch.setattr("pyalluxio.worker.disk.local_blocks.ROOM_TIMEOUT_S", 0.0)
+    monkeypatch.setattr("pyalluxio.worker.disk.new_blocks.ROOM_TIMEOUT_S", 0.0)
     blocks = open_at(tmp_path, capacity=8)
     await put(blocks, A, b"hello")
     with pytest.raises(BlockDoesNotExist):

@@ -16,7 +16,7 @@ from pyalluxio.obs.request_id import count_for
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.http2.connection import Connection
 from pyalluxio.worker.disk import paused_writers, waiting_writers
-from pyalluxio.worker.disk.local_blocks import new_session
+from pyalluxio.worker.disk.new_blocks import new_session
 from pyalluxio.worker.store.shares import Rules
 from tests.support.waiting import until, wait_until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker

@@ -15,7 +15,8 @@ import pytest
 from pyalluxio.ids import BlockId
 from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.index_file import IndexFile
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.new_blocks import new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
 from tests.support.worker.local_blocks import adding_to

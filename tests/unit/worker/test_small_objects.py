@@ -15,7 +15,7 @@ from pyalluxio.errors import OutOfRange
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.disk import blocks as block_files
-from pyalluxio.worker.disk.local_blocks import NewBlocks
+from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.ufs import budget, fetches, memory_fetch
 from pyalluxio.worker.ufs.memory_fetch import OVERHEAD_BYTES
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock

@@ -32,7 +32,7 @@ from pyalluxio.ids import BlockId, InodeId, SessionId, block_id, container_id, f
 from pyalluxio.wire.blocks.checksums import ATTRIBUTE, Checksums, record_path
 from pyalluxio.worker.disk.block_io import write_all
 from pyalluxio.worker.disk.blocks import BlockFiles
-from pyalluxio.worker.disk.local_blocks import NewBlocks, new_session
+from pyalluxio.worker.disk.new_blocks import NewBlocks, new_session
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.store import CommittedBlock, Location
 

@@ -1,4 +1,4 @@
-"""A block of this worker that is open for reading or for writing; `local_blocks` opens them."""
+"""A block of this worker that is open for reading or for writing; `local_blocks` and `new_blocks` open them."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ from pyalluxio.ids import BlockId
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk import page_file
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed
-from pyalluxio.worker.disk.local_blocks import NewBlocks
+from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.page_file import Pages, page_bytes, page_count
 from pyalluxio.worker.store import CommittedBlock, PartialBlock
 

@@ -44,7 +44,7 @@ from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.local_blocks import new_session
+from pyalluxio.worker.disk.new_blocks import new_session
 from pyalluxio.worker.disk.open_blocks import BlockWriter
 from pyalluxio.worker.disk.scrub import scrub, sum_of
 from pyalluxio.worker.masters.peer_channels import PeerChannels

@@ -14,7 +14,8 @@ from msgspec import Struct
 
 from pyalluxio.errors import DeadlineExceeded
 from pyalluxio.ids import file_id_of_block
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, StoredFiles
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.new_blocks import StoredFiles
 from pyalluxio.worker.store import CommittedBlock
 
 log = logging.getLogger(__name__)

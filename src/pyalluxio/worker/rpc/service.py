@@ -10,7 +10,8 @@ from pyalluxio.wire.blocks import small_blocks
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.local_blocks import BlockCounts, NewBlocks, StoredFiles
+from pyalluxio.worker.disk.local_blocks import BlockCounts
+from pyalluxio.worker.disk.new_blocks import NewBlocks, StoredFiles
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc import stream_calls
 from pyalluxio.worker.rpc.cache_requests import CacheRequests

@@ -17,7 +17,7 @@ from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.blocks import BlockUnreadable
-from pyalluxio.worker.disk.local_blocks import NewBlocks, new_session
+from pyalluxio.worker.disk.new_blocks import NewBlocks, new_session
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.overflow import share_exceeded

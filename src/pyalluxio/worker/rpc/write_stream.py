@@ -24,7 +24,7 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.block_link_pb2 import BeginPartsRequest, BeginPartsResponse, LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.local_blocks import NewBlocks, new_session
+from pyalluxio.worker.disk.new_blocks import NewBlocks, new_session
 from pyalluxio.worker.disk.open_blocks import BlockWriter
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.overflow import CommitInUfs, OverflowedBlock, share_exceeded

@@ -12,7 +12,7 @@ from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
 from pyalluxio.shielding import wait_for
-from pyalluxio.worker.disk.local_blocks import NewBlocks
+from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.page_file import Pages
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.store import CommittedBlock, PartialBlock
