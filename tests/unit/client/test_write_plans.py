@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import inspect
+from typing import Any
 
 import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.client import AsyncFileSystem
-from pyalluxio.client.write.plan import is_small
+from pyalluxio.client.write.attempt import WriteOptions
+from pyalluxio.client.write.plan import PlanKind, choose_plan
 from pyalluxio.errors import Unavailable
+from pyalluxio.wire.gen.file_system_master_pb2 import CreateFilePOptions
 from tests.support.client.small_cluster import small_cluster
 
 KB = 1 << 10
@@ -18,18 +21,30 @@ KB = 1 << 10
 @pytest.mark.parametrize(
     ("length_bytes", "more", "expected"),
     [
-        pytest.param(1, {}, True, id="one byte"),
-        pytest.param(256 * KB, {}, True, id="the largest small file"),
-        pytest.param(256 * KB + 1, {}, False, id="one byte more"),
-        pytest.param(0, {}, False, id="an empty file has no block"),
-        pytest.param(KB, {"block_size_bytes": KB}, True, id="exactly one block"),
-        pytest.param(KB + 1, {"block_size_bytes": KB}, False, id="two blocks"),
-        pytest.param(KB, {"replicas": 2}, False, id="two replicas"),
+        pytest.param(1, {}, PlanKind.SMALL, id="one byte"),
+        pytest.param(256 * KB, {}, PlanKind.SMALL, id="the largest small file"),
+        pytest.param(256 * KB + 1, {}, PlanKind.STREAMED, id="one byte more"),
+        pytest.param(0, {}, PlanKind.STREAMED, id="an empty file has no block"),
+        pytest.param(KB, {"blockSizeBytes": KB}, PlanKind.SMALL, id="exactly one block"),
+        pytest.param(KB + 1, {"blockSizeBytes": KB}, PlanKind.STREAMED, id="two blocks"),
+        pytest.param(KB, {"replicas": 2}, PlanKind.STREAMED, id="two replicas"),
+        pytest.param(KB, {"withAllBlocks": True}, PlanKind.LINKED, id="made of other files"),
+        pytest.param(KB, {"old_workers": True}, PlanKind.STREAMED, id="an official worker"),
+        pytest.param(KB, {"official": True}, PlanKind.STREAMED, id="stored under an official master"),
+        pytest.param(KB, {"official": True, "write_type": "MUST_CACHE"}, PlanKind.SMALL, id="cached under one"),
+        pytest.param(KB, {"write_type": "THROUGH"}, PlanKind.STREAMED, id="only stored"),
+        pytest.param(KB, {"write_type": "THROUGH", "lengthBytes": KB}, PlanKind.SMALL, id="only stored, announced"),
     ],
 )
-def test_which_files_are_small(length_bytes: int, more: dict[str, int], expected: bool) -> None:
+def test_the_plan_of_a_file(length_bytes: int, more: dict[str, Any], expected: PlanKind) -> None:
     """One call for the wrong file would lose a replica or a block."""
-    assert is_small(length_bytes, **{"block_size_bytes": 64 << 20, "replicas": 1, **more}) is expected
+    fields = {"blockSizeBytes": 64 << 20, **more}
+    options = WriteOptions(fields.pop("write_type", "CACHE_THROUGH"), fields.pop("replicas", 1))
+    servers = {
+        "workers_need_streams": fields.pop("old_workers", False),
+        "is_master_official": fields.pop("official", False),
+    }
+    assert choose_plan(CreateFilePOptions(**fields), options, length_bytes, **servers) is expected
 
 
 async def test_internal_options_are_accepted_but_not_documented() -> None:

@@ -1,8 +1,7 @@
 """The linked plan gives a new file the blocks of other files: their workers link them, and no byte is sent.
 
-    LINKING -- LinkBlock --> LINKED -- StoreBlocks, if it is written through --> PUBLISHING
-
-A file that is written through is stored by one worker that has all of them.
+Each block takes one LinkBlock. If the file is written through, StoreBlocks then lets one worker that has all of them
+store it.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import nullcontext
-from enum import Enum
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, InvalidArgument, NotFound, Unimplemented
@@ -34,27 +33,15 @@ STORED_BYTES_PER_S = 5 << 20
 OPTIONAL_LINK_TIMEOUT_S = 10.0
 
 
-class State(Enum):
-    """How far a linked file is."""
-
-    LINKING = "the workers give the blocks their new names"
-    LINKED = "all blocks are committed"
-    PUBLISHING = "a worker was told to store the blocks as a file in the under storage"
-
-
 class LinkedWrite:
     """A file that consists of `sources`."""
 
     def __init__(self, attempt: Attempt, sources: Sequence[BlockInfo]) -> None:
-        self.state = State.LINKING
+        self.may_be_stored = False
         self.length_bytes = sum(source.length for source in sources)
         self._attempt = attempt
         self._sources = sources
         self._storing_worker: WorkerAddress | None = None
-
-    @property
-    def may_be_stored(self) -> bool:
-        return self.state is State.PUBLISHING
 
     async def fill(self) -> None:
         """Commit the blocks under the ids of the new file. Raises like `AsyncFileWriter.link`."""
@@ -70,9 +57,9 @@ class LinkedWrite:
         if attempt.options.is_through:
             self._storing_worker = await worker_with_all(attempt.context, sources, attempt.workers.policy)
         timeout_s = attempt.limits.data_timeout_s
+        link = partial(_link, attempt.context, copies=attempt.options.replicas, timeout_s=timeout_s)
         with attempt.workers.step(self._storing_worker, timeout_s) if self._storing_worker else nullcontext():
-            await link_all(attempt.context, file.only_block_id, sources, attempt.options.replicas, timeout_s)
-        self.state = State.LINKED
+            await _for_each(file.only_block_id, sources, link)
 
     async def finish(self) -> str | None:
         attempt, address = self._attempt, self._storing_worker
@@ -83,7 +70,7 @@ class LinkedWrite:
             blockIds=[source.block_id for source in self._sources],
             length=self.length_bytes,
         )
-        self.state = State.PUBLISHING
+        self.may_be_stored = True
         return await store_blocks(attempt, address, request)
 
     def cancel(self) -> None:
@@ -109,20 +96,10 @@ def common_block_size(lengths: Sequence[int]) -> int | None:
     return size if all(length == size for length in lengths[:-1]) and lengths[-1] <= size else None
 
 
-async def link_all(
-    context: Context, first_id: int, sources: Sequence[BlockInfo], copies: int, timeout_s: float
-) -> None:
-    """Commit the blocks from `first_id` on, each on up to `copies` workers that have its source.
-
-    Raises:  the error of a block that no worker has linked.
-    """
-    await _for_each(first_id, sources, lambda block_id, source: _link(context, block_id, source, copies, timeout_s))
-
-
 async def link_cached(
     context: Context, first_id: int, sources: Sequence[BlockInfo], failed: Collection[WorkerAddress]
 ) -> None:
-    """Like `link_all`, but leave out the blocks that are evicted, or whose workers have failed or do so now."""
+    """Link the blocks from `first_id` on, except those that are evicted or whose workers fail."""
     left_out = set(failed)
 
     async def link(block_id: int, source: BlockInfo) -> None:
@@ -157,6 +134,7 @@ async def _for_each(
 
 
 async def _link(context: Context, block_id: int, source: BlockInfo, copies: int, timeout_s: float) -> None:
+    """Commit a block on up to `copies` workers that have its source. Raises the last error if none has done so."""
     request = block_link_pb2.LinkBlockRequest(id=block_id, sourceId=source.block_id, length=source.length)
     failure: AlluxioError = BlockHasNoCopy(f"No live worker has block {source.block_id}.")
     linked = 0

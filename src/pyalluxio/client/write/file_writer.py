@@ -19,7 +19,7 @@ from pyalluxio.client.write.block_links import LinkedWrite
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.placement import PATIENCE_S
-from pyalluxio.client.write.plan import Plan, WholePlan, is_small
+from pyalluxio.client.write.plan import Plan, PlanKind, WholePlan, choose_plan
 from pyalluxio.client.write.small import NeedsStream, SmallWrite
 from pyalluxio.client.write.streamed import StreamedWrite
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, InvalidFileSize, NotFound, Unavailable
@@ -66,16 +66,15 @@ class AsyncFileWriter:
         creating        the options of CreateFile
         may_start_over  the caller writes the file again if it `is_refused`, so the master may just reserve it
         """
-        if may_start_over and creating.withAllBlocks:
+        kind = _plan_for(context, creating, options, creating.lengthBytes)
+        if may_start_over and kind is not PlanKind.STREAMED:
             creating.mayBeDeferred = not options.is_through
-        elif may_start_over and _takes_one_call(context, creating, options, creating.lengthBytes):
-            is_one_chunk = creating.lengthBytes < context.settings_at(path).writer_chunk_bytes
-            creating.mayBeDeferred = not options.is_through
-            creating.mayAwaitPublication = options.is_through and is_one_chunk
+            if kind is PlanKind.SMALL and creating.lengthBytes < context.settings_at(path).writer_chunk_bytes:
+                creating.mayAwaitPublication = options.is_through
         file = await NewFile.create(context, path, creating)
         writer = cls(context, file, options)
         shortest_bytes = 1 if file.length_bytes is None else file.length_bytes
-        if options.is_through and not creating.withAllBlocks and not writer._is_small(shortest_bytes):
+        if options.is_through and _plan_for(context, creating, options, shortest_bytes, file) is PlanKind.STREAMED:
             try:
                 await writer.open_ufs()
             except BaseException:  # also when the caller is cancelled
@@ -261,12 +260,6 @@ class AsyncFileWriter:
 
     # --- handing bytes to the plan ----------------------------------------------------------------------------------
 
-    def _is_small(self, length_bytes: int) -> bool:
-        attempt, file = self._attempt, self._attempt.file
-        if attempt.options.is_through and not file.knows_ids:
-            return False  # such a master keeps a failed file; with a stream, a failure shows while that is empty
-        return _takes_one_call(attempt.context, file.options, attempt.options, length_bytes)
-
     def _streamed(self) -> StreamedWrite:
         if self._plan is None:
             self._attempt.check_may_stream()
@@ -294,8 +287,10 @@ class AsyncFileWriter:
 
     async def _finish(self) -> None:
         """Send the rest of the content, and complete the file."""
-        if self._plan is None and self._is_small(self._length_bytes):
-            self._plan = SmallWrite(self._attempt, bytes(self._buffer))
+        attempt = self._attempt
+        kind = _plan_for(attempt.context, attempt.file.options, attempt.options, self._length_bytes, attempt.file)
+        if self._plan is None and kind is PlanKind.SMALL:
+            self._plan = SmallWrite(attempt, bytes(self._buffer))
             try:
                 await self._plan.write(self._xattr)
                 return
@@ -305,11 +300,11 @@ class AsyncFileWriter:
             await self._send_buffer()
             content_hash = await (self._plan or self._streamed()).finish()
         except AlreadyExists as error:
-            raise self._attempt.lost_race(error) from None
+            raise attempt.lost_race(error) from None
         except NotFound:  # a secure worker asks the leader, and a new one knows no reservation
-            self._attempt.is_refused = self._attempt.file.is_deferred
+            attempt.is_refused = attempt.file.is_deferred
             raise
-        await self._attempt.complete(self._length_bytes, content_hash, self._xattr)
+        await attempt.complete(self._length_bytes, content_hash, self._xattr)
 
     # --- ending -----------------------------------------------------------------------------------------------------
 
@@ -347,11 +342,11 @@ class AsyncFileWriter:
         self._attempt.end()
 
 
-def _takes_one_call(context: Context, creating: Any, options: WriteOptions, length_bytes: int) -> bool:
-    """Return whether a file with these options of CreateFile needs no stream, as far as the workers are known."""
+def _plan_for(
+    context: Context, creating: Any, options: WriteOptions, length_bytes: int, file: NewFile | None = None
+) -> PlanKind:
+    """Choose the plan by what is known of the servers. The master is known once it has created the `file`."""
     old = context.only_streams
-    if creating.withAllBlocks or (old and any(worker.address in old for worker in context.workers_known)):
-        return False
-    if not (options.is_cached or creating.HasField("lengthBytes")):
-        return False  # its stream is opened at once
-    return is_small(length_bytes, creating.blockSizeBytes, options.replicas)
+    has_old = bool(old) and any(worker.address in old for worker in context.workers_known)
+    is_official = file is not None and not file.knows_ids
+    return choose_plan(creating, options, length_bytes, workers_need_streams=has_old, is_master_official=is_official)

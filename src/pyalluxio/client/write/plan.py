@@ -1,22 +1,50 @@
-"""Says which files are small, and what every way to send a file's content can do.
+"""Chooses how a file's content reaches the workers.
 
-A file is streamed (`streamed.py`), unless one message can carry it (`small.py`), or the workers have its content
-already as blocks of other files (`block_links.py`), or a bucket has it as parts (`passed_parts.py`). A plan only moves
-the content: all of them create and complete the file by the same calls of the master (`attempt.py`).
+The streams of Alluxio 2.9 work for every file and server (`streamed.py`). Two other plans exist because they save at
+least a third of the cost: one message for a small file (`small.py`), and no bytes at all for content that the workers
+or a bucket have already (`block_links.py`, `passed_parts.py`). A plan only moves the content: all of them create and
+complete the file by the same calls of the master (`attempt.py`).
 """
 
 from __future__ import annotations
 
-from typing import Protocol
+from enum import Enum, auto
+from typing import TYPE_CHECKING, Protocol
 
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+
+if TYPE_CHECKING:
+    from pyalluxio.client.write.attempt import WriteOptions
+    from pyalluxio.wire.gen.file_system_master_pb2 import CreateFilePOptions
 
 WRITTEN_THROUGH = frozenset({"CACHE_THROUGH", "THROUGH"})
 
 
-def is_small(length_bytes: int, block_size_bytes: int, replicas: int) -> bool:
-    """Return whether one message to one worker can carry a file."""
-    return replicas == 1 and 0 < length_bytes <= min(SMALL_BLOCK_BYTES_MAX, block_size_bytes)
+class PlanKind(Enum):
+    SMALL = auto()
+    STREAMED = auto()
+    LINKED = auto()
+
+
+def choose_plan(
+    creating: CreateFilePOptions,
+    options: WriteOptions,
+    length_bytes: int,
+    *,
+    workers_need_streams: bool,
+    is_master_official: bool,
+) -> PlanKind:
+    """Return the plan for a file of this length, none of whose bytes have been sent yet."""
+    if creating.withAllBlocks:
+        return PlanKind.LINKED
+    fits_one_message = 0 < length_bytes <= min(SMALL_BLOCK_BYTES_MAX, creating.blockSizeBytes)
+    if not fits_one_message or options.replicas != 1 or workers_need_streams:
+        return PlanKind.STREAMED
+    if options.is_through and is_master_official:
+        return PlanKind.STREAMED  # such a master keeps a failed file; a stream fails while that is still empty
+    if not options.is_cached and not creating.HasField("lengthBytes"):
+        return PlanKind.STREAMED  # its stream is opened when it is created
+    return PlanKind.SMALL
 
 
 class Plan(Protocol):

@@ -1,9 +1,5 @@
 """The streamed plan, which is the protocol of Alluxio 2.9: it works for every file and with every server.
 
-    CACHING --> COMMITTING --> PUBLISHING, if it is written through
-       |            |              ^
-       +------------+-> UNCACHED --+       a THROUGH file begins here
-
 Each replica of a block has its own stream, or on the worker's host its own file. A full block is flushed at once and
 committed when the file is closed: committed earlier, it could be evicted before the file is complete. Only the oldest
 of very many blocks are committed earlier, since each holds a stream open.
@@ -20,7 +16,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Sequence
-from enum import Enum
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -37,29 +32,17 @@ log = logging.getLogger(__name__)
 BLOCKS_OPEN_MAX = 64
 
 
-class State(Enum):
-    """How far a streamed file is."""
-
-    CACHING = "bytes go to blocks, and to the under storage if the file is written through"
-    UNCACHED = "bytes go to the under storage only"
-    COMMITTING = "all bytes are sent, and the workers commit the blocks"
-    PUBLISHING = "a worker was told to publish the file in the under storage"
-
-
 class StreamedWrite:
     """A file of any length; `position` counts the bytes that were sent."""
 
     def __init__(self, attempt: Attempt) -> None:
-        self.state = State.CACHING if attempt.options.is_cached else State.UNCACHED
+        self.may_be_stored = False
         self.position = 0
         self._attempt = attempt
+        self._is_cached = attempt.options.is_cached  # ends if the blocks of a file that is written through fail
         self._current: list[_Replica] = []  # of the block that is being filled
         self._filled: list[list[_Replica]] = []  # of the full blocks that are not committed yet
         self._storage: StorageStream | None = None
-
-    @property
-    def may_be_stored(self) -> bool:
-        return self.state is State.PUBLISHING
 
     async def open_storage(self) -> StorageStream | None:
         """Return the stream to the under storage, which the first call opens; None unless it is written through."""
@@ -73,7 +56,7 @@ class StreamedWrite:
         while data:
             offset = self.position % block_size
             part = data[: block_size - offset]
-            if self.state is State.CACHING:
+            if self._is_cached:
                 await self._caching(self._write_to_block(part, offset))
             if storage is not None:
                 await storage.write(part)
@@ -89,15 +72,14 @@ class StreamedWrite:
             await self._storage.flush()
 
     async def finish(self) -> str | None:
-        if self.state is State.CACHING:
-            self.state = State.COMMITTING
+        if self._is_cached:
             await self._caching(_all([each.commit() for block in (*self._filled, self._current) for each in block]))
         storage = await self.open_storage()
         if storage is None:
             return None
         # Either step shows that the worker answers.
         await (self._caching(storage.end_block()) if storage.has_block else storage.prepare())
-        self.state = State.PUBLISHING
+        self.may_be_stored = True
         return await storage.publish()
 
     def cancel(self) -> None:
@@ -114,7 +96,7 @@ class StreamedWrite:
                 raise
             path = self._attempt.file.path
             log.warning("%s is written to the under storage only, caching it failed: %s", path, error)
-            self.state = State.UNCACHED
+            self._is_cached = False
             self._cancel_blocks()
 
     async def _write_to_block(self, part: memoryview, offset: int) -> None:
