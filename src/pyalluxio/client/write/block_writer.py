@@ -13,7 +13,7 @@ import errno
 import os
 import sys
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, DiskFull, Internal, Status, Unavailable
@@ -94,11 +94,8 @@ class RemoteWriter:
 
         So a worker that is full or out of descriptors refuses before any byte is sent, and the caller loses nothing.
         """
-        try:
-            async with RunningTimeout(limits.data_timeout_s):
-                stream = await channel.bulk_stream(method(WORKER, "WriteBlock"))
-        except TimeoutError:
-            raise DeadlineExceeded(f"The worker did not accept a stream in {limits.data_timeout_s:g} s.") from None
+        async with _within(limits.data_timeout_s, "accept a stream"):
+            stream = await channel.bulk_stream(method(WORKER, "WriteBlock"))
         writer = cls(stream, command, limits)
         try:
             async with writer._sending():
@@ -128,18 +125,8 @@ class RemoteWriter:
             self.position = await self._written_to()
         return self.position
 
-    @asynccontextmanager
-    async def _sending(self) -> AsyncIterator[None]:
-        try:
-            async with RunningTimeout(self._limits.data_timeout_s):
-                yield
-        except AlluxioError as error:
-            raise _not_cancelled(error) from error
-        except TimeoutError:
-            self._stream.cancel()
-            raise DeadlineExceeded(
-                f"The worker took no data for {self._limits.data_timeout_s:g} s at byte {self.position}."
-            ) from None
+    def _sending(self) -> AbstractAsyncContextManager[None]:
+        return _within(self._limits.data_timeout_s, f"take the data after byte {self.position}", self._stream)
 
     async def _written_to(self) -> int:
         """Return the position in the worker's next reply."""
@@ -163,35 +150,23 @@ class RemoteWriter:
 
     async def confirm(self, timeout_s: float, **fields: Any) -> None:
         """Flush, and wait for the worker's answer also if nothing was sent. `fields` go into that command."""
-        try:
-            async with RunningTimeout(timeout_s):
-                await self._stream.write(self._repeated_command(offset=self.position, flush=True, **fields))
-                while await self._written_to() != self.position:
-                    pass
-        except AlluxioError as error:
-            raise _not_cancelled(error) from error
-        except TimeoutError:
-            self._stream.cancel()
-            raise DeadlineExceeded(f"The worker did not confirm byte {self.position} in {timeout_s:g} s.") from None
+        async with _within(timeout_s, f"confirm byte {self.position}", self._stream):
+            await self._stream.write(self._repeated_command(offset=self.position, flush=True, **fields))
+            while await self._written_to() != self.position:
+                pass
 
     async def close(self) -> None:
         """Commit; when this returns, the worker has reported the block or file to the master."""
-        try:
-            async with RunningTimeout(self._limits.close_timeout_s):
-                if self._is_compared:
-                    await self._stream.write(self._repeated_command(offset=self.position))
-                await self._stream.done_writing()
-                while True:
-                    reply = await self._stream.read()
-                    if reply is None:
-                        return
-                    if reply.HasField("contentHash"):
-                        self.content_hash = reply.contentHash
-        except AlluxioError as error:
-            raise _not_cancelled(error) from error
-        except TimeoutError:
-            self._stream.cancel()
-            raise DeadlineExceeded(f"The worker did not commit {self.position} bytes in time.") from None
+        async with _within(self._limits.close_timeout_s, f"commit {self.position} bytes", self._stream):
+            if self._is_compared:
+                await self._stream.write(self._repeated_command(offset=self.position))
+            await self._stream.done_writing()
+            while True:
+                reply = await self._stream.read()
+                if reply is None:
+                    return
+                if reply.HasField("contentHash"):
+                    self.content_hash = reply.contentHash
 
     def cancel(self) -> None:
         """Drop what was written."""
@@ -237,6 +212,22 @@ async def _call(channel: Channel, rpc: Method, request: Any, timeout_s: float) -
         raise _not_cancelled(error) from error
     except TimeoutError:
         raise DeadlineExceeded(f"{channel.address} did not answer {rpc.name} within {timeout_s:g} s.") from None
+
+
+@asynccontextmanager
+async def _within(timeout_s: float, action: str, stream: Stream | LinkStream | None = None) -> AsyncIterator[None]:
+    """Raise DeadlineExceeded unless the worker does `action` in time, and then cancel the `stream` that it has open."""
+    try:
+        async with RunningTimeout(timeout_s):
+            yield
+    except AlluxioError as error:
+        if stream is None:
+            raise
+        raise _not_cancelled(error) from error
+    except TimeoutError:
+        if stream is not None:
+            stream.cancel()
+        raise DeadlineExceeded(f"The worker did not {action} within {timeout_s:g} s.") from None
 
 
 def _not_cancelled(error: AlluxioError) -> AlluxioError:
@@ -332,20 +323,12 @@ class LocalBlockWriter:
         )
         stream = await channel.stream(method(WORKER, "CreateLocalBlock"))
         try:
-            async with RunningTimeout(limits.data_timeout_s):
+            async with _within(limits.data_timeout_s, f"create block {block_id}"):
                 await stream.write(request)
                 reply = await stream.read()
             if reply is None or not reply.path:
                 raise Internal(f"The worker answered CreateLocalBlock of block {block_id} without a path.")
             descriptor = os.open(reply.path, os.O_RDWR | os.O_CLOEXEC)
-        except AlluxioError:
-            stream.cancel()
-            raise
-        except TimeoutError:
-            stream.cancel()
-            raise DeadlineExceeded(
-                f"The worker did not create block {block_id} within {limits.data_timeout_s:g} s."
-            ) from None
         except BaseException:
             stream.cancel()
             raise
@@ -415,14 +398,12 @@ class LocalBlockWriter:
         if refused_bytes:
             request.refusedBytes = refused_bytes
         try:
-            async with RunningTimeout(self._limits.data_timeout_s):
+            async with _within(self._limits.data_timeout_s, f"reserve {more_bytes} bytes"):
                 await self._stream.write(request)
                 reply = await self._stream.read()
         except AlluxioError as error:
             self.is_refused = error.status is Status.RESOURCE_EXHAUSTED
             raise
-        except TimeoutError:
-            raise DeadlineExceeded(f"The worker did not reserve {more_bytes} bytes in time.") from None
         if reply is None:
             raise Unavailable(f"The worker ended block {self._request.block_id} before it was written.")
         self._reserved_bytes += more_bytes
@@ -433,20 +414,14 @@ class LocalBlockWriter:
     async def close(self) -> None:
         """Commit."""
         self._close_file()
-        try:
-            async with RunningTimeout(self._limits.close_timeout_s):
-                if self._checksums is not None:
-                    last = block_worker_pb2.CreateLocalBlockRequest(block_id=self._request.block_id)
-                    last.checksums = self._checksums.record()
-                    await self._stream.write(last)
-                await self._stream.done_writing()
-                while await self._stream.read() is not None:
-                    pass
-        except AlluxioError as error:
-            raise _not_cancelled(error) from error
-        except TimeoutError:
-            self._stream.cancel()
-            raise DeadlineExceeded(f"The worker did not commit {self.position} bytes in time.") from None
+        async with _within(self._limits.close_timeout_s, f"commit {self.position} bytes", self._stream):
+            if self._checksums is not None:
+                last = block_worker_pb2.CreateLocalBlockRequest(block_id=self._request.block_id)
+                last.checksums = self._checksums.record()
+                await self._stream.write(last)
+            await self._stream.done_writing()
+            while await self._stream.read() is not None:
+                pass
         self._count(self.position)
 
     def cancel(self) -> None:
