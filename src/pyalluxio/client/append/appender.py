@@ -15,6 +15,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client import options as request_options
 from pyalluxio.client.append import marks
 from pyalluxio.client.append.extension import Extension, NewBytes, SameWorkers
@@ -82,7 +83,7 @@ class Appender:
         self._fs = fs
         self._last_mark = Mark(secrets.randbits(marks.NUMBER_BITS), 0)
         self._locks: dict[str, tuple[asyncio.Lock, int]] = {}  # by path, with the number of calls that need it
-        self._repairs_after_s: dict[int, float] = {}  # by origin
+        self._repairs_after_s: BoundedMap[int, float] = BoundedMap(REPAIRS_MAX)  # by origin
         self._options = inspect.signature(fs.create_file).parameters.keys() - _NOT_FOR_APPENDS
         self._permitted: object = None  # the file that was opened last, with its permissions
 
@@ -225,8 +226,6 @@ class Appender:
         """Return whether a file that lacks a replica may be copied now, and begin its pause if so."""
         if now_s() < self._repairs_after_s.get(file.origin_id, 0.0):
             return False
-        if len(self._repairs_after_s) >= REPAIRS_MAX:
-            self._repairs_after_s.clear()
         self._repairs_after_s[file.origin_id] = now_s() + REPAIR_PAUSE_S
         return True
 

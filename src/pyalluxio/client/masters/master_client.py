@@ -14,6 +14,7 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.client import file_info as info
 from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreachable
 from pyalluxio.client.masters.outage import Outage, Search
@@ -139,7 +140,7 @@ class MasterClient:
         self._lease: _Lease | None = None
         # Of earlier leaders: those with calls under way, and the tasks that close the idle ones.
         self._retired: set[_Lease] = set()
-        self._closing: set[asyncio.Task[None]] = set()
+        self._closing = BackgroundTasks()
         self._is_closed = False
         self.answer_count = 0  # of calls that have succeeded
 
@@ -360,9 +361,7 @@ class MasterClient:
             self._hang_up(lease)
 
     def _hang_up(self, lease: _Lease) -> None:
-        closing = asyncio.create_task(lease.channel.close(waits=True))
-        self._closing.add(closing)
-        closing.add_done_callback(self._closing.discard)
+        self._closing.start(lease.channel.close(waits=True), "close-master-channel")
 
     # --- names ------------------------------------------------------------------------------------------------------
 
