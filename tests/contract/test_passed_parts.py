@@ -16,7 +16,7 @@ from tests.support.certificates import Authority
 from tests.support.storage.environment import storage_environment
 from tests.support.storage.gcs_account import write_account
 from tests.support.storage.google import google
-from tests.support.storage.odd_service import OddService, Request, odd_service, s3_error
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import S3Server
 
 from pyalluxio import ufs
@@ -25,7 +25,7 @@ from pyalluxio.ufs import ABSENT, ConditionFailed
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, PartWriter, PassedParts, StoredPart
+from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, PartWriter, PassedParts, StillListed, StoredPart
 from pyalluxio.ufs.s3.multipart import crc_in_base64
 from pyalluxio.ufs.s3.passed_parts import takes_all_parts
 from pyalluxio.ufs.s3.services import service_at
@@ -126,6 +126,21 @@ async def test_a_completion_without_an_object_is_not_a_success(s3: S3Server, odd
             await service.complete(upload, parts, NO_ATTRIBUTES, None)
 
 
+async def test_an_abort_counts_once_the_upload_is_no_longer_listed(s3: S3Server, odd: OddService) -> None:
+    """Amazon may confirm it while a completion goes on. The documented policy does not allow the listing."""
+    bucket = s3.new_bucket()
+    async with opened(f"s3://{bucket}", behind(s3, odd)) as service:
+        first, second = [await service.begin("k", NO_ATTRIBUTES, is_gapless=False) for _ in range(2)]
+        odd.answer(lambda each: each.method == "DELETE", Answer(204), times=1)
+        with pytest.raises(StillListed):
+            await service.abort(first)
+        for _ in ("open", "ended"):
+            await service.abort(first)
+        odd.answer(lambda each: "uploads" in each.query, s3_error(403, "AccessDenied"))
+        await service.abort(second)
+    assert s3.unfinished_uploads(bucket) == []
+
+
 @pytest.mark.parametrize(
     ("host", "takes"),
     [("s3.amazonaws.com", True), ("a.r2.cloudflarestorage.com", False), ("s3.fr-par.scw.cloud", False)],
@@ -151,5 +166,9 @@ async def test_google_takes_parts_from_any_process(s3: S3Server, google: OddServ
         with pytest.raises(ConditionFailed):
             await first.complete(upload, parts, NO_ATTRIBUTES, ABSENT)
         content_hash = await first.complete(upload, parts, NO_ATTRIBUTES, None)
+        other = await first.begin("k", NO_ATTRIBUTES, is_gapless=False)
+        for _ in ("open", "ended"):
+            await second.abort(other)
+    assert s3.unfinished_uploads(bucket) == []
     stored = s3.client.get_object(Bucket=bucket, Key="k")
     assert (stored["Body"].read(), stored["ETag"]) == (DATA, f'"{content_hash}"')

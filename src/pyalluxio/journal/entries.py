@@ -523,6 +523,8 @@ class PublicationEntry(Struct):
     may_overwrite  its writer has no condition
     is_final       the object stays even if its writer fails; its file then gets `acl` and `xattr`
     keeps_acl      `acl` is that of the file at `path`, whose later changes count
+    upload_id      the bucket's id of the multipart upload that it completes, whose folder is `upload_folder_id`
+    is_unconditional  that completion may have been sent without a condition; see `master/persist/bucket_uploads.py`
     """
 
     file_id: int
@@ -541,6 +543,9 @@ class PublicationEntry(Struct):
     acl: AccessControlList | None = None
     xattr: dict[str, bytes] | None = None
     keeps_acl: bool = False
+    upload_folder_id: int = 0
+    upload_id: str = ""
+    is_unconditional: bool = False
 
 
 class PublicationClosedEntry(Struct):

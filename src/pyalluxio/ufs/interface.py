@@ -213,6 +213,10 @@ class UfsWriter(ABC):
     def use_parts(self, part_bytes: int) -> None:  # noqa: B027 - most stores have no parts
         """Upload in parts of this size if possible, even a single one: the hash depends on them. Call it first."""
 
+    async def close_fenced(self, fence: Condition | None) -> str | None:
+        """Like `close`, with a condition that the client has not asked for: it only keeps a late request out."""
+        return await self.close(condition=fence)
+
     def use_original(self, original: Original) -> None:  # noqa: B027 - most stores cannot verify a copy
         """Let the store copy those of the written bytes that it turns out to have. Call it first."""
 

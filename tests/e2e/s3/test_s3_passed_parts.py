@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from botocore.exceptions import ClientError
 
 from pyalluxio import FileSystem
 from pyalluxio.proxy.s3.uploads import FOLDER
@@ -298,13 +299,34 @@ def test_a_deletion_comes_after_an_abandoned_object_that_was_stored(site: Site) 
     assert "Contents" not in site.s3.list_objects_v2(Bucket=site.bucket)
 
 
-def test_every_completion_has_a_condition(site: Site) -> None:
-    """Without one, a completion that arrives late would replace a newer object."""
+@pytest.mark.parametrize("needs_condition", [False, True])
+def test_a_completion_risks_no_conflict_unless_a_policy_demands_it(site: Site, needs_condition: bool) -> None:
+    """S3 ends an upload whose conditional completion meets another write, and this part has no cached copy."""
+
+    def is_refused(request: Request) -> bool:
+        has_condition = bool(request.headers.keys() & {"if-match", "if-none-match"})
+        return of_upload("POST")(request) and site.bucket in request.path and has_condition != needs_condition
+
+    refusal = s3_error(403, "AccessDenied") if needs_condition else s3_error(409, "ConditionalRequestConflict")
+    site.odd.answer(is_refused, refusal)
     for data in (PARTS[3], PARTS[3][::-1]):
         site.s3.complete_multipart_upload(**upload(site.s3, site.bucket, "k", {100: data}))
         site.check_object(data)
-    conditions = [each.headers.keys() & {"if-match", "if-none-match"} for each in site.odd.seen(of_upload("POST"))]
-    assert conditions == [{"if-none-match"}, {"if-match"}]
+
+
+@pytest.mark.parametrize("is_repeated", [False, True])
+def test_a_failed_completion_can_be_repeated_but_replaces_no_newer_object(site: Site, is_repeated: bool) -> None:
+    """The folder of its key is deleted after the failure and created again, which must not end the upload."""
+    named = upload(site.s3, site.bucket, "d/k", {100: PARTS[3]})
+    site.odd.answer(of_upload("POST"), s3_error(400, "HeldByGateway"), times=1)
+    with pytest.raises(ClientError, match="HeldByGateway"):
+        site.s3.complete_multipart_upload(**named)
+    if is_repeated:
+        site.s3.complete_multipart_upload(**named)
+        assert content(site.service.client, site.bucket, "d/k") == PARTS[3]
+    site.s3.put_object(Bucket=site.bucket, Key="d/k", Body=b"newer")
+    site.odd.forwarded(site.odd.seen(of_upload("POST"))[0])
+    assert content(site.service.client, site.bucket, "d/k") == b"newer"
 
 
 @pytest.mark.parametrize("case", ["new", "replaced", "only new", "directory not stored"])

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import LOST, PERSISTED
+from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
 from pyalluxio.master.state.tx import INODES, PUBLICATIONS
@@ -167,7 +168,7 @@ class DataChecker:
         for path, inode in self.inodes.items():
             if inode.persistence_state == LOST:
                 self._check_loss(path, inode)
-            elif is_only_cached(inode) and not paths.is_temporary(path):
+            elif is_only_cached(inode) and not paths.is_temporary(path) and not is_passed_part(inode.xattr):
                 self._cluster.count(ONLY_COPY)
                 gone = [block_id for block_id in self.missing_blocks(inode) if block_id not in self.destroyed]
                 check(not gone, f"{path} is not persisted, and the only copy of its blocks {gone} is gone")

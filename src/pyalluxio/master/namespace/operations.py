@@ -70,7 +70,7 @@ from pyalluxio.master.ops.intents import Intent
 from pyalluxio.master.ops.mount import IN_READ_ONLY, SUPERUSER_REQUIRED, USER_BUCKETS
 from pyalluxio.master.ops.pin_ledger import PinLedger
 from pyalluxio.master.ops.rename import RenameRequest
-from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep, is_bucket_step
+from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep, is_bucket_step, replaced_paths
 from pyalluxio.master.spare_time import SpareTime
 from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import ChooseContainer, IdAllocator
@@ -372,7 +372,8 @@ class FileSystemMaster:
                 change = Change(lock, fence, self._whole(planned.user, request, lock.paths, begun))
                 try:
                     steps = await self.read_in_parts(planned.user, planned.plan)
-                    if begun is None and any(map(intents.changes_storage, steps)) and await self._settle(lock):
+                    is_new_change = begun is None and any(map(intents.changes_storage, steps))
+                    if is_new_change and await self._settle(lock, replaced_paths(steps)):
                         steps = await self.read_in_parts(planned.user, planned.plan)
                     if not all(any(has_prefix(step.path, held) for held in lock.paths) for step in steps):
                         if begun is not None:
@@ -386,9 +387,9 @@ class FileSystemMaster:
                         raise
         raise StalePlan.at(planned.paths[0])
 
-    async def _settle(self, lock: PathLock) -> bool:
+    async def _settle(self, lock: PathLock, replaced: Sequence[str]) -> bool:
         """Settle the open publications at locked paths, before the storage is changed; return whether there are any."""
-        return bool(self.published.open) and await self.published.reconciler.settle_all(lock)
+        return bool(self.published.open) and await self.published.reconciler.settle_all(lock, replaced)
 
     async def _carry_out_and_submit(self, planned: Planned, steps: Sequence[UfsStep], change: Change) -> Any:
         try:
@@ -650,8 +651,11 @@ class FileSystemMaster:
             change = Change(lock, fence, self._whole(user, request, lock.paths, begun))
             plan = partial(delete.plan, request=request)
             planned: DeletePlan | None = await self.read_in_parts(user, plan)
-            if planned is not None and begun is None and not is_given_up and await self._settle(lock):
-                planned = await self.read_in_parts(user, plan)
+            if planned is not None and begun is None and not is_given_up:
+                # The client of a failed write may delete its unfinished file and its empty folder, and then repeat it.
+                has_object = self.published.at(request.path) and request.path not in planned.unfinished
+                if await self._settle(lock, lock.paths if request.recursive or has_object else ()):
+                    planned = await self.read_in_parts(user, plan)
             if request.unfinished_id is not None and self.published.open:
                 await self.published.reconciler.give_up(request.unfinished_id)
             if request.alluxio_only and not is_given_up and self.published.below(lock.paths):

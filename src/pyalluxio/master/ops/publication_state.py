@@ -140,6 +140,12 @@ class Publication:
         self.due_s: float | None = None
         self.look_count = 0
         self.awaited_id: int | None = None
+        self.is_upload_aborted = False
+
+    @property
+    def needs_abort(self) -> bool:
+        """Whether its request could still replace any newer object, until its multipart upload is aborted."""
+        return self.entry.is_unconditional and not self.entry.is_stored and not self.is_upload_aborted
 
     @property
     def content(self) -> Content:
@@ -147,6 +153,8 @@ class Publication:
 
     def on(self, event: Event, stored: Content | None = None) -> None:
         """Follow an event; STORE comes with the object."""
+        if event is Event.REFUSE and self.needs_abort:
+            event = Event.LOSE_TRACK  # an earlier request, which had no condition, may still be on its way
         state = TRANSITIONS.get(self.state, {}).get(event)
         if state is State.STORED and stored is not None:
             length, content_hash = stored.length_bytes, stored.content_hash
@@ -185,4 +193,4 @@ class Publication:
             if state in (ANY, self.state) and in_storage in (ANY, found) and in_namespace in (ANY, holder):
                 return step, then or self.state
         # No trace of an unknown request. An equal object that has an OWNER is none: another attempt has stored it.
-        return Step.NONE, self.state if may_still_arrive else State.CLOSED
+        return Step.NONE, self.state if may_still_arrive or self.needs_abort else State.CLOSED

@@ -117,6 +117,7 @@ def grant(
         acl=acls.to_entry(inode.acl),
         xattr=intents.visible(inode.xattr),
         keeps_acl=(old := inode_at(context.tx, entry.path)) is not None and old.acl == inode.acl,
+        is_unconditional=entry.is_unconditional or (bool(entry.upload_id) and entry.may_overwrite),
     )
     if is_bucket or not is_temporary:  # in a folder no request is late, and a temporary object goes with its file
         save(context, entry)

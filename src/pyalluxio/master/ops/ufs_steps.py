@@ -6,7 +6,7 @@ paths, carries out the steps in order, and calls `run` with the results. Steps a
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct, field
 
@@ -224,6 +224,17 @@ UfsStep = (
     | PublishTogether
     | ProbeMount
 )
+
+
+def replaced_paths(steps: Iterable[UfsStep]) -> list[str]:
+    """Return the paths at or below which steps store objects, or remove those of complete files."""
+    found = []
+    for step in steps:
+        if isinstance(step, Rename):
+            found += [step.path, step.new_path]
+        elif isinstance(step, PublishPersisted) or (isinstance(step, DeleteFile) and step.unfinished_id is None):
+            found.append(step.path)
+    return found
 
 
 def is_bucket_step(step: UfsStep) -> bool:

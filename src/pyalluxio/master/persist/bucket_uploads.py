@@ -3,6 +3,11 @@
 Any worker may get a part or the completion, so the bucket's id for an upload is journaled, as a hidden attribute of the
 upload's folder. Clients only name that folder. They never learn or choose the id, so they cannot reach the upload of
 another user or program. When the folder is deleted, by an abort, by its TTL or by hand, the leader aborts the upload.
+
+Other writes carry a condition as a fence, so that a late request cannot replace a newer object. A completion cannot:
+S3 ends an upload whose conditional completion meets another write, and its parts may have no other copy. Its fence is
+the upload itself. While the outcome of a completion is unknown, the reconciler aborts its upload before the cluster
+changes that key in any other way. Until then the client can repeat the completion.
 """
 
 from __future__ import annotations
@@ -10,11 +15,12 @@ from __future__ import annotations
 import logging
 import secrets
 from collections import deque
+from functools import partial
 
 import msgspec
 
 from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, Unimplemented
-from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
+from pyalluxio.journal.entries import PublicationEntry, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import key_folders, write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
@@ -65,7 +71,13 @@ class BucketUploads:
             write_through.check_writable(context, mount_id := _mount_id_of(context, record))
         key, upload_id, is_summed = record.upload
         upload = pb.BucketUpload(
-            mountId=mount_id, ufsPath=record.ufs_path, key=key, id=upload_id, isSummed=is_summed, secret=record.secret
+            mountId=mount_id,
+            ufsPath=record.ufs_path,
+            key=key,
+            id=upload_id,
+            isSummed=is_summed,
+            secret=record.secret,
+            folderId=step.fileId,
         )
         return pb.Reply(upload=upload)
 
@@ -114,6 +126,17 @@ class BucketUploads:
         if not isinstance(ufs := self._master.under_storages.of_mount(mount_id), ObjectUfs):
             raise Unimplemented(f"Mount {mount_id} is not a bucket, and takes no parts.")
         return ufs
+
+
+async def abort_completion(master: FileSystemMaster, entry: PublicationEntry) -> None:
+    """Return once the completion that an entry announces can no longer take effect. Raises StorageFailed."""
+    with master.view() as context:
+        ufs_path, mount = context.mounts.resolve(entry.path)  # the bucket may have been mounted again
+    if isinstance(ufs := master.under_storages.of_mount(mount.mount_id), ObjectUfs):
+        what = f'An earlier multipart upload could still replace "{entry.path}", and is not aborted yet'
+        await master.under_storages.health(mount.mount_id).ask(
+            partial(ufs.abort_parts, ufs_path, entry.upload_id), what
+        )
 
 
 def _xattr_of(context: ReadContext, folder_id: int) -> dict[str, bytes]:

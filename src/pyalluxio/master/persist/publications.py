@@ -9,6 +9,7 @@
 The lock is a lease, which the worker renews by sending BEGIN again. It ends with the report, or for a hidden file with
 CompleteFile. In a bucket, even a plain overwrite gets a condition, as a fence: the version that the leader knows. So a
 request that outlives its lease cannot replace a later version. If the fence fails, the worker asks for a new one.
+The completion of a multipart upload has another fence, which `bucket_uploads.py` explains.
 """
 
 from __future__ import annotations
@@ -164,6 +165,7 @@ class Publications:
         if kind is Kind.PERSISTED and not (is_outgrown or self._is_bucket(entry)):
             raise InvalidArgument(f"{step.ufsPath} is not in a bucket: persist it under its temporary name.")
         entry.may_overwrite = kind is Kind.IN_PLACE and self._published.is_overwriting(step.fileId)
+        entry.upload_folder_id, entry.upload_id = step.uploadFolderId, step.uploadId
         if_file_id = step.ifFileId if step.HasField("ifFileId") else None
         return entry, TargetWrite(step.fileId, path, target, step.onlyNew, if_file_id)
 
@@ -357,7 +359,7 @@ class Publications:
         is_blind = entry.may_overwrite and entry.length >= 0 and not self._is_fenced(entry)
         if not (earlier or asks_again or (is_blind and not paths.is_temporary(entry.path))):
             return None
-        found = await self._for_writer(publication, self._reconciler.status)
+        found = await self._for_writer(publication, self._reconciler.status_before_write)
         there = content_of(await self._published.settled(entry.path, found, lock))
         is_left_over = any(each.awaited_id == entry.file_id and not each.entry.is_final for each in earlier)
         may_replace = entry.kind == Kind.HIDDEN or entry.may_overwrite or is_left_over

@@ -26,13 +26,15 @@ from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Event, Found, Holder, Kind, Publication, State, Step
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, UfsResults
+from pyalluxio.master.persist.bucket_uploads import abort_completion
 from pyalluxio.master.state.inode_tree import inode_at, lookup
-from pyalluxio.master.state.tx import PUBLICATIONS
+from pyalluxio.master.state.tx import INODES, PUBLICATIONS
 from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.digest import digest_of, start_of
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.passed_parts import StillListed
 
 log = logging.getLogger(__name__)
 
@@ -114,20 +116,50 @@ class Reconciler:
         if not _is_due(publication) or self._master.locks.is_held(entry.path):
             return  # one look counts for all attempts at a key
         try:
-            if not self._has_its_mount(publication):
+            if publication.needs_abort:
+                await self._watch_completion(publication)
+            elif not self._has_its_mount(publication):
                 await self._close([publication])
             elif publication.state is not State.CLOSED and not self._has_to_wait(publication):
                 await self.look(publication)
         except AlluxioError as error:
             is_refused = not error.may_pass if isinstance(error, StorageFailed) else isinstance(error, REFUSALS)
             publication.look_count = look_count + is_refused
-            if is_refused and publication.look_count >= len(PAUSES_S):
+            if is_refused and publication.look_count >= len(PAUSES_S) and not publication.needs_abort:
                 log.warning("A write to %s cannot be settled, so its object may stay: %s", entry.path, error)
                 with suppress(AlluxioError):
                     await self._close([publication])
             log.debug("The outcome of a write to %s is checked again later: %s", entry.path, error)
         has_looked = look_count < publication.look_count < len(PAUSES_S)
         publication.due_s = now_s() + PAUSES_S[publication.look_count if has_looked else 0]
+
+    async def _watch_completion(self, publication: Publication) -> None:
+        """Keep a completion open while its client may repeat it. After the usual looks, that needs no request."""
+        with self._master.view() as context:
+            may_be_repeated = context.tx.get(INODES, publication.entry.upload_folder_id) is not None
+        if not may_be_repeated:
+            with suppress(StorageFailed):
+                await self._abort(publication)
+        if not self._has_its_mount(publication):
+            publication.look_count += 1
+        elif publication.look_count < len(PAUSES_S) and not self._has_to_wait(publication):
+            await self.look(publication)
+
+    async def _abort(self, publication: Publication) -> None:
+        """Keep a completion from taking effect later. Raises StorageFailed.
+
+        If the bucket refuses that, its key is blocked only for as long as any late request is expected.
+        """
+        if not publication.needs_abort:
+            return
+        try:
+            await abort_completion(self._master, publication.entry)
+        except StorageFailed as error:
+            is_refused = not error.may_pass or isinstance(error.__cause__, StillListed)
+            if not is_refused or publication.look_count < len(PAUSES_S):
+                raise
+            log.warning("%s Its completion is no longer expected.", error)
+        publication.is_upload_aborted = True
 
     def _has_its_mount(self, publication: Publication) -> bool:
         with self._master.view() as context:
@@ -150,8 +182,23 @@ class Reconciler:
 
     # --- under the caller's lock -------------------------------------------------------------------------------------
 
-    async def settle_all(self, lock: PathLock) -> bool:
-        """Settle all publications that a lock covers; return whether there are any. Raises StorageFailed."""
+    async def status_before_write(self, publication: Publication) -> FoundStatus | None:
+        """Like `status`, once no completion of another upload can replace the object that is about to be stored."""
+        for each in self._published.at(publication.entry.path):
+            if each.entry.upload_id != publication.entry.upload_id:
+                await self._abort(each)
+        return await self.status(publication)
+
+    async def settle_all(self, lock: PathLock, replaced: Iterable[str] = ()) -> bool:
+        """Settle all publications that a lock covers; return whether there are any. Raises StorageFailed.
+
+        replaced  the paths at or below which the caller is going to store or remove objects
+        """
+        for each in self._published.below(replaced):
+            if each.needs_abort:
+                with self._master.view() as context:
+                    health = self._master.under_storages.health(context.mounts.mount_of(each.entry.path).mount_id)
+                await health.insist(partial(self._abort, each), now_s())
 
         async def settle(publication: Publication) -> None:
             await self.settle(publication.entry.path, await self.status(publication), lock)
@@ -164,13 +211,14 @@ class Reconciler:
     async def drop_all(self, lock: PathLock, user: str | None = None) -> None:
         """Close all publications that a lock covers: their files leave the namespace, and their objects are to stay.
 
-        Those that `user` may not read stay open, or their objects would be loaded with the mode of the mount.
+        Those that `user` may not read stay open, or their objects would be loaded with the mode of the mount. So do
+        completions that could still replace a newer object.
         """
         with self._master.view(user) as context:
             dropped = [
                 each for each in self._published.below(lock.paths) if not publish.is_private(context, each.entry)
             ]
-        await self._close(dropped)
+        await self._close([each for each in dropped if not each.needs_abort])
 
     async def give_up(self, file_id: int) -> None:
         """Spare what may appear for a file whose writer has seen it fail. In a folder, the hash tells the author."""
@@ -242,6 +290,8 @@ class Reconciler:
         fence = master.pipeline.fence()
         if self._published.open.get(publication.key) is not publication:
             return  # it was closed meanwhile, or belongs to an earlier leadership
+        with suppress(StorageFailed):  # its upload is still open only if another program has stored the same bytes
+            await self._abort(publication)
         if step in (Step.PERSIST, Step.INHERIT):
             with master.view() as context:
                 parents = persist_done.parent_steps(context, entry.path)

@@ -22,7 +22,14 @@ from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown, failure_after
 from pyalluxio.ufs.objects.object_errors import code_of, follows_lost_reply
 from pyalluxio.ufs.objects.parted_writer import PartedWriter
-from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, StoredPart, ending_if_refused, object_is_gone
+from pyalluxio.ufs.objects.passed_parts import (
+    BucketUpload,
+    KnownSums,
+    StoredPart,
+    ending_if_refused,
+    object_is_gone,
+    unless_ended,
+)
 from pyalluxio.ufs.objects.sender import rechecking
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 from pyalluxio.ufs.s3.multipart import PartLimits
@@ -141,7 +148,13 @@ class GcsParts:
         """Return nothing, since it cannot be predicted."""
 
     async def complete(
-        self, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes, condition: Condition | None
+        self,
+        upload: BucketUpload,
+        parts: Sequence[StoredPart],
+        attributes: Attributes,
+        condition: Condition | None,
+        *,
+        is_fence: bool = False,
     ) -> str | None:
         whole, tags = Digest.of_all(part.digest for part in parts), {part.number: part.tag for part in parts}
         with ending_if_refused(upload):
@@ -149,6 +162,10 @@ class GcsParts:
         if (content_hash := await self._bucket.hash_of_upload(upload.key, whole.end, whole.crc32c)) is None:
             raise object_is_gone(upload)
         return content_hash
+
+    async def abort(self, upload: BucketUpload) -> None:
+        with unless_ended():
+            await self._requests.send("DELETE", upload.key, {"uploadId": upload.id})
 
 
 async def _begin(requests: GcsRequests, key: str, headers: Mapping[str, str]) -> str:

@@ -387,8 +387,12 @@ class ObjectUfs(Ufs):
         """See `PassedParts.begin`."""
         return await (await self.passed_parts()).begin(_writable(path), kept, is_gapless=is_gapless)
 
+    async def abort_parts(self, path: str, upload_id: str) -> None:
+        """See `PassedParts.abort`."""
+        await (await self.passed_parts()).abort(BucketUpload(key_of(path), upload_id))
+
     async def drop_parts(self, path: str, upload_id: str) -> None:
-        """Abort an upload that no writer of this process owns."""
+        """Abort an upload that no writer of this process owns; after a failure, go on in the background."""
         await self._objects.abort_upload(key_of(path), upload_id)
 
     async def has_encryption_key(self, path: str) -> bool:

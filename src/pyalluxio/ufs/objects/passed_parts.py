@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple, Protocol
 
-from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.errors import AlluxioError, UfsError, UfsFileDoesNotExist, Unimplemented
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, Original, UfsWriter
@@ -18,6 +18,10 @@ from pyalluxio.ufs.objects.object_errors import code_of
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 _OF_UNUSABLE_PARTS = ("NoSuchUpload", "InvalidPart", "InvalidPartOrder", "EntityTooSmall")
+
+
+class StillListed(UfsError):
+    """The bucket has accepted the abort of an upload, but has not carried it out yet."""
 
 
 class BucketUpload(NamedTuple):
@@ -63,12 +67,31 @@ class PassedParts(Protocol):
         """See `UfsWriter.expected_hash`."""
 
     async def complete(
-        self, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes, condition: Condition | None
+        self,
+        upload: BucketUpload,
+        parts: Sequence[StoredPart],
+        attributes: Attributes,
+        condition: Condition | None,
+        *,
+        is_fence: bool = False,
     ) -> str | None:
-        """Make the object, and return its content hash.
+        """Make the object, and return its content hash. For `is_fence`, see `UfsWriter.close_fenced`.
 
         Raises:   ConditionFailed.  Unimplemented: the bucket will never make an object of these parts.
         """
+
+    async def abort(self, upload: BucketUpload) -> None:
+        """Return only if no completion of an upload can take effect any more; it may have ended before."""
+
+
+@contextmanager
+def unless_ended() -> Iterator[None]:
+    """Ignore the reply that the bucket has no such upload."""
+    try:
+        yield
+    except AlluxioError as error:
+        if not isinstance(error, UfsFileDoesNotExist) and code_of(error) != "NoSuchUpload":
+            raise
 
 
 @contextmanager
@@ -133,6 +156,9 @@ class Assembly(UfsWriter):
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
         return await self._service.complete(self._upload, self._parts, self._attributes, condition)
+
+    async def close_fenced(self, fence: Condition | None) -> str | None:
+        return await self._service.complete(self._upload, self._parts, self._attributes, fence, is_fence=True)
 
     async def abort(self) -> None:
         """Keep the parts, so that the client can repeat its completion."""

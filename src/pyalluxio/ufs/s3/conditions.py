@@ -93,13 +93,26 @@ class ConditionalWrites:
         self._refused: set[tuple[str, str]] = set()  # operations and headers
 
     async def write(
-        self, operation: str, key: str, condition: Condition | None, find_own: FindOwn, **arguments: Any
+        self,
+        operation: str,
+        key: str,
+        condition: Condition | None,
+        find_own: FindOwn,
+        *,
+        only_compares: bool = False,
+        **arguments: Any,
     ) -> str | None:
         """Send a request that stores the object `key`; return its content hash.
 
+        only_compares  the condition is checked before each attempt, and not sent
+
         Raises:   ConditionFailed, OutcomeUnknown, and the errors of `reason`.
         """
-        variants, compare = ([{}], None) if condition is None else await self._prepared(operation, key, condition)
+        variants, compare = (
+            ([{}], None)
+            if condition is None
+            else await self._prepared(operation, key, condition, only_compares=only_compares)
+        )
         headers = variants[0]
         failed: list[dict[str, str]] = []
         not_offered: dict[str, str] = {}
@@ -184,11 +197,11 @@ class ConditionalWrites:
         )
 
     async def _prepared(
-        self, operation: str, key: str, condition: Condition
+        self, operation: str, key: str, condition: Condition, *, only_compares: bool = False
     ) -> tuple[list[dict[str, str]], Callable[[], Awaitable[None]] | None]:
         """Return the ways to send a condition. If the service may not decide it, compare, and return that call, too."""
         header = "IfNoneMatch" if condition == ABSENT else "IfMatch"
-        if (operation, header) in self._refused:
+        if only_compares or (operation, header) in self._refused:
             support = _Support(())
         elif self.is_trusted:
             support = _Support(_FORMATS[header][:1], is_decided=True)

@@ -3,20 +3,34 @@
 An object keeps its CRC32C only if each part carries one, and Amazon then demands part numbers without gaps. So unless
 the client has promised those, the parts carry the MD5 that the endpoint has computed for their ETags.
 
+A conflict ends an upload whose completion has a condition, and the parts may have no other copy. So a fence is only
+compared. The leader stops a late completion by `abort`. Amazon may confirm an abort before it has taken effect, but
+lists the upload until then.
+
 Source:   https://docs.aws.amazon.com/AmazonS3/latest/API/API_CompletedPart.html
+          https://github.com/elastic/elasticsearch/pull/141411
 """
 
 from __future__ import annotations
 
 import base64
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
-from pyalluxio.errors import UfsAccessDenied
+from pyalluxio.errors import StorageRefused, UfsAccessDenied, UfsFileDoesNotExist
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, Original
-from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, StoredPart, ending_if_refused, object_is_gone
+from pyalluxio.ufs.objects.passed_parts import (
+    BucketUpload,
+    KnownSums,
+    StillListed,
+    StoredPart,
+    ending_if_refused,
+    object_is_gone,
+    unless_ended,
+)
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 from pyalluxio.ufs.s3.known_hash import KNOWN_HASH
 from pyalluxio.ufs.s3.multipart import PartLimits, PartSums, S3Requests, UploadConflict, crc_in_base64, hash_of_parts
@@ -75,16 +89,37 @@ class S3Parts:
         return hash_of_parts([part.tag for part in parts])
 
     async def complete(
-        self, upload: BucketUpload, parts: Sequence[StoredPart], attributes: Attributes, condition: Condition | None
+        self,
+        upload: BucketUpload,
+        parts: Sequence[StoredPart],
+        attributes: Attributes,
+        condition: Condition | None,
+        *,
+        is_fence: bool = False,
     ) -> str | None:
         whole = Digest.of_all(part.digest for part in parts)
         sums = PartSums.of([part.digest for part in parts]) if upload.is_summed else None
         tags, numbers = [part.tag for part in parts], [part.number for part in parts]
+        send = partial(self._objects.complete_upload, upload.key, upload.id, tags, condition, sums, whole, numbers)
         with ending_if_refused(upload, UploadConflict):
-            content_hash = await self._objects.complete_upload(
-                upload.key, upload.id, tags, condition, sums, whole, numbers
-            )
+            try:
+                content_hash = await send(only_compares=is_fence)
+            except UfsAccessDenied:
+                if not is_fence:
+                    raise
+                content_hash = await send()  # a bucket's policy can demand a condition
         if await self._objects.head(upload.key) is None:
             raise object_is_gone(upload)
         await self._objects.tag_upload(upload.key, attributes)
         return content_hash
+
+    async def abort(self, upload: BucketUpload) -> None:
+        with unless_ended():
+            await self._objects.ask("abort_multipart_upload", upload.key, Key=upload.key, UploadId=upload.id)
+        try:
+            # The uploads of this key come first, before those of longer ones.
+            listed = await self._objects.ask("list_multipart_uploads", upload.key, Prefix=upload.key)
+        except (UfsAccessDenied, StorageRefused, UfsFileDoesNotExist):
+            return  # mounts need no permission for this listing, so the reply to the abort has to do
+        if any(each.get("UploadId") == upload.id for each in listed.get("Uploads", ())):
+            raise StillListed(f"The bucket still lists the aborted upload of {upload.key}; try again.")

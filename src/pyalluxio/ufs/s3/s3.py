@@ -690,7 +690,7 @@ class S3Objects(ObstoreObjects):
         md5: str = "",
     ) -> str | None:
         """Store an object with one request; `md5` is that of `data` in hex, if the caller has it."""
-        arguments = arguments_of(attributes, self.type_name) | dict(attributes.kms or self.encryption)
+        arguments: dict[str, Any] = arguments_of(attributes, self.type_name) | dict(attributes.kms or self.encryption)
         if md5 and not self._bucket.endswith(EXPRESS):
             arguments["ContentMD5"] = base64.b64encode(bytes.fromhex(md5)).decode()
         find_own = functools.partial(self.hash_if_equal, key, data)
@@ -794,6 +794,8 @@ class S3Objects(ObstoreObjects):
         sums: PartSums | None = None,
         appended: Digest | None = None,
         numbers: Sequence[int] | None = None,
+        *,
+        only_compares: bool = False,
     ) -> str | None:
         """Create the object from the parts with these tags; return its content hash.
 
@@ -820,7 +822,9 @@ class S3Objects(ObstoreObjects):
             for part, crc in zip(parts, sums.of_parts, strict=True):
                 part["ChecksumCRC32C"] = crc
             arguments |= {"ChecksumCRC32C": sums.of_whole, "ChecksumType": _WHOLE_CRC32C["ChecksumType"]}
-        content_hash = await self._writes.write("complete_multipart_upload", key, condition, find_own, **arguments)
+        content_hash = await self._writes.write(
+            "complete_multipart_upload", key, condition, find_own, only_compares=only_compares, **arguments
+        )
         # Without a hash, the caller would take any object at the key for this one, also another program's.
         return content_hash or hash_of_parts(tags)
 

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PublicationEntry(_message.Message):
-    __slots__ = ("file_id", "number", "kind", "mount_id", "path", "length", "content_hash", "digest", "replaced_hash", "replaced_id", "may_overwrite", "is_final", "is_stored", "acl", "xattr", "keeps_acl")
+    __slots__ = ("file_id", "number", "kind", "mount_id", "path", "length", "content_hash", "digest", "replaced_hash", "replaced_id", "may_overwrite", "is_final", "is_stored", "acl", "xattr", "keeps_acl", "upload_folder_id", "upload_id", "is_unconditional")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -32,6 +32,9 @@ class PublicationEntry(_message.Message):
     ACL_FIELD_NUMBER: _ClassVar[int]
     XATTR_FIELD_NUMBER: _ClassVar[int]
     KEEPS_ACL_FIELD_NUMBER: _ClassVar[int]
+    UPLOAD_FOLDER_ID_FIELD_NUMBER: _ClassVar[int]
+    UPLOAD_ID_FIELD_NUMBER: _ClassVar[int]
+    IS_UNCONDITIONAL_FIELD_NUMBER: _ClassVar[int]
     file_id: int
     number: int
     kind: str
@@ -48,7 +51,10 @@ class PublicationEntry(_message.Message):
     acl: _acl_pb2.AccessControlList
     xattr: _containers.ScalarMap[str, bytes]
     keeps_acl: bool
-    def __init__(self, file_id: _Optional[int] = ..., number: _Optional[int] = ..., kind: _Optional[str] = ..., mount_id: _Optional[int] = ..., path: _Optional[str] = ..., length: _Optional[int] = ..., content_hash: _Optional[str] = ..., digest: _Optional[str] = ..., replaced_hash: _Optional[str] = ..., replaced_id: _Optional[int] = ..., may_overwrite: _Optional[bool] = ..., is_final: _Optional[bool] = ..., is_stored: _Optional[bool] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., keeps_acl: _Optional[bool] = ...) -> None: ...
+    upload_folder_id: int
+    upload_id: str
+    is_unconditional: bool
+    def __init__(self, file_id: _Optional[int] = ..., number: _Optional[int] = ..., kind: _Optional[str] = ..., mount_id: _Optional[int] = ..., path: _Optional[str] = ..., length: _Optional[int] = ..., content_hash: _Optional[str] = ..., digest: _Optional[str] = ..., replaced_hash: _Optional[str] = ..., replaced_id: _Optional[int] = ..., may_overwrite: _Optional[bool] = ..., is_final: _Optional[bool] = ..., is_stored: _Optional[bool] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., keeps_acl: _Optional[bool] = ..., upload_folder_id: _Optional[int] = ..., upload_id: _Optional[str] = ..., is_unconditional: _Optional[bool] = ...) -> None: ...
 
 class PublicationClosedEntry(_message.Message):
     __slots__ = ("file_id", "number")

@@ -16,7 +16,7 @@ BEGIN: Kind
 END: Kind
 
 class Step(_message.Message):
-    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal", "digest", "overflowedUfsPath", "isCompletedAtOnce", "keepsEncryption", "ofUpload")
+    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal", "digest", "overflowedUfsPath", "isCompletedAtOnce", "keepsEncryption", "ofUpload", "uploadFolderId", "uploadId")
     KIND_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -34,6 +34,8 @@ class Step(_message.Message):
     ISCOMPLETEDATONCE_FIELD_NUMBER: _ClassVar[int]
     KEEPSENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     OFUPLOAD_FIELD_NUMBER: _ClassVar[int]
+    UPLOADFOLDERID_FIELD_NUMBER: _ClassVar[int]
+    UPLOADID_FIELD_NUMBER: _ClassVar[int]
     kind: Kind
     ufsPath: str
     fileId: int
@@ -51,23 +53,27 @@ class Step(_message.Message):
     isCompletedAtOnce: bool
     keepsEncryption: bool
     ofUpload: Kind
-    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ..., isCompletedAtOnce: _Optional[bool] = ..., keepsEncryption: _Optional[bool] = ..., ofUpload: _Optional[_Union[Kind, str]] = ...) -> None: ...
+    uploadFolderId: int
+    uploadId: str
+    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ..., isCompletedAtOnce: _Optional[bool] = ..., keepsEncryption: _Optional[bool] = ..., ofUpload: _Optional[_Union[Kind, str]] = ..., uploadFolderId: _Optional[int] = ..., uploadId: _Optional[str] = ...) -> None: ...
 
 class BucketUpload(_message.Message):
-    __slots__ = ("mountId", "ufsPath", "key", "id", "secret", "isSummed")
+    __slots__ = ("mountId", "ufsPath", "key", "id", "secret", "isSummed", "folderId")
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     SECRET_FIELD_NUMBER: _ClassVar[int]
     ISSUMMED_FIELD_NUMBER: _ClassVar[int]
+    FOLDERID_FIELD_NUMBER: _ClassVar[int]
     mountId: int
     ufsPath: str
     key: str
     id: str
     secret: bytes
     isSummed: bool
-    def __init__(self, mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., key: _Optional[str] = ..., id: _Optional[str] = ..., secret: _Optional[bytes] = ..., isSummed: _Optional[bool] = ...) -> None: ...
+    folderId: int
+    def __init__(self, mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., key: _Optional[str] = ..., id: _Optional[str] = ..., secret: _Optional[bytes] = ..., isSummed: _Optional[bool] = ..., folderId: _Optional[int] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew", "ifHash", "isFence", "knowsTargets", "isEndOptional", "isJournaled", "upload")

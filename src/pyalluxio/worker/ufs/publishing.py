@@ -65,6 +65,7 @@ class Publication:
     stored_path  the path that gets its content: its own, or that of its target
     is_completed_at_once  its client sends CompleteFile next, which may then report the object in place of END
     is_small  it has come with its block in one call
+    upload    the multipart upload that it completes
     """
 
     def __init__(
@@ -78,6 +79,7 @@ class Publication:
     ) -> None:
         self.stored_path = ufs_path if target is None else target.ufs_path
         self.is_completed_at_once = self.is_small = False
+        self.upload: publication_pb2.BucketUpload | None = None
         self._target = target
         self.unfinished_path = unfinished_path
         self._ask_master = ask_master
@@ -133,7 +135,7 @@ class Publication:
         condition, is_fence = published.condition, published.is_fence
         for _ in range(FENCES_MAX):
             try:
-                return await writer.close(condition=condition)
+                return await (writer.close_fenced(condition) if is_fence else writer.close(condition=condition))
             except (ConditionFailed, OutcomeUnknown):
                 if not is_fence:
                     raise
@@ -167,6 +169,8 @@ class Publication:
     async def _step(self, kind: Any, **more: Any) -> Any | None:
         if (target := self._target) is not None:
             more |= {"targetUfsPath": target.ufs_path, "onlyNew": target.only_new, "ifFileId": target.if_file_id}
+        if self.upload is not None:
+            more |= {"uploadFolderId": self.upload.folderId, "uploadId": self.upload.id}
         options = publication_pb2.Step(
             kind=kind, ufsPath=self._ufs_path, fileId=self._file_id, number=self._number, keepsEncryption=True, **more
         )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -175,8 +175,14 @@ class LocalTransfer(Transfer):
         return await self._writer.expected_hash()
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
+        return await self._closed(self._writer.close(condition=condition), condition)
+
+    async def close_fenced(self, fence: Condition | None) -> str | None:
+        return await self._closed(self._writer.close_fenced(fence), fence)
+
+    async def _closed(self, closing: Awaitable[str | None], condition: Condition | None) -> str | None:
         try:
-            content_hash = await self._writer.close(condition=condition)
+            content_hash = await closing
         except OutcomeUnknown:
             if own_hash := await self._hash_if_stored(condition):
                 return own_hash  # `abort` still has to free what the writer holds

@@ -91,6 +91,8 @@ class UfsFile:
         """Take parts of an upload in the bucket as the whole content. Raises Unimplemented: it is for another key."""
         if record.mountId != self._options.mount_id or not is_same_path(record.ufsPath, self._path):
             raise Unimplemented(f"{self._path} cannot be made of parts that were uploaded for another key.")
+        if self._publication is not None:
+            self._publication.upload = record
         destination = Destination(record.mountId, self._path, self._wanted(), parts=parts_of(record, receipts))
         self._upload = await self._uploader.open(destination, self._uploader.local_transfer())
 

@@ -1,0 +1,270 @@
+"""Random multipart uploads whose parts only the bucket has, and whose completions meet another write or arrive late."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
+from functools import partial
+from types import SimpleNamespace
+from typing import Any
+from unittest.mock import AsyncMock
+
+import pytest
+
+from pyalluxio.client.write import passed_parts
+from pyalluxio.errors import AlluxioError, NotFound, UfsAccessDenied, UfsError, Unimplemented
+from pyalluxio.master.namespace import operations
+from pyalluxio.master.ops.publication_state import Publication
+from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import completing, uploads
+from pyalluxio.proxy.s3.names import Address
+from pyalluxio.proxy.s3.part_files import NewPart
+from pyalluxio.proxy.s3.uploads import PARTS_MAX, SameWorker, Uploads
+from pyalluxio.ufs import Condition, UfsWriter
+from pyalluxio.ufs.objects.passed_parts import Assembly, BucketUpload, StillListed, StoredPart
+from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
+from tests.sim.checker import Violation, check
+from tests.sim.cluster import cluster as simulated
+from tests.sim.cluster.bucket import SimObjects
+from tests.sim.cluster.history import Content
+from tests.sim.cluster.scripted import KEY, PATH, Scripted
+from tests.sim.cluster.system import Change, changed
+from tests.sim.cluster.workload import Client
+from tests.support.scale import IS_FULL
+
+ADDRESS, USER, MD5 = Address("b", "1"), "ann", "0" * 32
+BEYOND_LOOKS_S = sum(PAUSES_S) + 15
+NEXT_STEPS = ("repetition", "other upload", "CACHE_THROUGH", "ASYNC_THROUGH", "rename", "deletion")
+
+
+class Parts:
+    """The bucket's uploads, of one part each. As in S3, a conflict ends one whose completion has a condition."""
+
+    def __init__(self, cluster: Scripted) -> None:
+        self.open: dict[str, bytes] = {}
+        self._completed: dict[str, bytes] = {}
+        self.late: list[Callable[[], object]] = []
+        self.on_late: Callable[[], object] | None = None  # while it is set, completions fail and arrive later
+        self.meets_other_write = False
+        self.abort_error: type[AlluxioError] | None = None
+        self._cluster, self._bucket = cluster, cluster.bucket
+
+    async def begin(self, key: str, *_: object, is_gapless: bool) -> BucketUpload:
+        return BucketUpload(key, f"begun at {self._cluster.now_s}")
+
+    async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, *_: object) -> str:
+        self.open[upload.id] = bytes(content.rewound().read())
+        return MD5
+
+    def expected_hash(self, parts: Sequence[StoredPart]) -> None:
+        pass
+
+    async def complete(
+        self, upload: BucketUpload, parts: object, _: object, condition: Condition | None, *, is_fence: bool = False
+    ) -> str:
+        if is_fence and condition is not None:
+            await SimObjects(self._bucket).compare(upload.key, condition)
+        arrive = partial(self._arrive, upload, None if is_fence else condition)
+        if self.on_late is not None:
+            self._cluster.after(0.0, self.on_late)
+            self.late.append(arrive)
+            raise UfsError("The simulated bucket does not answer in time.")
+        return await self._bucket.request(arrive)
+
+    def _arrive(self, upload: BucketUpload, condition: Condition | None) -> str:
+        if self.meets_other_write:
+            self.meets_other_write = False
+            self._cluster.put_foreign()
+            if condition is not None:
+                del self.open[upload.id]
+        if (found := self._bucket.objects.get(upload.key)) and found.data == self._completed.get(upload.id):
+            return str(found.stored.content_hash)  # `S3Objects.complete_upload` recognizes its own object
+        if upload.id not in self.open:
+            raise Unimplemented("The bucket has ended the upload.")
+        content_hash = self._bucket.store(upload.key, self.open[upload.id], condition=condition)
+        self._completed[upload.id] = self.open.pop(upload.id)
+        return content_hash
+
+    async def abort(self, upload: BucketUpload) -> None:
+        if self.abort_error is not None:
+            raise self.abort_error("The upload stays.")
+        await self._bucket.request(lambda: self.open.pop(upload.id, None))
+
+    def deliver(self) -> None:
+        while self.late:
+            with suppress(AlluxioError):
+                self.late.pop()()
+
+
+class Endpoint:
+    """The proxy's code for uploads to PATH, without HTTP."""
+
+    def __init__(self, cluster: Scripted, admin: Client) -> None:
+        self.cluster, self.admin, self.parts = cluster, admin, Parts(cluster)
+        self.store = Uploads(admin.fs)
+
+    async def begin(self) -> tuple[str, bytes]:
+        fs, data = self.admin.fs, self.cluster.new_version(1000)
+        with changed((uploads, "secrets", SimpleNamespace(token_hex=lambda length: "00" * length))):
+            upload_id = await self.store.begin(ADDRESS, USER, {}, -1, int(self.cluster.now_s * 1000))
+        upload, above = await self.store.get(upload_id, ADDRESS, USER), await fs.get_status("/b")
+        place = above.mount_id, f"{above.ufs_path}/1"
+        await passed_parts.begin(fs.context, PATH, upload.folder_id, *place, SameWorker(upload_id))
+
+        async def content(write: passed_parts.Write) -> passed_parts.Sums:
+            await write(data)
+            return passed_parts.Sums(MD5)
+
+        # A part with so high a number is not cached.
+        await NewPart(PARTS_MAX, len(data), content, is_repeatable=True).pass_on(self.store, upload)
+        return upload_id, data
+
+    async def complete(self, upload_id: str, data: bytes) -> bytes:
+        request: Any = SimpleNamespace(fs=self.admin.fs, address=ADDRESS, user=USER, status=self._status)
+        request.exchange = SimpleNamespace(headers={})
+        request.settings = SimpleNamespace(write_type="CACHE_THROUGH", part_bytes_min=0)
+        with self.admin.making(self.cluster.history.begin(PATH, "CACHE_THROUGH", Content(data, True))):
+            try:
+                await completing._complete(request, self.store, upload_id, [(PARTS_MAX, MD5)])
+            except Refusal as refusal:
+                check(False, f"an upload is lost: {refusal}")
+        return data
+
+    async def fail(self) -> tuple[str, bytes]:
+        """Return an upload whose completion has failed, and is still on its way."""
+        upload = await self.begin()
+        with changed((self.parts, "on_late", tuple)), pytest.raises(AlluxioError):
+            await self.complete(*upload)
+        assert self.parts.late
+        return upload
+
+    async def crash(self) -> tuple[str, bytes]:
+        """Like `fail`, through a proxy that dies and leaves its unfinished file."""
+        upload, name = await self.begin(), f"proxy at {self.cluster.now_s:.3f}"
+        client = Client(self.cluster, name, "admin", self.cluster.chance(name))
+
+        async def complete() -> None:
+            await client.connect()
+            await Endpoint(self.cluster, client).complete(*upload)
+
+        with changed((self.parts, "on_late", client.process.kill)):
+            client.process.spawn(complete())
+            while client.process.is_alive:  # noqa: ASYNC110 - time is virtual, and the script has a deadline
+                await asyncio.sleep(0.05)
+        return upload
+
+    async def _status(self, path: str) -> object:
+        with suppress(NotFound):
+            return await self.admin.fs.get_status(path)
+        return None
+
+    async def take(self, step: str, failed: tuple[str, bytes]) -> bytes | None:
+        """Take one of NEXT_STEPS, and return what the key has to keep."""
+        cluster, admin = self.cluster, self.admin
+        if step in ("repetition", "other upload"):
+            return await self.complete(*(failed if step == "repetition" else await self.begin()))
+        if step == "deletion":
+            await admin.delete(PATH)
+            return None
+        if step == "rename":
+            data = await cluster.write(admin, "CACHE_THROUGH", "/b/0")
+            with admin.making(*admin.begin_transfer("/b/0", PATH)):
+                await admin.fs.rename("/b/0", PATH)
+            return data
+        data = await cluster.write(admin, step)
+        await admin.fs.persist(PATH, wait_s=60)
+        return data
+
+
+def run(program: Callable[[Endpoint], Awaitable[None]]) -> None:
+    """Run a program. Once its clients have aborted their uploads, the leader must end every attempt."""
+    service = AsyncMock()
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        endpoint = Endpoint(cluster, admin)
+        service.return_value = endpoint.parts
+        await program(endpoint)
+        await admin.fs.delete("/.alluxio_s3_api_metadata", recursive=True, unchecked=True)
+
+    with changed((SimObjects, "passed_parts", service), (simulated, "SETTLED_WITHIN_S", 600.0)):
+        Scripted(script).run()
+
+
+async def random_program(seed: int, endpoint: Endpoint) -> None:
+    cluster, rng = endpoint.cluster, random.Random(seed)
+    endpoint.parts.meets_other_write = True
+    expected: bytes | None = await endpoint.complete(*await endpoint.begin())
+    steps = rng.sample(NEXT_STEPS, len(NEXT_STEPS))
+    slow_step = rng.choice(steps)
+    for step in steps:
+        needs_free_key = step == "rename"
+        if expected is not None and step != "deletion" and (needs_free_key or rng.random() < 0.4):
+            await endpoint.admin.delete(PATH)
+        failed = await (endpoint.fail() if needs_free_key or rng.random() < 0.5 else endpoint.crash())
+        if rng.random() < 0.3:
+            cluster.kill_leader()
+        await asyncio.sleep(BEYOND_LOOKS_S if step == slow_step else rng.choice([0, 4]))
+        if not needs_free_key and rng.random() < 0.3:
+            endpoint.parts.deliver()
+        expected = await endpoint.take(step, failed)
+        endpoint.parts.deliver()
+        check(cluster.bucket.content(KEY) == expected, f"a late completion has undone the {step}")
+
+
+def run_seeds(seeds: Iterable[int]) -> None:
+    for seed in seeds:
+        print(f"SEED={seed}")
+        run(partial(random_program, seed))
+
+
+def test_no_upload_is_lost_and_none_undoes_a_later_change() -> None:
+    run_seeds([int(os.environ["SEED"])] if "SEED" in os.environ else range(20 if IS_FULL else 1))
+
+
+@pytest.mark.parametrize("has_arrived", [False, True])
+def test_another_proxy_repeats_the_completion_of_a_new_key(has_arrived: bool) -> None:
+    """It replaces the unfinished file of the first attempt, which must cost neither the upload nor its object."""
+
+    async def program(endpoint: Endpoint) -> None:
+        upload = await endpoint.crash()
+        if has_arrived:
+            endpoint.parts.deliver()
+        assert await endpoint.complete(*upload) == endpoint.cluster.bucket.content(KEY)
+
+    run(program)
+
+
+@pytest.mark.parametrize("error", [UfsAccessDenied, StillListed])
+def test_an_upload_that_cannot_be_aborted_blocks_its_key_for_a_while(error: type[AlluxioError]) -> None:
+    async def program(endpoint: Endpoint) -> None:
+        failed, endpoint.parts.abort_error = await endpoint.fail(), error
+        with pytest.raises(AlluxioError, match="is not aborted yet"):
+            await endpoint.take("rename", failed)
+        await asyncio.sleep(BEYOND_LOOKS_S)
+        assert await endpoint.take("CACHE_THROUGH", failed) == endpoint.cluster.bucket.content(KEY)
+
+    run(program)
+
+
+_needs_abort = vars(Publication)["needs_abort"].fget
+BUGS: dict[str, tuple[Change, str]] = {
+    "the fence is sent": ((Assembly, "close_fenced", UfsWriter.close_fenced), "is lost"),
+    "a write does not abort": ((Reconciler, "status_before_write", Reconciler.status), "has undone"),
+    "a rename does not abort": ((operations, "replaced_paths", lambda steps: ()), "has undone"),
+    "the attempt is forgotten": (
+        (Publication, "needs_abort", property(lambda self: _needs_abort(self) and self.look_count < len(PAUSES_S))),
+        "has undone",
+    ),
+}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("bug", BUGS)
+def test_a_planted_bug_is_found(bug: str) -> None:
+    change, symptom = BUGS[bug]
+    with changed(change), pytest.raises(Violation, match=symptom):
+        run_seeds(range(10))
