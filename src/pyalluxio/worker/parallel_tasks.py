@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from pyalluxio.shielding import end_tasks
+
 
 class ParallelTasks:
     """Call `start` first, `watch` while the worker serves, and `close` at the end."""
@@ -28,6 +30,4 @@ class ParallelTasks:
         raise AssertionError(f"the work of {self._name} never returns")
 
     async def close(self) -> None:
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await end_tasks(self._tasks)

@@ -30,7 +30,7 @@ from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.freeing import free_all
 from pyalluxio.worker.store import BlockStore, DirectorySpec
 from tests.support.scale import rounds
-from tests.support.worker.local_blocks import adding_to
+from tests.support.worker.local_blocks import Cluster, adding_to
 
 USUAL_BLOCKS = 5000
 BLOCKS = rounds("PYALLUXIO_WORKER_BLOCKS", USUAL_BLOCKS, 1_000_000)
@@ -146,7 +146,7 @@ async def freed(blocks: LocalBlocks, reporter: MasterReporter, master: Master) -
 
 
 async def emptied(blocks: LocalBlocks, reporter: MasterReporter, master: Master) -> None:
-    await free_all(blocks)
+    await free_all(blocks, Cluster().stored_files)
     assert blocks.store.block_count == 0
 
 

@@ -219,7 +219,7 @@ class BlockFiles:
         self.types: dict[Location, str] = {}  # of the file systems
         self._in_memory: set[Location] = set()
         self._found_count: dict[Location, int] = {}  # grows while a directory is opened
-        self._remembered: OrderedDict[BlockId, Checksums] = OrderedDict()
+        self._remembered: OrderedDict[BlockId, Checksums] = OrderedDict()  # threads share it without a lock
         self.found_partial: dict[Location, list[FoundPartial]] = {}  # by `open`, until its caller takes them
         self.unchanged: set[Location] = set()  # directories in which `open` has found the known stamp
         self.unexamined: dict[Location, array[int]] = {}  # blocks that it has only listed, in the order of the disk
