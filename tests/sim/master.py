@@ -83,6 +83,7 @@ class SimMaster:
             rng,
             recalls=Recalls(member.store, member.monotonic_s, lambda: None),
             choose_container=lambda path, draw: draw(),
+            on_listed=lambda folder, span, recursive: None,
             had_calls=lambda: False,
         )
         self.replies = ReplyCache(lambda: self.version, monotonic_s=member.monotonic_s)

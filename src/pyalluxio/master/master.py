@@ -279,6 +279,7 @@ class Master:
             rng,
             recalls=self.recalls,
             choose_container=lambda path, draw: self.leases.container_for(path, draw),
+            on_listed=lambda folder, span, recursive: self.leases.listed(folder, span, recursive),
             had_calls=under_way.had_calls,
         )
         self.holding = HoldService(self.file_system, self.block_master)
@@ -293,11 +294,10 @@ class Master:
             self.shares.report_for_visitor,
             self.metadata.revalidation,
         )
-        self.evidence = EvidenceMessages(self.metadata.revalidation.inheritance, store.read, clock.monotonic_s)
+        self.evidence = EvidenceMessages(self.metadata.freshness.inheritance, store.read, clock.monotonic_s)
         self.leases = Supply(
             self.file_system, self.block_master.registry, self.recalls, self.block_master.options.grants_read_leases
         )
-        self.metadata.times.on_listed, self.metadata.times.on_invalid = self.leases.listed, self.recalls.send
         self.watched_paths = WatchedPaths(self.file_system, self.metadata, conf)
         self.overflowed = OverflowedBlocks(self.file_system)
         leftovers = Leftovers(store.read)
@@ -441,7 +441,7 @@ class Master:
         self.file_system.is_serving = False
         self._serving.clear()
         self.block_master.lost_leadership()
-        self.metadata.revalidation.inheritance.clear(self.clock.monotonic_s())
+        self.metadata.freshness.inheritance.clear(self.clock.monotonic_s())
         reason = self.pipeline.not_leading()
         self.recalls.step_down(reason)
         self.leases.reset()
@@ -541,7 +541,7 @@ class Master:
         self.shares.state_replaced()
         self._spawn(self.pinned_files.read(), "pinned-files", self._tasks)
         self.metadata.reset()
-        self.metadata.revalidation.inheritance.clear(self.clock.monotonic_s())
+        self.metadata.freshness.inheritance.clear(self.clock.monotonic_s())
         self.block_master.state_replaced()
         # Mounts may have other targets now; each is opened again at its first use.
         await self.file_system.under_storages.close()
@@ -578,12 +578,12 @@ class Master:
         self.lost_files.changed(changed)
         self.block_master.registry.partial.files_changed(changed)
         if led:
-            self.metadata.committed(entries)
+            self.metadata.freshness.committed(entries)
             self.leases.inodes_changed(changed)
             self._used_inodes.note_all(changed)
             self.replication.changed(changed)
         else:
-            self.metadata.applied(entries)
+            self.metadata.freshness.applied(entries)
         for effect in effects:
             match effect:
                 case BlockRecorded():

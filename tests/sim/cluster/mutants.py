@@ -27,8 +27,8 @@ from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.master.commit.whole_changes import WholeChanges
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness import max_ages
+from pyalluxio.master.namespace.freshness.freshness import Freshness
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
-from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import complete_file, conflicts, delete, lost_files, older_version, rename
 from pyalluxio.master.persist.publications import Publications
@@ -355,12 +355,12 @@ def conflicting_file_dropped() -> list[Change]:
 @mutant(TOO_OLD, calls=("page_keys",), run=Aging)
 def later_pages_never_expire() -> list[Change]:
     """A listing that begins after a key is answered from the namespace, however old that is."""
-    real = Revalidation.listing_since_s
+    real = Freshness.listing_since_s
 
-    def since_s(self: Revalidation, path: str, directory: Any, after: str, *arguments: Any, **options: Any) -> float:
+    def since_s(self: Freshness, path: str, directory: Any, after: str, *arguments: Any, **options: Any) -> float:
         return float("-inf") if after else real(self, path, directory, after, *arguments, **options)
 
-    return [(Revalidation, "listing_since_s", since_s)]
+    return [(Freshness, "listing_since_s", since_s)]
 
 
 @mutant(TOO_OLD, run=Aging)

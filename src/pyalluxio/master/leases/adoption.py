@@ -112,7 +112,7 @@ class Adoption:
                 context, path, {**dict.fromkeys(new, bucket.implied), path: status}, options
             )
             self._loaded[path] = status
-            if not is_listed and self._metadata.revalidation.has_max_age(path):
+            if not is_listed and self._metadata.freshness.has_max_age(path):
                 first_new = next((folder for folder in new if not times.is_unloaded(folder, mount.path)), path)
                 self._unlisted.append((first_new, mount.path, asked_s))
         elif self._is_same(path, inode, status):

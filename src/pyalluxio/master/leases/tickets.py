@@ -56,7 +56,7 @@ class Tickets:
         """Fill in a Ticket if the rules allow one. The caller has checked the permissions."""
         path, metadata, ledger = found.path, self._metadata, self._recalls.ledger
         ufs_path, mount = context.mounts.resolve(path)
-        ages, top = metadata.revalidation.ages_at(context, path, Wanted())
+        ages, top = metadata.freshness.ages_at(context, path, Wanted())
         bucket = metadata.keys.known_bucket(mount.mount_id)
         if bucket is None or not self._may_request(context, path, mount.mount_id, ufs_path):
             return
@@ -71,7 +71,7 @@ class Tickets:
             length, is_lacking = expected_bytes(bucket.lengths, limit), bool(entry) or metadata.has_lacked(found, mount)
         if is_lacking and not self._may_have_appeared(context, found, ages):
             return
-        if not 0 < length <= limit or (issued := ledger.issue(holder, path, metadata.revalidation.now_s())) is None:
+        if not 0 < length <= limit or (issued := ledger.issue(holder, path, metadata.freshness.now_s())) is None:
             return
         ticket.mountId, ticket.ufsPath, ticket.lengthMax = mount.mount_id, ufs_path, length
         ticket.issuedS, ticket.leadership = issued.issued_s, ledger.leadership
@@ -92,7 +92,7 @@ class Tickets:
     def _may_have_appeared(self, context: ReadContext, found: Lookup, ages: Ages) -> bool:
         if self._master.clock.monotonic_s() < self._in_vain_s.get(found.deepest.id, -math.inf) + IN_VAIN_S:
             return False
-        return ages.opens_ask or self._metadata.revalidation.is_due(context, found.path, Wanted(), Descendants.NONE)
+        return ages.opens_ask or self._metadata.freshness.is_due(context, found.path, Wanted(), Descendants.NONE)
 
     def note_in_vain(self, found: Lookup) -> None:
         """Note that a ticket has brought no object."""

@@ -41,6 +41,9 @@ from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.commit.whole_changes import Begun, Change, Whole, WholeChanges, is_completing
 from pyalluxio.master.namespace.access_times import AccessTimes
 from pyalluxio.master.namespace.append_turns import AppendTurns
+from pyalluxio.master.namespace.freshness.freshness import Freshness
+from pyalluxio.master.namespace.freshness.inheritance import LeaderTimes
+from pyalluxio.master.namespace.freshness.sync_times import Span
 from pyalluxio.master.namespace.reserved_files import ReservedFiles
 from pyalluxio.master.namespace.storage.costly_writes import CostlyWrites
 from pyalluxio.master.namespace.storage.current_names import CurrentNames
@@ -74,6 +77,8 @@ from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults,
 from pyalluxio.master.spare_time import SpareTime
 from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import ChooseContainer, IdAllocator
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.intents import NUMBER_BITS
 from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_uri
 from pyalluxio.master.state.tx import BLOCKS, INODES, WRITERS, Store
@@ -121,6 +126,9 @@ class Recalling(Protocol):
     def voiding(self, named: Sequence[str]) -> asyncio.Future[None] | None:
         """Void the tickets for the paths that a user is about to change."""
 
+    def send(self, path: str) -> None:
+        """Recall a tree without waiting."""
+
     async def withdraw(self, top: str) -> None:
         """Return when no worker answers for a tree."""
 
@@ -143,6 +151,7 @@ class FileSystemMaster:
         *,
         recalls: Recalling,
         choose_container: ChooseContainer,
+        on_listed: Callable[[str, Span, bool], None],
         had_calls: Callable[[], bool],
     ) -> None:
         """user  the master's own user, who owns the root and runs background work"""
@@ -157,11 +166,11 @@ class FileSystemMaster:
         self.append_turns = AppendTurns()
         self.spare_time = SpareTime(clock.monotonic_s, had_calls)
         self.reserved = ReservedFiles(clock)
-        self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
         self.recalls = recalls
         self._choose_container = choose_container
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
-        self.current_names = CurrentNames(self.view, locks)
+        times = LeaderTimes(conf, self.inode_at, on_listed, recalls.send)
+        self.freshness = Freshness(conf, times, clock.monotonic_s, self.is_bucket)
         self.under_storages = UnderStorages(
             conf,
             self.mount_by_id,
@@ -169,7 +178,7 @@ class FileSystemMaster:
             FolderRecords(store, pipeline, self.mount_by_id).of_mount,
             self.published,
             self._known_by,
-            self.current_names,
+            CurrentNames(self.view, locks, self.freshness.is_young, self.freshness.listed_after),
         )
         self.costly_writes = CostlyWrites()
         self.clashes = NameClashes(self.view, self.under_storages, clock.monotonic_s)
@@ -279,6 +288,17 @@ class FileSystemMaster:
     def mount_by_id(self, mount_id: int) -> MountInfo | None:
         with self._store.read() as tx:
             return self.read_context(tx).mounts.by_id(mount_id)
+
+    def is_bucket(self, mount: MountInfo) -> bool:
+        try:
+            return not is_local(mount.ufs_uri) and self.under_storages.of_mount(mount.mount_id).is_object_store
+        except AlluxioError:
+            return True  # requests to it fail, too, until it can be opened
+
+    def inode_at(self, path: str) -> Inode | None:
+        """Return the committed inode at a path, if there is one. Raises NotLeader."""
+        with self.view() as context:
+            return inode_at(context.tx, path)
 
     def has_session(self, file_id: int) -> bool:
         """Return whether a session is writing a file; also after the leadership, for a call that was committed."""
@@ -703,7 +723,7 @@ class FileSystemMaster:
             raise
         finally:
             if request.alluxio_only:
-                self.dropped(request.path)
+                self.freshness.forget(request.path)
 
     # --- whole changes ---------------------------------------------------------------------------------------------
 

@@ -292,7 +292,7 @@ async def test_names_without_inodes_confirm_no_old_file() -> None:
         for only_new, answered in ((True, []), (False, paths[2:])):
             cluster.clock.ms += 55_000
             area = Area("/d", recursive=False, only_new=only_new, loads=False)
-            await revalidation.list_page(area, "", Wanted(), revalidation.now_s())
+            await revalidation.list_page(area, "", Wanted(), cluster.master.metadata.freshness.now_s())
             await renewed(cluster)
             assert list(filter(holder.find, paths)) == answered
     disk.check()

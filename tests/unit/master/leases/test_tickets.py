@@ -64,7 +64,9 @@ class Site:
 
     async def list_names(self, folder: str, *, recursive: bool = False) -> None:
         revalidation = self.cluster.master.metadata.revalidation
-        await revalidation.list_page(Area(folder, recursive, loads=False), "", Wanted(), revalidation.now_s())
+        await revalidation.list_page(
+            Area(folder, recursive, loads=False), "", Wanted(), self.cluster.master.metadata.freshness.now_s()
+        )
 
     async def forget(self, *paths: str, then: Any = ()) -> None:
         entries = [*[ForgetEntry((await self.cluster.status(path)).fileId) for path in paths], *then]

@@ -110,7 +110,7 @@ class Listing(Children):
         self._counts = counts
         self._skips_forgotten = skips_forgotten
         self._is_forced = is_forced or wanted.loading is Loading.ALWAYS
-        self._began_s = self._revalidation.now_s()
+        self._began_s = self._master.freshness.now_s()
         self._trees: dict[str, _Tree] = {}
         # The last pages that were requested for this call. With them it proceeds even if the cache keeps none.
         self._own: deque[tuple[str, Span]] = deque(maxlen=OWN_PAGES_MAX)
@@ -154,8 +154,8 @@ class Listing(Children):
         path = max(self._path, mount.path, key=len) if paths.has_prefix(directory, self._path) else directory
         tree = self._trees.get(path)
         if tree is None or tree.mount_id != mount.mount_id:
-            ages, top = self._revalidation.ages_at(context, path, self.wanted, self._descendants)
-            only_new = ages is IMMUTABLE and not self._revalidation.is_due(
+            ages, top = self._master.freshness.ages_at(context, path, self.wanted, self._descendants)
+            only_new = ages is IMMUTABLE and not self._master.freshness.is_due(
                 context, path, self.wanted, self._descendants
             )
             has_pages = self._revalidation.lists_pages(path)
@@ -277,7 +277,7 @@ class Listing(Children):
             tree.oldest_s = self._began_s
             if not tree.is_forced:
                 inode = inode_at(context.tx, tree.path) or folder.inode
-                tree.oldest_s = self._revalidation.listing_since_s(
+                tree.oldest_s = self._master.freshness.listing_since_s(
                     tree.path, inode, prefix + after, tree.ages, self._began_s, recursive=self._recursive
                 )
         since_s = self._times.since_s(folder.path, Descendants.ONE, NEVER_S if tree.has_failed else tree.oldest_s)
@@ -327,8 +327,7 @@ class Listing(Children):
         tree.directory = found_status(ufs, await ufs.status_of_directory("/"), "")
 
     def _is_directory(self, path: str) -> bool:
-        with self._master.view() as context:
-            inode = inode_at(context.tx, path)
+        inode = self._master.inode_at(path)
         return inode is not None and inode.is_directory
 
     def _count_attempt(self, path: str, after: str) -> None:

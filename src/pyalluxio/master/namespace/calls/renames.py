@@ -29,13 +29,13 @@ async def rename(
     wanted = wanted or Wanted()
     await master.published.until_looked_up(request.path)
     await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
-    if not metadata.revalidation.has_max_age(request.path):
+    if not metadata.freshness.has_max_age(request.path):
         # Its pages do not move along, and a later deletion would refuse the objects that they have shown.
         await metadata.revalidation.load_listed(request.path, wanted, Descendants.ALL)
     if renamed_paths.may_exceed(request):
         await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
     # A file that is being completed had its name checked when it was created.
-    if not (paths.is_temporary(request.path) and metadata.revalidation.has_max_age(request.new_path)):
+    if not (paths.is_temporary(request.path) and metadata.freshness.has_max_age(request.new_path)):
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
         if _is_stored(master, request.path):
             await metadata.load_required_parent(request.new_path, wanted)
@@ -79,7 +79,7 @@ async def prepare_completion(
     master: FileSystemMaster, metadata: Metadata, user: str, request: RenameRequest, wanted: Wanted
 ) -> None:
     """Load what `rename` would for a file that is only cached, and is renamed in the commit that completes it."""
-    if not metadata.revalidation.has_max_age(request.new_path):
+    if not metadata.freshness.has_max_age(request.new_path):
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
     if request.replaces_file:
         await replaced_permissions.load_if_sticky(master, metadata, user, request.new_path)

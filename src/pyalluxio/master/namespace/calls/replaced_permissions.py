@@ -36,6 +36,6 @@ async def load_overwritten(master: FileSystemMaster, metadata: Metadata, user: s
             return
         is_bucket = master.under_storages.of_mount(context.mounts.mount_of(path).mount_id).is_object_store
     # An object has no permissions of its own to pass on, and under a maximum age the call looks for it anyway.
-    if not is_bucket or (is_checked and not (is_stored and metadata.revalidation.has_max_age(path))):
+    if not is_bucket or (is_checked and not (is_stored and metadata.freshness.has_max_age(path))):
         with suppress(StorageFailed):  # asynchronous writes go on during an outage
             await metadata.load_path(path, Wanted())

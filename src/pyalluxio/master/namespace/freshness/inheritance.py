@@ -14,7 +14,7 @@ Absent paths and pages of objects without inodes are not passed on.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from itertools import islice
 
 from msgspec import Struct
@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.conf import Configuration
 from pyalluxio.journal.entries import AddMountPointEntry, Entry, LeaseEntry, RenameEntry
 from pyalluxio.master.namespace.freshness.path_times import NEVER_S, Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, Span, SyncTimes
@@ -56,6 +57,56 @@ def stale_entry(path: str) -> Entry:
 def version_of(folder: Inode) -> tuple[int, ...]:
     """Return what changes when a folder gains or loses a name."""
     return folder.id, folder.child_count, folder.last_modified_ms, folder.direct_children_loaded
+
+
+class LeaderTimes(SyncTimes):
+    """The evidence of this master's own leadership, which it also passes to standbys, and to workers with leases.
+
+    on_listed   gets the directory and the span of each compared listing, and whether that is recursive
+    on_invalid  gets the top of each tree whose evidence no longer counts
+    """
+
+    def __init__(
+        self,
+        conf: Configuration,
+        inode_at: Callable[[str], Inode | None],
+        on_listed: Callable[[str, Span, bool], None],
+        on_invalid: Callable[[str], None],
+    ) -> None:
+        capacity = conf.integer("alluxio.master.ufs.path.cache.capacity")
+        super().__init__(capacity, conf.size_bytes("alluxio.master.ufs.listing.cache.size"))
+        self.inheritance = Inheritance(self, capacity)
+        self._inode_at = inode_at
+        self._on_listed = on_listed
+        self._on_invalid = on_invalid
+
+    def checked(self, path: str, asked_s: float, *, by_worker: bool = False) -> None:
+        if not by_worker:  # workers keep their own checks over a fail-over
+            self.inheritance.log(Evidence(path, asked_s))
+        super().checked(path, asked_s)
+
+    def listed(self, directory: str, span: Span, *, recursive: bool) -> None:
+        super().listed(directory, span, recursive=recursive)
+        if span.is_compared and span.after < span.upto and self.is_usable(span):
+            self._on_listed(directory, span, recursive)
+            self._pass_on(directory, span, recursive)
+
+    def _pass_on(self, directory: str, span: Span, recursive: bool) -> None:
+        descendants = Descendants.ALL if recursive else Descendants.ONE
+        self.inheritance.log(Evidence(directory, span.asked_s, descendants, span.after, span.upto))
+        if recursive or span.upto != END or (loaded_s := self.loaded_s(directory)) == NEVER_S:
+            return
+        is_valid = loaded_s > self.since_s(directory, descendants, NEVER_S)
+        if is_valid and (folder := self._inode_at(directory)) is not None and folder.direct_children_loaded:
+            self.inheritance.log(Evidence(directory, loaded_s, descendants, version=version_of(folder)))
+
+    def forget(self, path: str, now_s: float) -> None:
+        super().forget(path, now_s)
+        self._on_invalid(path)
+
+    def declare_stale(self, path: str, now_s: float) -> None:
+        super().declare_stale(path, now_s)
+        self._on_invalid(path)
 
 
 class Inheritance:

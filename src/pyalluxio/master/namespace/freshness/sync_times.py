@@ -113,12 +113,6 @@ class SyncTimes:
         self._stamp_s = NEVER_S
         # Increases whenever evidence becomes invalid before its time, for callers that cache answers.
         self.version = 0
-        # For leases, which carry evidence to workers.
-        self.on_listed: Callable[[str, Span, bool], None] = lambda directory, span, recursive: None
-        self.on_invalid: Callable[[str], None] = lambda path: None
-        # For standbys.
-        self.on_checked: Callable[[str, float], None] = lambda path, asked_s: None
-        self.on_compared: Callable[[str, Span, bool], None] = lambda directory, span, recursive: None
         self.clear()
 
     def clear(self) -> None:
@@ -145,10 +139,8 @@ class SyncTimes:
 
     # --- adding evidence -------------------------------------------------------------------------------------------
 
-    def checked(self, path: str, asked_s: float, *, by_worker: bool = False) -> None:
-        """Record that the namespace was right about a path. Workers keep their own checks over a fail-over."""
-        if not by_worker:
-            self.on_checked(path, asked_s)
+    def checked(self, path: str, asked_s: float) -> None:
+        """Record that the namespace was right about a path."""
         self._checked_s[path] = max(asked_s, self._checked_s.get(path, NEVER_S))
 
     def lacked(self, path: str, mount_id: int, now_s: float) -> None:
@@ -159,8 +151,6 @@ class SyncTimes:
         """Record a part of a listing; where it overlaps with others, the younger one counts."""
         if span.upto <= span.after or not self.is_usable(span):
             return
-        if span.is_compared:
-            self.on_listed(directory, span, recursive)
         spans = self._spans.pop((directory, recursive), [])
         self._span_count -= len(spans)
         covered = _insert(spans, span)
@@ -179,8 +169,6 @@ class SyncTimes:
                 self._drop(page)
         while self.page_bytes > self._page_bytes_max:
             self._drop(next(iter(self._pages)))
-        if span.is_compared:
-            self.on_compared(directory, span, recursive)
 
     def _indexes_of(self, page: ListedPage) -> list[int]:
         key, whole = self._pages[page]
@@ -230,7 +218,6 @@ class SyncTimes:
         """Invalidate the evidence about a path, everything below it, and the listings that contain it."""
         self.version += 1
         self._invalid.add(path, self.stamp(now_s))
-        self.on_invalid(path)
 
     def forgot_in(self, directory: str, now_s: float) -> None:
         """Record that inodes of a directory were forgotten. The evidence about those that remain is still valid."""
@@ -248,7 +235,6 @@ class SyncTimes:
         """Like `forget`, but the path is compared again even where answers never expire."""
         self.version += 1
         self._stale.add(path, self.stamp(now_s))
-        self.on_invalid(path)
 
     def require_evidence(self, path: str) -> None:
         """Record that a path was declared stale before all evidence that this leader has or inherits."""

@@ -29,17 +29,23 @@ EXAMINED_MAX = 64
 
 
 class CurrentNames:
-    """The owner of the storage's answers sets two functions:
+    """The names that a change may rely on.
 
     is_young      whether the last answer about a path still counts
     listed_after  the files after a path in its directory, as far as one kept page that still counts shows them
     """
 
-    def __init__(self, view: Callable[[], AbstractContextManager[ReadContext]], locks: PathLocks) -> None:
+    def __init__(
+        self,
+        view: Callable[[], AbstractContextManager[ReadContext]],
+        locks: PathLocks,
+        is_young: Callable[[ReadContext, str], bool],
+        listed_after: Callable[[ReadContext, str], Iterable[str]],
+    ) -> None:
         self._view = view
         self._locks = locks
-        self.is_young: Callable[[ReadContext, str], bool] = lambda context, path: False
-        self.listed_after: Callable[[ReadContext, str], Iterable[str]] = lambda context, path: ()
+        self._is_young = is_young
+        self._listed_after = listed_after
 
     def is_current(self, path: str) -> bool:
         """Return whether the storage has at a path what the namespace shows there: a file, a directory or nothing."""
@@ -48,7 +54,7 @@ class CurrentNames:
                 inode = lookup(context.tx, path).inode
             except InvalidPath:
                 return False
-            return (inode is None or _is_stored(inode)) and self.is_young(context, path)
+            return (inode is None or _is_stored(inode)) and self._is_young(context, path)
 
     def has_stored_sibling(self, removed: str) -> bool:
         """Return whether the object of another file keeps the directory of a path that has just left its bucket.
@@ -66,9 +72,9 @@ class CurrentNames:
             if top is None:
                 return False
             loaded = islice(children_first(context.tx, top, directory), EXAMINED_MAX)
-            listed = islice(self.listed_after(context, removed), EXAMINED_MAX)
+            listed = islice(self._listed_after(context, removed), EXAMINED_MAX)
             return any(
-                not inode.is_directory and _is_stored(inode) and counts(path) and self.is_young(context, path)
+                not inode.is_directory and _is_stored(inode) and counts(path) and self._is_young(context, path)
                 for path, inode in loaded
             ) or any(counts(path) and context.tx.get(EDGES, (top.id, paths.name(path))) is None for path in listed)
 

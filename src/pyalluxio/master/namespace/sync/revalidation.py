@@ -1,6 +1,6 @@
 """Keeps answers within their maximum age, with as few requests to the under storage as a call needs.
 
-`max_ages` says how old an answer may be, `sync_times` how old it is, and `busy_trees` when one listing should
+`freshness` says whether an answer is still young enough, and `busy_trees` when one listing should
 replace many requests. This module sends the requests. Calls that need the same request share it, and a listing ends
 with the last of them. Paths under a sync interval are compared by `ufs_sync` instead, except for pages of listings.
 """
@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Awaitable, Callable, Collection, Hashable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Hashable
 from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
@@ -20,28 +20,23 @@ from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
-from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, InvalidPath, NotLeader
+from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.namespace.freshness.age_costs import AgeCosts
 from pyalluxio.master.namespace.freshness.busy_trees import USES_PER_REQUEST, Account, BusyTrees, Tree
-from pyalluxio.master.namespace.freshness.inheritance import Evidence, Inheritance, version_of
-from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, UNSET_INTERVAL_MS, Ages, MaxAges
+from pyalluxio.master.namespace.freshness.freshness import subject_of
+from pyalluxio.master.namespace.freshness.max_ages import Ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
-from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segment, Span, SyncTimes
+from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segment, Span
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.storage_findings import Loading, StorageFailed, Wanted
+from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted
 from pyalluxio.master.namespace.sync.sync_portion import SyncTally
 from pyalluxio.master.namespace.sync.tree_sync import FULL_PAGE, TreeSync
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.forget_vanished import is_under_way
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.mount_table import MountInfo, MountTable, is_local
-from pyalluxio.master.state.tx import PATH_PROPERTIES
-from pyalluxio.ufs.interface import PAGE_ENTRIES
 from pyalluxio.ufs.key_order import just_before
 
 log = logging.getLogger(__name__)
@@ -75,17 +70,6 @@ class RevalidationCounts(Struct):
     failures: int = 0
 
 
-class _Subject(Struct, frozen=True):
-    """The path whose state decides the answer about another: itself, its first missing component, or a file above it.
-
-    parent  of a missing one
-    """
-
-    path: str
-    inode: Inode | None
-    parent: Inode | None = None
-
-
 class _Flight(Struct):
     began_s: float
     task: asyncio.Task[Any]
@@ -111,105 +95,35 @@ class Revalidation:
     """
 
     def __init__(
-        self,
-        master: FileSystemMaster,
-        conf: Configuration,
-        times: SyncTimes,
-        trees: TreeSync,
-        check_path: Callable[[str, Wanted], Awaitable[int]],
+        self, master: FileSystemMaster, trees: TreeSync, check_path: Callable[[str, Wanted], Awaitable[int]]
     ) -> None:
         self._master = master
-        self._conf = conf
-        self._times = times
+        self._freshness = master.freshness
+        self._times = master.freshness.times
         self._trees = trees
         self._check_path = check_path
-        self.inheritance = Inheritance(times, conf.integer("alluxio.master.ufs.path.cache.capacity"))
-        times.on_checked = lambda path, asked_s: self.inheritance.log(Evidence(path, asked_s))
-        times.on_compared = self._pass_on
         self.counts = RevalidationCounts()
-        self._mounts = MountTable()
         self.reset()
 
     def reset(self) -> None:
         """Forget everything but the inheritance."""
-        self.busy = BusyTrees(self._is_uniform)
+        self.busy = BusyTrees(self._freshness.is_uniform)
         self._costs = AgeCosts()
-        self._rules: MaxAges | None = None
+        self._freshness.properties_changed()
         self._flights: dict[Hashable, _Flight] = {}
         self._sweeps: dict[str, asyncio.Event] = {}  # by directory; set and replaced after each page
         self._folders: BoundedMap[str, _Folder] = BoundedMap(FOLDERS_MAX)
 
-    # --- the rules -------------------------------------------------------------------------------------------------
-
     def properties_changed(self) -> None:
         """Read the properties of paths again."""
-        self._rules = None
+        self._freshness.properties_changed()
         self.busy.trees.clear()
-        self._times.version += 1  # cached replies may be too old now
 
-    def _rules_of(self, context: ReadContext) -> MaxAges:
-        mounts = context.mounts
-        if self._rules is None or mounts is not self._mounts:
-            before, self._mounts = self._mounts.mounts, mounts
-            for path in before.keys() | mounts.mounts.keys() if before else ():
-                if before.get(path) != mounts.mounts.get(path):
-                    self._times.forget(path, self._master.clock.monotonic_s())
-            self._rules = MaxAges(self._conf, mounts, dict(context.tx.scan(PATH_PROPERTIES)), self._is_bucket)
-        return self._rules
-
-    def _is_uniform(self, directory: str) -> bool:
-        """A listing in the background must not compare a part of the tree that is immutable, or has an interval."""
-        return self._rules is not None and self._rules.is_uniform(directory)
-
-    def _is_bucket(self, mount: MountInfo) -> bool:
-        try:
-            return not is_local(mount.ufs_uri) and self._master.under_storages.of_mount(mount.mount_id).is_object_store
-        except AlluxioError:
-            return True  # requests to it fail, too, until it can be opened
-
-    def ages_at(
-        self, context: ReadContext, path: str, wanted: Wanted, descendants: Descendants = Descendants.NONE
-    ) -> tuple[Ages, str]:
-        """Return the ages for a call, and the mount point of its path."""
-        rules = self._rules_of(context)
-        ages, top = rules.at(path)
-        if wanted.interval_ms is not None and wanted.interval_ms != UNSET_INTERVAL_MS:
-            return Ages.of_interval(wanted.interval_ms), top
-        if descendants:
-            ages = rules.of_listing(path, recursive=descendants is Descendants.ALL)
-        if wanted.loading is Loading.ONCE or ages.is_interval:
-            return ages, top
-        return IMMUTABLE if wanted.loading is Loading.NEVER else replace(ages, listing_s=0.0, stretched_s=0.0), top
-
-    def has_max_age(self, path: str) -> bool:
-        """Return whether a maximum age applied to a path when the rules were last read; needs no view."""
-        return self._rules is not None and not self._rules.at(path)[0].is_interval
-
-    def now_s(self) -> float:
-        """Return the time for a call that arrives now, or a request that is sent now."""
-        return self._times.stamp(self._master.clock.monotonic_s())
-
-    # --- whether an answer is young enough -------------------------------------------------------------------------
-
-    def _pass_on(self, directory: str, span: Span, recursive: bool) -> None:
-        descendants = Descendants.ALL if recursive else Descendants.ONE
-        self.inheritance.log(Evidence(directory, span.asked_s, descendants, span.after, span.upto))
-        if recursive or span.upto != END or (loaded_s := self._times.loaded_s(directory)) == NEVER_S:
-            return
-        is_valid = loaded_s > self._times.since_s(directory, descendants, NEVER_S)
-        if is_valid and (folder := self._inode(directory)) is not None and folder.direct_children_loaded:
-            self.inheritance.log(Evidence(directory, loaded_s, descendants, version=version_of(folder)))
-
-    def _confirmed_s(self, path: str, top: str, since_s: float, *, exists: bool = True) -> float:
-        """Return when the storage was last asked about a path; if not after `since_s`, perhaps by an earlier leader."""
-        confirmed_s = self._times.confirmed_s(path, top)
-        if confirmed_s > since_s or not exists:
-            return confirmed_s
-        return max(confirmed_s, self.inheritance.confirmed_s(path, top, since_s))
+    # --- uses of known paths ---------------------------------------------------------------------------------------
 
     def use_known(self, path: str, top: str, ages: Ages) -> bool:
         """Count the use of a path, and return whether its status is young enough, provided that it exists."""
-        now_s, tree = self.now_s(), self.busy.tree_of(path, top)
+        now_s, tree = self._freshness.now_s(), self.busy.tree_of(path, top)
         since_s = self._times.since_s(path, Descendants.NONE, now_s - ages.known_s)
         # The usual case of an epoch: the tree's own listing confirms the file, and nothing is due.
         is_calm = (
@@ -218,16 +132,16 @@ class Revalidation:
         if tree is not None and is_calm and self._times.listed_s(path, tree.path) > since_s:
             tree.count(path)
             return True
-        if (confirmed_s := self._confirmed_s(path, top, since_s)) <= since_s:
+        if (confirmed_s := self._freshness.confirmed_s(path, top, since_s)) <= since_s:
             return False
         self._use(path, top, ages, now_s, confirmed_s)
         return True
 
     def use_leased(self, context: ReadContext, path: str) -> None:
         """Count the use of a path for which a worker has answered, perhaps on the evidence of an earlier leader."""
-        ages, top = self.ages_at(context, path, Wanted())
+        ages, top = self._freshness.ages_at(context, path, Wanted())
         if not ages.is_interval and not self.use_known(path, top, ages):
-            self._use(path, top, ages, self.now_s(), NEVER_S)
+            self._use(path, top, ages, self._freshness.now_s(), NEVER_S)
 
     def confirmed_by_workers(
         self, context: ReadContext, checks: Collection[tuple[str, float, bool]], left_out_count: int = 0
@@ -238,7 +152,7 @@ class Revalidation:
                 clock, no later than the request; and whether a reader has waited for the answer
         left_out_count  further checks, of which these are a sample
         """
-        rules, now_s = self._rules_of(context), self.now_s()
+        rules, now_s = self._freshness.rules_of(context), self._freshness.now_s()
         for number, (path, asked_s, has_waited) in enumerate(checks):
             ages, top = rules.at(path)
             weight = 1 + (left_out_count + number) // len(checks)
@@ -249,77 +163,14 @@ class Revalidation:
             self._times.checked(path, min(asked_s, now_s), by_worker=True)
 
     def _charge(self, folder: str, *, requests: int = 0, waits: int = 0) -> None:
-        if self._rules is not None:
+        if (rules := self._freshness.rules) is not None:
             now_s = self._master.clock.monotonic_s()
-            self._costs.add(folder, self._rules.origin(folder), now_s, requests, waits)
+            self._costs.add(folder, rules.origin(folder), now_s, requests, waits)
 
     def age_costs(self, context: ReadContext) -> list[tuple[str, int, int]]:
         """Return `AgeCosts.recent`, without the folders whose files no longer expire."""
         costs = self._costs.recent(self._master.clock.monotonic_s())
-        return [cost for cost in costs if self._rules_of(context).at(cost[0])[0].known_s < math.inf]
-
-    def fresh_until(self, context: ReadContext, path: str) -> tuple[Ages, float | None]:
-        """Return the ages of a known path, and until when its status is young enough, which may be in the past.
-
-        None: no earlier evidence counts any more, or none ever does.
-        """
-        ages, top = self.ages_at(context, path, Wanted())
-        if ages is IMMUTABLE and not self._times.is_declared_stale(path, Descendants.NONE):
-            return ages, math.inf
-        since_s = self._times.since_s(path, Descendants.NONE, NEVER_S)
-        confirmed_s = self._confirmed_s(path, top, since_s)
-        if not ages.known_s or (since_s > self.now_s() - ages.known_s and confirmed_s <= since_s):
-            return ages, None
-        return ages, NEVER_S if confirmed_s == NEVER_S else confirmed_s + ages.known_s
-
-    def is_due(self, context: ReadContext, path: str, wanted: Wanted, descendants: Descendants) -> bool:
-        """Return whether the storage must be asked before a call about a path and its `descendants` in its mount."""
-        ages, top = self.ages_at(context, path, wanted, descendants)
-        if ages is IMMUTABLE and not self._times.is_declared_stale(path, descendants):
-            return False
-        now_s, subject = self.now_s(), _subject_of(context, path)
-        if descendants and subject.inode is not None and subject.inode.is_directory:
-            recursive = descendants is Descendants.ALL
-            since_s = self.listing_since_s(path, subject.inode, "", ages, now_s, recursive=recursive)
-            return self._times.confirmed_upto(path, top, "", since_s, recursive=recursive) != END
-        return not self._is_confirmed(subject, top, self._status_since_s(subject, path, ages, now_s))
-
-    def _is_confirmed(self, subject: _Subject, top: str, since_s: float) -> bool:
-        if subject.inode is None and self._times.is_unloaded(subject.path, top):
-            return False
-        return self._confirmed_s(subject.path, top, since_s, exists=subject.inode is not None) > since_s
-
-    def is_young(self, context: ReadContext, path: str) -> bool:
-        """Return whether a lookup would need no request. Under a sync interval, that of a missing name may need one."""
-        if self.ages_at(context, path, Wanted())[0].is_interval and _subject_of(context, path).inode is None:
-            return False
-        return not self.is_due(context, path, Wanted(), Descendants.NONE)
-
-    def listed_after(self, context: ReadContext, path: str) -> Iterator[str]:
-        """Yield the files after a path in its directory that one page shows, if it is young enough for a lookup."""
-        directory, name = paths.parent(path), paths.name(path)
-        ages, top = self.ages_at(context, directory, Wanted())
-        since_s = self._times.since_s(directory, Descendants.ONE, self.now_s() - ages.known_s)
-        if (segment := self._times.segment(directory, top, name, since_s, is_compared=False)) is not None:
-            for child in self._times.existing(segment, directory, name):
-                if not child.endswith("/"):
-                    yield paths.join(directory, child)
-
-    def _status_since_s(self, subject: _Subject, path: str, ages: Ages, now_s: float) -> float:
-        age_s = ages.known_s if subject.inode is not None and subject.path == path else ages.listing_s
-        since_s = self._times.since_s(path, Descendants.NONE, now_s - age_s)
-        return self._times.since_s(subject.path, Descendants.NONE, since_s, is_missing=subject.inode is None)
-
-    def listing_since_s(
-        self, path: str, directory: Inode, after: str, ages: Ages, now_s: float, *, recursive: bool
-    ) -> float:
-        """Return the time after which the pages of a listing from behind a position must date."""
-        self.inheritance.adopt_listing(path, directory)
-        page_count, waited_s = self._times.cost(path, after, recursive=recursive)
-        if not after:
-            page_count = max(page_count, math.ceil(directory.child_count / PAGE_ENTRIES))
-        descendants = Descendants.ALL if recursive else Descendants.ONE
-        return self._times.since_s(path, descendants, now_s - ages.of_listing(page_count, waited_s))
+        return [cost for cost in costs if self._freshness.rules_of(context).at(cost[0])[0].known_s < math.inf]
 
     # --- one path, and whole listings ------------------------------------------------------------------------------
 
@@ -328,9 +179,9 @@ class Revalidation:
 
         Raises:   StorageFailed; NotLeader; Busy; DiskFull; InvalidPath: the storage's path cannot be loaded.
         """
-        now_s = self.now_s()
+        now_s = self._freshness.now_s()
         with self._master.view() as context:
-            ages, top = self.ages_at(context, path, wanted, descendants)
+            ages, top = self._freshness.ages_at(context, path, wanted, descendants)
         if not descendants:
             if await self._ensure_status(path, top, wanted, ages, now_s):
                 self._found_by_name(path, top, ages)
@@ -339,22 +190,17 @@ class Revalidation:
         if directory is None:
             return
         recursive = descendants is Descendants.ALL
-        since_s = self.listing_since_s(path, directory, "", ages, now_s, recursive=recursive)
+        since_s = self._freshness.listing_since_s(path, directory, "", ages, now_s, recursive=recursive)
         if self._times.confirmed_upto(path, top, "", since_s, recursive=recursive) != END:
             await self._list(Area(path, recursive), "", wanted, since_s, is_whole=True)
 
     async def directory(self, path: str, top: str, wanted: Wanted, ages: Ages, now_s: float) -> Inode | None:
         """Return the directory to list, or None once it is certain that there is none. Its listing confirms it."""
-        inode = self._inode(path)
+        inode = self._master.inode_at(path)
         if inode is None or not inode.is_directory:
             await self._ensure_status(path, top, wanted, replace(ages, known_s=ages.listing_s), now_s)
-            inode = self._inode(path)
+            inode = self._master.inode_at(path)
         return inode if inode is not None and inode.is_directory else None
-
-    def _inode(self, path: str) -> Inode | None:
-        with self._master.view() as context:
-            subject = _subject_of(context, path)
-        return subject.inode if subject.path == path else None
 
     async def _ensure_status(self, path: str, top: str, wanted: Wanted, ages: Ages, now_s: float) -> bool:
         """Make the status of a path young enough; return whether this call began a check of it while it was missing."""
@@ -364,9 +210,9 @@ class Revalidation:
         while check_count < 2:
             await self.load_listed(path, wanted)
             with self._master.view() as context:
-                subject = _subject_of(context, path)
-            inode, since_s = subject.inode, self._status_since_s(subject, path, ages, now_s)
-            if self._is_confirmed(subject, top, since_s) or paths.is_temporary(subject.path):
+                subject = subject_of(context, path)
+            inode, since_s = subject.inode, self._freshness.status_since_s(subject, path, ages, now_s)
+            if self._freshness.is_confirmed(subject, top, since_s) or paths.is_temporary(subject.path):
                 break
             if inode is not None and (subject.path == top or _is_own(inode)):
                 self._times.checked(subject.path, now_s)  # no answer of the storage would change it
@@ -389,7 +235,7 @@ class Revalidation:
             if is_aged and checked not in self._flights:
                 self._charge(paths.parent(checked), requests=1)
             await self._once(checked, since_s, partial(self._check, checked, self._by_age(checked, wanted)))
-            if inode is None and self._inode(subject.path) is None:
+            if inode is None and self._master.inode_at(subject.path) is None:
                 self._folder(paths.parent(subject.path)).missed_s = now_s
         return has_looked_up
 
@@ -404,11 +250,11 @@ class Revalidation:
         Raises:   like `ensure`.
         """
         with self._master.view() as context:
-            ages, top = self.ages_at(context, path, wanted)
-            subject = _subject_of(context, path)
+            ages, top = self._freshness.ages_at(context, path, wanted)
+            subject = subject_of(context, path)
             if not ages.opens_ask or subject.inode is not None or paths.is_temporary(subject.path):
                 return
-            if self._is_confirmed(subject, top, now_s):
+            if self._freshness.is_confirmed(subject, top, now_s):
                 return
             folder = self._folder(paths.parent(subject.path))
             if folder.probed_s < now_s - ages.listing_s:
@@ -421,10 +267,10 @@ class Revalidation:
         if await self._once(question, now_s, partial(self._may_exist, *question)):
             await self._once(path, now_s, partial(self._check, path, self._by_age(path, wanted)))
         # Only now, or the opens of many new files at once would count as probes.
-        if len(folder.probed) < PROBES_MAX and self._inode(path) is None:
+        if len(folder.probed) < PROBES_MAX and self._master.inode_at(path) is None:
             folder.probed.add(path)
             if len(folder.probed) == PROBES_MAX:  # a writer that looks before it creates is not probing
-                folder.probed = {each for each in folder.probed if self._inode(each) is None}
+                folder.probed = {each for each in folder.probed if self._master.inode_at(each) is None}
 
     async def _may_exist(self, path: str, may_be_directory: bool) -> bool:
         self.counts.checks += 1
@@ -452,7 +298,7 @@ class Revalidation:
             return
         if not is_small and (folder.listed_s > since_s or not self.lists_pages(directory)):
             return
-        folder.listed_s = self.now_s()
+        folder.listed_s = self._freshness.now_s()
         after = "" if is_small else just_before(paths.name(path))
         await self._try_page(directory, after, wanted, since_s)
 
@@ -511,8 +357,8 @@ class Revalidation:
         if not self._times.page_bytes:
             return
         with self._master.view() as context:
-            _, top = self.ages_at(context, path, wanted)
-            is_missing = _subject_of(context, path).inode is None
+            _, top = self._freshness.ages_at(context, path, wanted)
+            is_missing = subject_of(context, path).inode is None
         segment = await self._trees.load_entry(path, top, self._by_age(path, wanted)) if is_missing else None
         if segment is not None and (page := segment.span.page) is not None:
             page.use_count += 1
@@ -532,8 +378,8 @@ class Revalidation:
     def _by_age(self, path: str, wanted: Wanted) -> Wanted:
         """Return the options for a request that may be shared, and so must not change those of one caller."""
         with self._master.view() as context:
-            by_age = not self.ages_at(context, path, wanted, Descendants.ALL)[0].is_interval
-            keeps = by_age and self._is_bucket(context.mounts.mount_of(path))
+            by_age = not self._freshness.ages_at(context, path, wanted, Descendants.ALL)[0].is_interval
+            keeps = by_age and self._master.is_bucket(context.mounts.mount_of(path))
         return replace(wanted, unanswered=[], is_revalidation=by_age, keeps_permissions=keeps)
 
     async def _check(self, path: str, wanted: Wanted) -> None:
@@ -576,7 +422,7 @@ class Revalidation:
                 await asyncio.wait((flight.task,))
                 flight = self._flights.get(key)
             if flight is None or flight.task.done():
-                flight = self._flights[key] = _Flight(self.now_s(), self.start(run(), "revalidation"))
+                flight = self._flights[key] = _Flight(self._freshness.now_s(), self.start(run(), "revalidation"))
                 flight.task.add_done_callback(partial(self._landed, key))
             else:
                 self.counts.shared += 1
@@ -607,8 +453,8 @@ class Revalidation:
         # Under a short age, most statuses of a page would expire before they are used.
         if not ages.may_reuse or ages.is_interval or paths.parent(path) in self._sweeps:
             return
-        if (inode := self._inode(path)) is not None and self.lists_pages(path):
-            self._spend(self.busy.found(path, self.now_s(), is_directory=inode.is_directory), top)
+        if (inode := self._master.inode_at(path)) is not None and self.lists_pages(path):
+            self._spend(self.busy.found(path, self._freshness.now_s(), is_directory=inode.is_directory), top)
 
     def busy_tree_count(self) -> int:
         """Return how many trees are listed ahead of time."""
@@ -625,25 +471,32 @@ class Revalidation:
         return tree
 
     def _spend(self, account: Account, top: str) -> None:
-        if account.path not in self._sweeps and account.next_page() is not None and self._is_uniform(account.path):
+        if (
+            account.path not in self._sweeps
+            and account.next_page() is not None
+            and self._freshness.is_uniform(account.path)
+        ):
             self._sweeps[account.path] = asyncio.Event()
             self.start(self._sweep(account, top, self._sweeps), "list-ahead")
 
     async def _sweep(self, account: Account, top: str, sweeps: dict[str, asyncio.Event]) -> None:
         """List pages as long as there is credit; of a busy tree, those that are about to expire."""
         path, tree = account.path, account if isinstance(account, Tree) else None
-        area, began_s = Area(path, recursive=tree is not None or account.balance > 0, loads=False), self.now_s()
+        area, began_s = (
+            Area(path, recursive=tree is not None or account.balance > 0, loads=False),
+            self._freshness.now_s(),
+        )
         try:
             while (after := account.next_page()) is not None and (tree is None or self.busy.trees.get(path) is tree):
                 if tree is not None:
                     # Pages that expire during this pass are left to the next, so that it ends.
                     since_s = self._times.since_s(path, Descendants.NONE, began_s - tree.round_s)
                     young = self._times.confirmed_upto(path, top, after, since_s, recursive=True, is_loaded=False)
-                    young = self.inheritance.confirmed_upto(path, top, young, since_s)
+                    young = self._freshness.inheritance.confirmed_upto(path, top, young, since_s)
                     after = END if tree.has_gaps and young != after else young
                 if after == END or await self._list_ahead(account, area, after) == END:
                     if tree is not None:
-                        tree.completed(self.now_s())
+                        tree.completed(self._freshness.now_s())
                     return
                 sweeps[path].set()
                 sweeps[path] = asyncio.Event()
@@ -658,7 +511,7 @@ class Revalidation:
 
     async def _list_ahead(self, account: Account, area: Area, after: str) -> str:
         """List a page and pay for it; return its last position."""
-        tally, began_s = SyncTally(), self.now_s()
+        tally, began_s = SyncTally(), self._freshness.now_s()
         spans = await self._compare(area, after, Wanted(), tally)
         upto, pause_s = spans[-1].upto, 0.0
         request_count = 1 if self.lists_pages(area.path) else 1 + tally.directory_count
@@ -670,7 +523,7 @@ class Revalidation:
             if max(account.listing_s, account.last_listing_s) > SWEEP_WAIT_S:
                 waited_s = sum(span.waited_s for span in spans)  # calls have that time, too
                 pause_s = max(0.0, self._master.spare_time.spend(began_s + waited_s) - waited_s)
-            self.busy.listed(account, self.now_s() - began_s + pause_s, self.now_s())
+            self.busy.listed(account, self._freshness.now_s() - began_s + pause_s, self._freshness.now_s())
             is_useful = upto == END or known_count >= USES_PER_REQUEST
             self._charge(area.path, requests=request_count)
         account.pay(upto, known_count, tally.new_count, is_useful=is_useful, request_count=request_count)
@@ -688,15 +541,3 @@ class Revalidation:
 def _is_own(inode: Inode) -> bool:
     """Return whether the storage does not have a path yet, so that the cluster's version counts."""
     return inode.persistence_state != PERSISTED or (not inode.is_directory and is_under_way(inode))
-
-
-def _subject_of(context: ReadContext, path: str) -> _Subject:
-    while True:
-        try:
-            found = lookup(context.tx, path)
-        except InvalidPath:
-            path = paths.parent(path)  # it leads through a file
-            continue
-        if found.inode is not None:
-            return _Subject(path, found.inode)
-        return _Subject(found.path_of(len(found.inodes)), None, found.deepest)

@@ -16,10 +16,8 @@ from pyalluxio import path as paths
 from pyalluxio.errors import DiskFull, InvalidPath
 from pyalluxio.master.namespace.freshness.inheritance import stale_entry
 from pyalluxio.master.namespace.freshness.path_times import Descendants
-from pyalluxio.master.namespace.freshness.sync_times import SyncTimes
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Wanted
-from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state import features, stale_trees
 from pyalluxio.master.state.inode_tree import lookup
@@ -30,10 +28,9 @@ PRUNE_INTERVAL_S: Final = 10.0
 class StaleMarks:
     """Declares trees stale or current, and keeps the journal's list of them. Every method raises NotLeader."""
 
-    def __init__(self, master: FileSystemMaster, times: SyncTimes, revalidation: Revalidation) -> None:
+    def __init__(self, master: FileSystemMaster) -> None:
         self._master = master
-        self._times = times
-        self._revalidation = revalidation
+        self._times = master.freshness.times
         self._has_marks = asyncio.Event()
 
     def take_over(self, tops: list[str]) -> None:
@@ -88,7 +85,7 @@ class StaleMarks:
         await self._remove(self._is_compared)
 
     def _is_compared(self, context: ReadContext, top: str) -> bool:
-        is_due = self._revalidation.is_due
+        is_due = self._master.freshness.is_due
         return not any(is_due(context, each, Wanted(), Descendants.ALL) for each in _with_mounts_below(context, top))
 
     async def _remove(self, is_done: Callable[[ReadContext, str], bool]) -> None:

@@ -17,8 +17,7 @@ from msgspec import Struct
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AccessDenied, AlluxioError, Busy, DiskFull, FileDoesNotExist, InvalidPath, NotLeader
-from pyalluxio.ids import SEQUENCE_MAX, sequence_number
-from pyalluxio.journal.entries import PERSISTED, AddMountPointEntry, DeleteFileEntry, Entry, LeaseEntry, RenameEntry
+from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -26,7 +25,7 @@ from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
-from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span, SyncTimes
+from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span
 from pyalluxio.master.namespace.operations import PLANS_MAX, FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader, StorageFailed, Wanted, found_status
 from pyalluxio.master.namespace.storage.storage_health import StorageHealth
@@ -42,7 +41,7 @@ from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.sync_metadata import Change, Decision
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import NO_TTL
-from pyalluxio.master.state.inode_tree import Lookup, inode_at, lookup
+from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.retry import now_s
@@ -102,25 +101,21 @@ class Metadata:
     def __init__(
         self, master: FileSystemMaster, conf: Configuration, until_returned: Callable[[str, bool], Awaitable[None]]
     ) -> None:
-        capacity = conf.integer("alluxio.master.ufs.path.cache.capacity")
         self._master = master
         self._block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
         # Any reader can send a TTL, and the master would delete or free the loaded files with its own rights.
         self._ignores_ttl = conf.boolean("alluxio.master.metadata.sync.ignore.ttl") or master.settings.is_secure
         self._remembers_failures = conf.boolean("alluxio.master.metadata.sync.report.failure")
-        self._known = KnownNames(capacity)
-        self.times = SyncTimes(capacity, conf.size_bytes("alluxio.master.ufs.listing.cache.size"))
+        self._known = KnownNames(conf.integer("alluxio.master.ufs.path.cache.capacity"))
+        self.freshness, self.times = master.freshness, master.freshness.times
         self.sync_counts = SyncCounts()
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
         trees = TreeSync(master, self.times, self._options, self._compare_path, self._report_conflict)
         self._trees, self.begin_loading = trees, trees.begin_loading
         self.in_use = trees.in_use
-        self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path)
-        self.stale = StaleMarks(master, self.times, self.revalidation)
+        self.revalidation = Revalidation(master, trees, self._check_path)
+        self.stale = StaleMarks(master)
         self.keys, self.until_returned = KeyLookups(master, trees), until_returned
-        master.dropped = self.forget
-        master.current_names.is_young = self.revalidation.is_young
-        master.current_names.listed_after = self.revalidation.listed_after
 
     def reset(self) -> None:
         """Forget all findings at the begin of a term, since other masters may have led meanwhile.
@@ -168,21 +163,6 @@ class Metadata:
         since_s = self.times.since_s(parent, Descendants.ONE, NEVER_S)
         return listed is not None and listed.status is None and listed.segment.span.asked_s > since_s
 
-    def committed(self, entries: Sequence[Entry]) -> None:
-        """Note the deletions and renames of a commit, which kept pages do not show."""
-        for entry in entries:
-            if isinstance(entry, (DeleteFileEntry, RenameEntry)) and entry.path and not paths.is_temporary(entry.path):
-                is_directory = sequence_number(entry.id) != SEQUENCE_MAX
-                self.times.removed(entry.path, self._master.clock.monotonic_s(), is_directory=is_directory)
-                if isinstance(entry, RenameEntry) and entry.new_path and is_directory:
-                    self.forget(entry.new_path)  # a directory has brought its unloaded objects
-
-    def applied(self, entries: Sequence[Entry]) -> None:
-        """Note the entries that this master has applied without leading, which may outdate inherited evidence."""
-        for entry in entries:
-            if isinstance(entry, (RenameEntry, LeaseEntry, AddMountPointEntry)):
-                self.revalidation.inheritance.applied(entry, self._master.clock.monotonic_s())
-
     def _note_absent(self, component: Missing) -> None:
         with self._master.view() as context:
             top = context.mounts.mount_of(component.path).path
@@ -211,8 +191,8 @@ class Metadata:
 
     def wrote(self, path: str) -> None:
         """Note that a client has just written a file: the namespace is as current as any answer of the storage."""
-        if self.revalidation.has_max_age(path) and not paths.is_temporary(path):
-            self.times.checked(path, self.revalidation.now_s())
+        if self.freshness.has_max_age(path) and not paths.is_temporary(path):
+            self.times.checked(path, self.freshness.now_s())
 
     def moved(self, source: str, target: str, *, is_known_version: bool = False) -> None:
         """Note a rename. The storage has moved what it had, which the namespace may not have known.
@@ -224,12 +204,8 @@ class Metadata:
             return
         with suppress(InvalidPath, NotLeader), self._master.view() as context:
             inode = lookup(context.tx, target).inode
-            if inode is not None and (inode.is_directory or self.revalidation.has_max_age(target)):
-                self.forget(target)
-
-    def forget(self, path: str) -> None:
-        """Note that earlier answers of the storage about a path, and about everything below it, no longer count."""
-        self.times.forget(path, self._master.clock.monotonic_s())
+            if inode is not None and (inode.is_directory or self.freshness.has_max_age(target)):
+                self.freshness.forget(target)
 
     def _mounts_below(self, path: str) -> list[str]:
         with self._master.view() as context:
@@ -264,11 +240,11 @@ class Metadata:
 
     async def _load_by_key(self, reader: Reader, wanted: Wanted, *, is_sync: bool) -> bool | None:
         """Load a path by its key alone, and return whether it exists; None if that way is closed."""
-        looked_up = await self.keys.load(reader, self._options(wanted), self.revalidation.now_s)
+        looked_up = await self.keys.load(reader, self._options(wanted), self.freshness.now_s)
         if looked_up is None:
             return None
         path, below, asked_s = reader.path, looked_up.missing, looked_up.asked_s
-        is_evidence = is_sync or self.revalidation.has_max_age(path)
+        is_evidence = is_sync or self.freshness.has_max_age(path)
         if looked_up.exists:
             if is_evidence:
                 self._note_changed(below[0].path, asked_s)
@@ -309,9 +285,9 @@ class Metadata:
                     return True
                 if not even_if_absent and self.is_known_absent(path):
                     return False
-                asked_s = self.revalidation.now_s()
+                asked_s = self.freshness.now_s()
                 found_count = await self._load_missing(below, wanted, lock)
-                if is_sync or self.revalidation.has_max_age(path):
+                if is_sync or self.freshness.has_max_age(path):
                     self._note_loaded(below, found_count, asked_s)
                 return found_count == len(below)
         raise StalePlan.at(path)
@@ -348,7 +324,7 @@ class Metadata:
             self.times.whole(below[found_count].path, asked_s)
 
     def _note_changed(self, path: str, asked_s: float) -> None:
-        if self.revalidation.has_max_age(path):
+        if self.freshness.has_max_age(path):
             with self._master.view() as context:
                 self.times.changed(path, context.mounts.mount_of(path).path, asked_s)
 
@@ -483,8 +459,7 @@ class Metadata:
     async def _bring_back_below(self, path: str, descendants: Descendants) -> None:
         if not descendants:
             return
-        with self._master.view() as context:
-            top = inode_at(context.tx, path)
+        top = self._master.inode_at(path)
         if top is None or not top.is_directory:
             return
         directories, recursive = [path] * has_forgotten(top), descendants is Descendants.ALL
@@ -499,17 +474,17 @@ class Metadata:
     def is_sync_due(self, path: str, wanted: Wanted, descendants: Descendants) -> bool:
         """Return whether a path, or its `descendants` in its mount, must be compared before an access."""
         with self._master.view() as context:
-            return self.revalidation.is_due(context, path, wanted, descendants)
+            return self.freshness.is_due(context, path, wanted, descendants)
 
     def is_current(self, path: str) -> bool:
         """Return whether a maximum age applies to a path, and the namespace is right about it within that age."""
         with self._master.view() as context:
-            ages, _ = self.revalidation.ages_at(context, path, Wanted())
-            return not (ages.is_interval or self.revalidation.is_due(context, path, Wanted(), Descendants.NONE))
+            ages, _ = self.freshness.ages_at(context, path, Wanted())
+            return not (ages.is_interval or self.freshness.is_due(context, path, Wanted(), Descendants.NONE))
 
     def use_status(self, context: ReadContext, path: str, wanted: Wanted) -> Ages | None:
         """Return the ages of a path whose status, if it exists here, is young enough; None if it must be compared."""
-        ages, top = self.revalidation.ages_at(context, path, wanted)
+        ages, top = self.freshness.ages_at(context, path, wanted)
         if ages is IMMUTABLE and not self.times.is_declared_stale(path, Descendants.NONE):
             return ages
         return ages if self.revalidation.use_known(path, top, ages) else None
@@ -522,7 +497,7 @@ class Metadata:
 
         Raises:   InvalidPath; AccessDenied; NotLeader; Busy; DiskFull: there is no known metadata to continue with.
         """
-        started_ms, started_s = self._master.clock.now_ms(), self.revalidation.now_s()
+        started_ms, started_s = self._master.clock.now_ms(), self.freshness.now_s()
         failed = True
         try:
             failed = await self._sync_path(path, wanted, descendants)
@@ -589,7 +564,7 @@ class Metadata:
             return PathResult(changed=int(is_there), compares_children=is_there)
         self._health(path).check(f'"{path}" cannot be compared')  # the lock's holder may hang in the storage
         async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
-            asked_s = self.revalidation.now_s()
+            asked_s = self.freshness.now_s()
             found = await self._master.published.settled(path, await self.status_of(path), lock)
             with self._master.view() as context:
                 decision = sync_metadata.decide_path(context, path, found)
@@ -610,7 +585,7 @@ class Metadata:
         with self._master.view() as context:
             known = lookup(context.tx, path).inode
         if known is not None:
-            asked_s = self.revalidation.now_s()
+            asked_s = self.freshness.now_s()
             found = await self.status_of(path)
             with self._master.view() as context:
                 is_same = sync_metadata.decide_path(context, path, found).change is Change.NOTHING
@@ -732,8 +707,8 @@ class Metadata:
             await self.until_returned(path, bool(needed) or wanted.loading is Loading.NEVER)
         await self.revalidation.load_listed(path, wanted, needed)
         with self._master.view() as context:
-            ages, _ = self.revalidation.ages_at(context, path, wanted, needed)
-            is_due = self.revalidation.is_due(context, path, wanted, descendants if ages.is_interval else needed)
+            ages, _ = self.freshness.ages_at(context, path, wanted, needed)
+            is_due = self.freshness.is_due(context, path, wanted, descendants if ages.is_interval else needed)
         is_answered: bool | None = True
         if ages.is_interval and is_due:
             return await self.sync(path, wanted, descendants)
@@ -761,7 +736,7 @@ class Metadata:
 
     async def access_to_open(self, path: str, wanted: Wanted, *, may_be_directory: bool) -> bool:
         """Like `access` to one path, but under the default ages a young listing does not prove that it is missing."""
-        now_s = self.revalidation.now_s()
+        now_s = self.freshness.now_s()
         is_answered = await self.access(path, wanted, Descendants.NONE)
         if is_answered:
             try:
@@ -795,8 +770,7 @@ class Metadata:
     async def _load_objects(self, path: str, wanted: Wanted, *, recursive: bool) -> None:
         """Load what a listing may have shown below a path without loading it. Raises like `load_children`."""
         for top in (path, *(self._mounts_below(path) if recursive else ())):
-            with self._master.view() as context:
-                inode = inode_at(context.tx, top)
+            inode = self._master.inode_at(top)
             # Every listing loads the objects in a directory that is not persisted.
             if inode is not None and inode.persistence_state == PERSISTED and self.revalidation.lists_pages(top):
                 with suppress(InvalidPath):

@@ -23,7 +23,6 @@ from pyalluxio.master.rpc.files.call_ids import call_id
 from pyalluxio.master.rpc.files.file_messages import acl_entries, mode_of
 from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.inode import NO_TTL
-from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs.attributes import OF_OBJECT
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
@@ -84,8 +83,7 @@ class AttributeCalls:
         if request.direct_children_loaded:
             return Descendants.ONE
         if request.owner and self._master.settings.is_secure:  # the owner decides which files get the default ACL
-            with self._master.view() as context:
-                inode = inode_at(context.tx, request.path)
+            inode = self._master.inode_at(request.path)
             if inode is not None and inode.default_acl is not None:
                 return Descendants.ONE
         return Descendants.NONE

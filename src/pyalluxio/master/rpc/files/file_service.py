@@ -119,7 +119,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
     async def _sync(self, request: Any, path: str, write_type: WriteType) -> None:
         """Compare a path that is to be created, if that is due."""
         wanted = requests.metadata_wanted(request.options.commonOptions)
-        if not (write_type.is_through or write_type.is_async) and self._metadata.revalidation.has_max_age(path):
+        if not (write_type.is_through or write_type.is_async) and self._metadata.freshness.has_max_age(path):
             # A cache-only file's own name costs no request, unless a file that the storage may have lost is in the way.
             with self._master.view() as context:
                 if not get_status.exists(context, path):

@@ -249,7 +249,7 @@ class LeaseService:
         inode = found.inode
         if inode is None or not statuses.is_leasable(context, path, inode):
             return
-        ages, fresh_s = self._metadata.revalidation.fresh_until(context, path)
+        ages, fresh_s = self._metadata.freshness.fresh_until(context, path)
         if fresh_s is None or not self._recalls.ledger.hand_out(holder, path, now_s):
             return
         if self._supply.owners.of(path) == worker_id:

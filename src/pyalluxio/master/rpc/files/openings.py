@@ -141,7 +141,7 @@ class Openings:
         return reply
 
     def _answer(self, status: Any, context: ReadContext, found: Lookup) -> None:
-        ages, _ = self._metadata.revalidation.ages_at(context, found.path, Wanted())
+        ages, _ = self._metadata.freshness.ages_at(context, found.path, Wanted())
         self.describe(status, context, found, self._now_s(), is_volatile=not ages.may_reuse)
 
     def is_object(self, context: ReadContext, path: str, inode: Inode) -> bool:

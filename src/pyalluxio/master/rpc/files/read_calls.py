@@ -83,7 +83,7 @@ class ReadCalls:
 
     def _lacks_attributes(self, path: str, options: Any) -> bool:
         with self._master.view() as context:
-            ages, _ = self._metadata.revalidation.ages_at(context, path, _wanted(options))
+            ages, _ = self._metadata.freshness.ages_at(context, path, _wanted(options))
             return self._objects.are_due(context, path, again=options.withObjectTags or not ages.known_s)
 
     async def _described_status(self, reply: Any, path: str, options: Any, call: Call) -> Any:
@@ -124,7 +124,7 @@ class ReadCalls:
             make = partial(self.grants.granted_info, make, call.user)
         with self._master.view(call.user, self._shown(make, call)) as context:
             if if_young is None:
-                ages, _ = self._metadata.revalidation.ages_at(context, path, _wanted(options))
+                ages, _ = self._metadata.freshness.ages_at(context, path, _wanted(options))
             elif (young := self._metadata.use_status(context, path, if_young)) is None:
                 return None
             else:
@@ -363,7 +363,7 @@ class ReadCalls:
     def _is_volatile(self, request: ListRequest, options: Any) -> bool:
         """Return whether a listing may show a path whose status clients must not reuse."""
         descendants = Descendants.ALL if request.recursive else Descendants.ONE
-        ages_at, wanted = self._metadata.revalidation.ages_at, _wanted(options)
+        ages_at, wanted = self._metadata.freshness.ages_at, _wanted(options)
         with self._master.view() as context:
             tops = [request.path, *(mount.path for mount in context.mounts.below(request.path) if request.recursive)]
             return not all(ages_at(context, top, wanted, descendants)[0].may_reuse for top in tops)
