@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import LOST, PERSISTED
-from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
 from pyalluxio.master.state.tx import INODES, PUBLICATIONS
 from pyalluxio.ufs.reserved_paths import overflow_path
+from pyalluxio.wire.key_folders import is_passed_part
 from tests.sim.checker import Checker, check
 from tests.sim.cluster.history import ABSENT, Change, Content, Outcome
 from tests.sim.cluster.workload import PATHS, key_of

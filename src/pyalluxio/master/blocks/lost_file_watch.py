@@ -28,12 +28,12 @@ from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.blocks.block_ids import BlockIds
 from pyalluxio.master.blocks.block_master import MISSED_HEARTBEATS, BlockMaster
 from pyalluxio.master.blocks.workers import Worker, WorkerState
-from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.ops.lost_files import is_lost_version
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
 from pyalluxio.master.state.tx import BLOCKS, INODES, Store, View
 from pyalluxio.path import is_temporary
+from pyalluxio.wire.key_folders import is_passed_part
 
 INTERVAL_S = 1.0
 # Files that are examined in one step of the event loop: about 3 ms.

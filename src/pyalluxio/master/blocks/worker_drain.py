@@ -24,9 +24,9 @@ from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import schedule_persist
 from pyalluxio.master.ops.context import OpContext
-from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.state import inode_tree
 from pyalluxio.master.state.tx import BLOCKS, INODES
+from pyalluxio.wire.key_folders import is_passed_part
 
 log = logging.getLogger(__name__)
 

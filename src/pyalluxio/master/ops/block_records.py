@@ -9,8 +9,8 @@ from pyalluxio.errors import InvalidArgument
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import LOST, PERSISTED, BlockInfoEntry, DeleteBlockEntry, UpdateInodeEntry
 from pyalluxio.master.ops.context import Chunks, OpContext
-from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.state.tx import BLOCKS, INODES
+from pyalluxio.wire.key_folders import is_passed_part
 
 UNKNOWN_LENGTH = -1
 

@@ -23,7 +23,6 @@ from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import PERSISTED, UfsMode
 from pyalluxio.master.ops import older_version, stored_permissions
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.state.acl import ALL, EXECUTE, NONE, READ, WRITE, Acl, format_bits, format_mode, permitted
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, ancestors, lookup, path_of
@@ -35,6 +34,7 @@ from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_backup, is_reserve
 from pyalluxio.wire.appends import origin_of
 from pyalluxio.wire.auth.groups import belongs
 from pyalluxio.wire.auth.users import NO_TERMS, limited
+from pyalluxio.wire.key_folders import BOOKKEEPING
 
 
 def is_superuser(context: ReadContext) -> bool:

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from pyalluxio.errors import FileAlreadyExists, Internal
 from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry
-from pyalluxio.master.ops import checks, create_path, key_folders, new_permissions
+from pyalluxio.master.ops import checks, create_path, new_permissions
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_path import CreateRequest
 from pyalluxio.master.ops.file_info import FileInfo, file_info
@@ -15,6 +15,7 @@ from pyalluxio.master.state.acl import EXECUTE, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.wire import key_folders
 
 
 class CreateDirectoryRequest(CreateRequest):

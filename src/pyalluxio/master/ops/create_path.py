@@ -17,7 +17,7 @@ from pyalluxio.journal.entries import (
     TtlAction,
     UpdateInodeEntry,
 )
-from pyalluxio.master.ops import checks, key_folders, limits, new_permissions, ttl_rights
+from pyalluxio.master.ops import checks, limits, new_permissions, ttl_rights
 from pyalluxio.master.ops.context import OpContext, ReadContext, require
 from pyalluxio.master.ops.ufs_steps import MakeDirectory, StepResult, UfsResults
 from pyalluxio.master.ops.write_type import WriteType
@@ -26,6 +26,7 @@ from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.wire import key_folders
 
 
 class XAttrPropagation(IntEnum):

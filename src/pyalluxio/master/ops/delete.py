@@ -42,7 +42,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeDirectoryEntry,
     UpdateInodeEntry,
 )
-from pyalluxio.master.ops import checks, hidden_files, key_folders, live_writers, older_version
+from pyalluxio.master.ops import checks, hidden_files, live_writers, older_version
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.tree_walk import CHUNK_INODES, TreeWalk, again
 from pyalluxio.master.ops.ufs_steps import (
@@ -63,6 +63,7 @@ from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.intents import BUCKET_UPLOAD
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.tx import BLOCKS, INODES, MOUNTS, PUBLICATIONS, SYNC_POINTS
+from pyalluxio.wire import key_folders
 
 PLAN_INODES = 128  # at most 5 ms of work, with a permission check for each
 FAILURES_SHOWN_MAX = 20

@@ -10,11 +10,11 @@ from pyalluxio.master.ops import lost_files
 from pyalluxio.master.ops.checks import check_credential, check_file, check_traversal, denied, may
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import FileInfo, file_info, info_of
-from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.state import inode_tree
 from pyalluxio.master.state.acl import NONE, READ
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import BLOCKS, INODES
+from pyalluxio.wire.key_folders import is_passed_part
 
 
 def run(context: ReadContext, path: str, *, opens: bool = False) -> Any:

@@ -20,7 +20,6 @@ from pyalluxio.journal.entries import PERSISTED, UpdateInodeDirectoryEntry
 from pyalluxio.master.ops import load_metadata, sync_metadata
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import remove_inode
-from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.ops.key_order_walk import KeyOrderWalk
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.step_budget import StepBudget
@@ -33,6 +32,7 @@ from pyalluxio.master.state.tx import EDGES, View
 from pyalluxio.ufs.attributes import AS_OF
 from pyalluxio.ufs.key_order import LAST, before_by_name
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
+from pyalluxio.wire.key_folders import BOOKKEEPING
 
 # Of one step, which may take 10 ms. An inode takes about 15 us to read, and 80 us to write.
 COMPARED_AT_ONCE = 250

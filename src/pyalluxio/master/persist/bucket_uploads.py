@@ -22,7 +22,7 @@ import msgspec
 from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, Unimplemented
 from pyalluxio.journal.entries import PublicationEntry, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import key_folders, write_through
+from pyalluxio.master.ops import write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state.features import Feature, is_on, why_off
 from pyalluxio.master.state.intents import BUCKET_UPLOAD
@@ -30,6 +30,7 @@ from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs import attributes
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.passed_parts import BucketUpload
+from pyalluxio.wire import key_folders
 from pyalluxio.wire.gen import publication_pb2 as pb
 
 log = logging.getLogger(__name__)

@@ -29,7 +29,6 @@ from pyalluxio.journal.entries import TokenEntry
 from pyalluxio.master.master import Master
 from pyalluxio.master.ops import credentials
 from pyalluxio.master.ops.context import OpContext
-from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.rpc.security.auth_service import write_credentials
 from pyalluxio.master.state.tx import TOKENS
 from pyalluxio.processes import local_cluster
@@ -41,6 +40,7 @@ from pyalluxio.processes.share.join_token import stored_hash
 from pyalluxio.processes.share.settings import CLIENT, MASTER, WORKER, Share
 from pyalluxio.wire.auth.credentials import id_of, utc
 from pyalluxio.wire.gen import join_pb2 as pb
+from pyalluxio.wire.key_folders import BOOKKEEPING
 from pyalluxio.wire.server.handlers import Call
 
 log = logging.getLogger(__name__)

@@ -16,11 +16,11 @@ from typing import Final
 
 from pyalluxio.client.masters import tokens
 from pyalluxio.conf import addresses
-from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.processes.proxy_address import PERSONAL
 from pyalluxio.processes.setup import secure_files
 from pyalluxio.ufs.registry import OPENS_FOLDERS
 from pyalluxio.wire.auth import tls
+from pyalluxio.wire.key_folders import BOOKKEEPING
 from pyalluxio.wire.server import own_user
 
 SERVICE: Final = "pyalluxio.join.JoinService"

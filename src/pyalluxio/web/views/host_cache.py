@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.views.mounts import MountRow, mounts
 from pyalluxio.web.views.slices import Slice
+from pyalluxio.wire.key_folders import BOOKKEEPING
 
 _SET_BY_UP = ("alluxio.master.mount.table.root.readonly", "alluxio.master.mount.in.readonly.enabled")
 

@@ -21,13 +21,14 @@ from pyalluxio.errors import AlluxioError, DirectoryNotEmpty, NotLeader, UfsFile
 from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import checks, key_folders
+from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.delete import DeleteRequest, remove_inode
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs.limits import storage_timeout
 from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.wire import key_folders
 
 log = logging.getLogger(__name__)
 

@@ -8,9 +8,10 @@ from pyalluxio import path as paths
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
-from pyalluxio.master.ops import checks, key_folders
+from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.wire import key_folders
 
 
 async def load_if_sticky(master: FileSystemMaster, metadata: Metadata, user: str, path: str) -> None:

@@ -36,7 +36,6 @@ from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, Syn
 from pyalluxio.master.namespace.sync.tree_sync import FULL_PAGE, PathResult, TreeSync
 from pyalluxio.master.ops import load_metadata, sync_metadata
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.sync_metadata import Change, Decision
 from pyalluxio.master.ops.ufs_steps import StalePlan
@@ -46,6 +45,7 @@ from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.retry import now_s
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
+from pyalluxio.wire.key_folders import BOOKKEEPING
 
 __all__ = ["FirstSync", "Metadata", "Needs", "StorageFailed", "SyncCounts", "Wanted"]
 

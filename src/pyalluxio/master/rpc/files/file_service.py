@@ -57,7 +57,6 @@ from pyalluxio.master.ops.create_path import XAttrPropagation
 from pyalluxio.master.ops.create_protocol import Writer
 from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.delete import DeleteRequest, may_skip_listing
-from pyalluxio.master.ops.key_folders import BOOKKEEPING, is_upload
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.persist.publications import Publications
@@ -78,6 +77,7 @@ from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.key_folders import BOOKKEEPING, is_upload
 from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "alluxio.grpc.file.FileSystemMasterClientService"

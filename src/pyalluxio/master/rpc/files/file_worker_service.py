@@ -11,7 +11,6 @@ from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.mounted_folder import MountedFolder
 from pyalluxio.master.ops import append, get_status, live_writers
-from pyalluxio.master.ops.key_folders import is_passed_part
 from pyalluxio.master.persist.held_files import HeldFiles
 from pyalluxio.master.persist.persistence import Order, Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
@@ -27,6 +26,7 @@ from pyalluxio.wire.appends import UNKNOWN_ID, origin_of, with_stored_part
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.publication_pb2 import BEGIN, END
+from pyalluxio.wire.key_folders import is_passed_part
 from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "alluxio.grpc.file.FileSystemMasterWorkerService"

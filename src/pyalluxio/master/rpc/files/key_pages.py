@@ -13,11 +13,12 @@ from pyalluxio.master.namespace.calls import empty_prefixes
 from pyalluxio.master.namespace.calls.listings import Listing
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
-from pyalluxio.master.ops import key_folders, list_keys
+from pyalluxio.master.ops import list_keys
 from pyalluxio.master.ops.list_keys import KeyPage, KeysRequest
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs.stored_etag import ETAG
+from pyalluxio.wire import key_folders
 from pyalluxio.wire.gen import key_listing_pb2
 
 

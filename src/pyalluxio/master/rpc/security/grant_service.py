@@ -22,7 +22,7 @@ from pyalluxio.ids import file_id_of_block, sequence_number
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.blocks.holds import Holds
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import checks, key_folders, live_writers, older_version, write_through
+from pyalluxio.master.ops import checks, live_writers, older_version, write_through
 from pyalluxio.master.ops.append import Extends
 from pyalluxio.master.ops.context import ReadContext, require
 from pyalluxio.master.state.acl import READ, WRITE
@@ -30,6 +30,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup, path_of
 from pyalluxio.master.state.tx import BLOCKS, INODES, WRITERS
 from pyalluxio.ufs import fingerprint
+from pyalluxio.wire import key_folders
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import KEY_BYTES, NEW_BLOCK_VALID_MS, QUESTIONS_MAX, VALID_MS, GrantKey
 from pyalluxio.wire.blocks.frames import varint
