@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from pyalluxio.ids import ORIGIN_ATTRIBUTE
+from pyalluxio.wire.key_folders import UPLOAD_ID
 
 PREFIX = "pyalluxio.append."
 ORIGIN = ORIGIN_ATTRIBUTE  # the stable id of the version from which this one has grown by appends alone
@@ -18,7 +19,7 @@ MARKS = f"{PREFIX}marks"  # the latest appends; see `client/append/marks.py`
 # In ORIGIN, the id of a file whose writer does not know it yet.
 UNKNOWN_ID = 0
 # These describe one content, so the next version does not inherit them.
-OF_CONTENT = frozenset({ORIGIN, STORED, MARKS, "s3_etag", "s3_as_of", "s3_uploads_mulitpartupload_id", "fuse.mtime"})
+OF_CONTENT = frozenset({ORIGIN, STORED, MARKS, "s3_etag", "s3_as_of", UPLOAD_ID, "fuse.mtime"})
 # One ExtendBlocks carries at most this many new bytes, and makes at most this many blocks.
 EXTENSION_BYTES_MAX = 1 << 20
 EXTENSION_BLOCKS_MAX = 10_000

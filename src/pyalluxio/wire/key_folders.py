@@ -1,4 +1,4 @@
-"""What the master needs to know about the directories of the S3 endpoint, from the attributes that it gives them.
+"""The attributes by which the S3 endpoint describes its directories and multipart uploads to the master.
 
 In a bucket a directory exists while any key begins with its path. Only a directory that a client has asked for gets a
 marker: one from a mkdir or a PUT of its key, or one whose last file was deleted by a client of a file system.
@@ -10,13 +10,14 @@ from collections.abc import Mapping
 
 # The directory was written as an object, or exists only for the keys below it.
 FOLDER, WRITTEN, IMPLIED = "s3_folder", b"written", b"implied"
-UPLOAD = "s3_upload"  # it holds the parts of a multipart upload
+UPLOAD = "s3_upload"  # it holds the parts of a multipart upload; JSON with bucket, key and user
 # Of such a directory: the path of its object, and the user who writes it.
 OBJECT_PATH, UPLOADER = "s3_upload_path", "s3_upload_user"
 GAPLESS = "s3_upload_gapless"  # its client has asked for checksums, with which Amazon allows no gaps between parts
 PASSES_PARTS = "s3_upload_passed"  # the leader has begun an upload in the bucket for it
 RECEIPT = "s3_part_receipt"  # of the file of a part that the bucket has
-BOOKKEEPING = ".alluxio_s3_api_metadata"  # the name of the directory above all uploads
+UPLOAD_ID = "s3_uploads_mulitpartupload_id"  # of the finished object, as the proxy of 2.9 spells it
+BOOKKEEPING = ".alluxio_s3_api_metadata"  # the name of the directory above all uploads, as in 2.9
 
 
 def is_written(xattr: Mapping[str, bytes] | None) -> bool:

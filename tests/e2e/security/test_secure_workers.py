@@ -29,7 +29,7 @@ from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_f
 from pyalluxio.client.write.passed_parts import AssembledWrite
 from pyalluxio.errors import InvalidArgument, NotFound, PermissionDenied, Unauthenticated, Unimplemented
 from pyalluxio.processes.proxy_address import PERSONAL
-from pyalluxio.proxy.s3.uploads import FOLDER, RECEIPT
+from pyalluxio.proxy.s3.uploads import FOLDER
 from pyalluxio.wire import holds
 from pyalluxio.wire.auth.tls import SECURE, Tls
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, SMALL_BLOCKS, WORKER
@@ -40,6 +40,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as files
 from pyalluxio.wire.gen import small_block_pb2 as small
 from pyalluxio.wire.gen.common_pb2 import NONE, READ_WRITE
 from pyalluxio.wire.gen.hold_pb2 import HoldFilesRequest
+from pyalluxio.wire.key_folders import RECEIPT
 from pyalluxio.wire.links.descriptor_socket import DescriptorClient
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server import own_user

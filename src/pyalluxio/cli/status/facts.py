@@ -28,10 +28,10 @@ from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.passwords import without_passwords
 from pyalluxio.path import has_prefix
-from pyalluxio.proxy.s3.names import BOOKKEEPING
 from pyalluxio.shielding import wait_for
 from pyalluxio.wire.gen import journal_master_pb2, meta_master_pb2, metric_master_pb2
 from pyalluxio.wire.gen.block_master_pb2 import GetUsedBytesPOptions
+from pyalluxio.wire.key_folders import BOOKKEEPING
 from pyalluxio.wire.methods import method
 
 Data = dict[str, Any]

@@ -60,9 +60,9 @@ from pyalluxio.processes.local.local_process import (
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import HOST, PROXY_HOST, PROXY_PORT, UP_FILE, LocalCluster
 from pyalluxio.processes.share.settings import Share
-from pyalluxio.proxy.s3.names import BOOKKEEPING
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import nowhere
+from pyalluxio.wire.key_folders import BOOKKEEPING
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_system import AsyncFileSystem

@@ -28,8 +28,8 @@ from pyalluxio.processes.local import proc
 from pyalluxio.processes.local_cluster import TLS_PREFIX, Member
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.settings import ALL_ADDRESSES, MASTER, WORKER, Share
-from pyalluxio.proxy.s3.names import BOOKKEEPING
 from pyalluxio.ufs import registry
+from pyalluxio.wire.key_folders import BOOKKEEPING
 from pyalluxio.wire.server import own_user
 
 if TYPE_CHECKING:

@@ -54,9 +54,7 @@ from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.intents import EXTENDS
 from pyalluxio.master.state.mount_table import is_local
 from pyalluxio.ufs import fingerprint
-
-# The spelling of the S3 proxy of 2.9.
-UPLOAD_ID = "s3_uploads_mulitpartupload_id"
+from pyalluxio.wire.key_folders import UPLOAD_ID
 
 EXAMINED_MAX = 50
 KNOWN_BY_MAX = 3

@@ -1,6 +1,6 @@
 """What S3 knows about an object beyond a file, kept in extended attributes; pure.
 
-The ETag and the id of the upload have the names of 2.9. Those that go into a bucket are in `ufs/attributes.py`.
+Those that go into a bucket are in `ufs/attributes.py`, and those that the master reads in `wire/key_folders.py`.
 """
 
 from __future__ import annotations
@@ -16,14 +16,12 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import documents
 from pyalluxio.proxy.s3.settings import Settings
 from pyalluxio.ufs import attributes as stored
+from pyalluxio.ufs import stored_etag
 from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE, HEADERS, KEPT_HEADERS, TAGS, USER_PREFIX
 from pyalluxio.ufs.attributes import WRITTEN as AS_WRITTEN
+from pyalluxio.wire.key_folders import IMPLIED, WRITTEN
 
-ETAG = "s3_etag"
-UPLOAD_ID = "s3_uploads_mulitpartupload_id"
-# Of a directory: it was written as an object, or exists only for the keys below it.
-FOLDER, WRITTEN, IMPLIED = "s3_folder", b"written", b"implied"
-
+ETAG = stored_etag.ETAG
 ETAG_OF_NOTHING = hashlib.md5(usedforsecurity=False).hexdigest()
 DEFAULT_TYPE = "application/octet-stream"
 KEPT_BYTES_MAX = 8 << 10

@@ -10,6 +10,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import copying, documents, folders, hosts, keys, names
 from pyalluxio.proxy.s3.documents import fields, group
 from pyalluxio.proxy.s3.request import Request
+from pyalluxio.wire.key_folders import BOOKKEEPING
 
 BUCKETS_MAX = 10_000
 PAGE_COUNT = 1000
@@ -50,7 +51,7 @@ async def list_buckets(request: Request) -> None:
 
 
 def _is_bucket(position: str) -> bool:
-    return position.endswith("/") and ":" not in position and position[:-1] != names.BOOKKEEPING
+    return position.endswith("/") and ":" not in position and position[:-1] != BOOKKEEPING
 
 
 async def create(request: Request) -> None:

@@ -29,10 +29,11 @@ from pyalluxio.errors import AlluxioError, BlockIsGone, NotFound, StorageUnavail
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents, writing
-from pyalluxio.proxy.s3.attributes import ETAG, UPLOAD_ID
+from pyalluxio.proxy.s3.attributes import ETAG
 from pyalluxio.proxy.s3.part_files import NewPart
 from pyalluxio.proxy.s3.request import Request
-from pyalluxio.proxy.s3.uploads import PARTS_MAX, RECEIPT, SameWorker, Upload, Uploads
+from pyalluxio.proxy.s3.uploads import PARTS_MAX, SameWorker, Upload, Uploads
+from pyalluxio.wire.key_folders import RECEIPT, UPLOAD_ID
 
 log = logging.getLogger(__name__)
 

@@ -7,9 +7,9 @@ import asyncio
 from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound, Unavailable
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import conditions, documents, etags, folders
-from pyalluxio.proxy.s3.attributes import FOLDER, IMPLIED, WRITTEN
 from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.request import Request
+from pyalluxio.wire.key_folders import FOLDER, IMPLIED, WRITTEN
 
 KEYS_MAX = 1000
 AT_ONCE = 32  # they share their commits

@@ -13,9 +13,9 @@ from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.errors import AlluxioError, AlreadyExists, NotDirectory, NotFound
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3.attributes import FOLDER, IMPLIED
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.schemes import is_bucket
+from pyalluxio.wire.key_folders import FOLDER, IMPLIED
 
 log = logging.getLogger(__name__)
 

@@ -9,10 +9,11 @@ from pyalluxio.client import key_listing
 from pyalluxio.client.key_page import Entry
 from pyalluxio.errors import InvalidPath, NotFound
 from pyalluxio.proxy.s3 import attributes
-from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, IMPLIED
+from pyalluxio.proxy.s3.attributes import ETAG
 from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.request import Request, is_object
 from pyalluxio.ufs.key_order import LAST
+from pyalluxio.wire.key_folders import FOLDER, IMPLIED
 
 # With another delimiter than the slash, most of a page may fall into one common prefix.
 ROLLED_UP_COUNT = 100

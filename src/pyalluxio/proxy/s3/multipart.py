@@ -20,6 +20,7 @@ from pyalluxio.proxy.s3.part_files import NewPart
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.proxy.s3.uploads import PARTS_MAX, Upload, Uploads
 from pyalluxio.schemes import is_bucket
+from pyalluxio.wire.key_folders import GAPLESS
 
 log = logging.getLogger(__name__)
 
@@ -33,7 +34,7 @@ async def begin(request: Request) -> None:
     if address.is_folder:
         raise Refusal("InvalidArgument", "A key that ends with a slash is a folder here, and has no content.")
     if "x-amz-checksum-algorithm" in headers:
-        xattr[uploads.GAPLESS] = b"1"
+        xattr[GAPLESS] = b"1"
     path = address.new_path
     above = await _nearest_above(request, path)
     await request.fs.check_access(above.path, "-w-")

@@ -8,9 +8,8 @@ from typing import NamedTuple
 
 from pyalluxio import path as paths
 from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.wire.key_folders import BOOKKEEPING
 
-# The folder in which 2.9 keeps its uploads, too.
-BOOKKEEPING = ".alluxio_s3_api_metadata"
 KEY_BYTES_MAX = 1024
 _AMAZON_BUCKET = re.compile(r"(?!\d+\.\d+\.\d+\.\d+$)(?!.*(\.\.|\.-|-\.))[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 _NO_NAMES = frozenset({"", ".", ".."})

@@ -14,8 +14,9 @@ from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import writing
 from pyalluxio.proxy.s3.attributes import ETAG
-from pyalluxio.proxy.s3.uploads import RECEIPT, Upload, Uploads
+from pyalluxio.proxy.s3.uploads import Upload, Uploads
 from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
+from pyalluxio.wire.key_folders import RECEIPT
 
 
 class NewPart:

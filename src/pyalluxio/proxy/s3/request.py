@@ -22,6 +22,7 @@ from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.settings import Settings
 from pyalluxio.proxy.signatures import Chain
 from pyalluxio.proxy.users import Users
+from pyalluxio.wire.key_folders import FOLDER
 
 log = logging.getLogger(__name__)
 
@@ -165,5 +166,5 @@ class Request(Struct):
 def is_object(status: FileInfo) -> bool:
     """Return whether S3 shows a file or directory as an object."""
     if status.is_directory:
-        return attributes.is_object(status.xattr.get(attributes.FOLDER, b""), status.length)
+        return attributes.is_object(status.xattr.get(FOLDER, b""), status.length)
     return status.is_completed

@@ -26,16 +26,13 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
 from pyalluxio.errors import NotFound, PermissionDenied
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3.names import BOOKKEEPING, Address
+from pyalluxio.proxy.s3.names import Address
 from pyalluxio.ufs import nowhere
 from pyalluxio.ufs.attributes import as_written
 from pyalluxio.wire.auth.users import terms_of
+from pyalluxio.wire.key_folders import BOOKKEEPING, OBJECT_PATH, PASSES_PARTS, UPLOAD, UPLOADER
 
 FOLDER = f"/{BOOKKEEPING}/multipart"
-RECORD = "s3_upload"  # JSON: bucket, key, user
-# The master knows these, see `master/ops/key_folders.py`.
-OBJECT_PATH, UPLOADER, GAPLESS = "s3_upload_path", "s3_upload_user", "s3_upload_gapless"
-PASSES_PARTS, RECEIPT = "s3_upload_passed", "s3_part_receipt"
 UNCACHED = "s3_upload_uncached"  # the cache had no room for a part
 PARTS_MAX = 10_000
 # A part is one block, which the object takes over. A larger part has blocks of this size.
@@ -98,7 +95,7 @@ class Uploads:
         options: dict[str, Any] = {"mode": 0o700, "write_type": "MUST_CACHE"}
 
         async def create() -> None:
-            own = {**xattr, RECORD: record, OBJECT_PATH: address.new_path.encode(), UPLOADER: user.encode()}
+            own = {**xattr, UPLOAD: record, OBJECT_PATH: address.new_path.encode(), UPLOADER: user.encode()}
             await self.fs.create_directory(
                 f"{self._folder}/{upload_id}", ttl_ms=ttl_ms, ttl_action="DELETE", xattr=own, **options
             )
@@ -201,7 +198,7 @@ def missing(upload_id: str) -> Refusal:
 
 def _upload_of(status: FileInfo) -> Upload | None:
     try:
-        bucket, key, user = json.loads(status.xattr[RECORD])
+        bucket, key, user = json.loads(status.xattr[UPLOAD])
     except (KeyError, ValueError, TypeError):
         return None
     return Upload(

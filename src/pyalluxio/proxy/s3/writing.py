@@ -18,10 +18,11 @@ from pyalluxio.errors import AlreadyExists, DirectoryExists, FileReplaced, NotDi
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, etags, folders
-from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, WRITTEN
+from pyalluxio.proxy.s3.attributes import ETAG
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import of_object
+from pyalluxio.wire.key_folders import FOLDER, WRITTEN
 
 log = logging.getLogger(__name__)
 
