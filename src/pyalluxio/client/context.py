@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from weakref import WeakSet, ref
 
 from pyalluxio import retry
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.options import Defaults
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.forks import cached_property
 from pyalluxio.shielding import shield
@@ -74,6 +74,12 @@ class Lookups(Protocol):
     def list_status_partial(self) -> Callable[..., Coroutine[Any, Any, tuple[list[FileInfo], bool, int]]]: ...
 
 
+class Fallback(Lookups, Protocol):
+    """The lookups, and the sources of blocks, of a client that may read the under storage itself."""
+
+    def file_sources(self, context: Context, status: FileInfo, read_type: str) -> Any: ...
+
+
 P = TypeVar("P", bound=Part)
 
 
@@ -93,6 +99,7 @@ class Context:
         *,
         settings: Settings | None = None,
         only_workers: Collection[str] = (),
+        fallback: Fallback | None = None,
         clock: Callable[[], float] = retry.now_s,
         chance: random.Random | None = None,
     ) -> None:
@@ -103,9 +110,8 @@ class Context:
         """
         self.master = master
         self.loop = asyncio.get_running_loop()
-        # `read/fallback.py` replaces these two in a client that may read the under storage itself.
-        self.lookups: Lookups = master
-        self.file_sources: Callable[[Context, FileInfo, str], Any] | None = None
+        self.fallback = fallback
+        self.lookups: Lookups = fallback or master
         self._configuration = configuration
         self.only_workers = frozenset(only_workers)
         # By the longest prefix that has defaults; None: the rest.
@@ -122,8 +128,8 @@ class Context:
         self.has_seen_several_workers = False
         self._knows_usage = False
         self._workers_known_at_s: float | None = None
-        self._background: set[asyncio.Task[None]] = set()
-        self._cleanups: set[asyncio.Future[object]] = set()
+        self._background = BackgroundTasks(expected=AlluxioError)
+        self._cleanups = BackgroundTasks(expected=Exception)
         self.writers: WeakSet[Unfinished] = WeakSet()  # of unfinished files
         self._wait_reported_at_s: float | None = None
         self._parts: dict[object, Part] = {}  # by what made them
@@ -281,17 +287,12 @@ class Context:
         if len(self._background) >= BACKGROUND_TASKS_MAX:
             work.close()
             return False
-        task = asyncio.ensure_future(_logged(work))
-        self._background.add(task)
-        task.add_done_callback(self._background.discard)
+        self._background.start(work, "client-request")
         return True
 
     async def to_its_end(self, cleanup: Coroutine[Any, Any, object]) -> None:
         """Wait for a cleanup. If the caller is cancelled meanwhile, it continues, and `close` waits for it."""
-        task = quiet_task(cleanup)
-        self._cleanups.add(task)
-        task.add_done_callback(self._cleanups.discard)
-        await shield(task)
+        await shield(self._cleanups.start(cleanup, "client-cleanup"))
 
     async def close(self) -> None:
         """Discard unfinished files and wait briefly for background requests, then close all connections."""
@@ -299,20 +300,11 @@ class Context:
         ending += self._cleanups
         if ending:
             await asyncio.wait(ending)  # each has a deadline
-        if self._background:
-            _, pending = await asyncio.wait(self._background, timeout=BACKGROUND_GRACE_S)
-            for task in pending:
-                task.cancel()
+        await self._background.wait(BACKGROUND_GRACE_S)
+        self._background.cancel()
         for part in list(reversed(self._parts.values())):  # a part may use those that were made before it
             await part.close()
         with contextlib.suppress(AlluxioError):
             await asyncio.gather(*(channel.close(waits=True) for channel in self._channels.values()))
         self._channels.clear()
         await self.master.close()
-
-
-async def _logged(work: Coroutine[Any, Any, None]) -> None:
-    try:
-        await work
-    except AlluxioError as error:
-        log.info("Work in the background failed: %s", error)

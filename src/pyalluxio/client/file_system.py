@@ -147,7 +147,7 @@ class AsyncFileSystem(PathCalls):
                 fallback = fallback or (fall_back(configuration, advice) if may_fall_back else None)
             # A cluster default must not change the user of a client that is already connected.
             streaming = channel_options(configuration, streaming=True, token=token)._replace(**login)
-            context = Context(master, streaming, configuration, only_workers=only_workers)
+            context = Context(master, streaming, configuration, only_workers=only_workers, fallback=fallback)
             if fallback is not None:
                 await fallback.serve(context, configuration, advice if cluster_defaults and path_defaults else None)
         except BaseException:

@@ -21,17 +21,17 @@ import asyncio
 import logging
 import math
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo, file_info
 from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.local_copies import UnreportedReads, allows_another_copy, request_copy
 from pyalluxio.client.ownership import owner, slot_of
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, DeadlineExceeded
 from pyalluxio.hedging.policy import SAMPLES_MAX, STORAGE_AFTER_S
 from pyalluxio.wire.blocks.read_frames import (
@@ -179,7 +179,7 @@ class Hits:
         self._kept_bytes = 0
         self._failed: dict[WorkerAddress, float] = {}  # when each is tried again
         self._unwatched_s: deque[float] = deque(maxlen=SAMPLES_MAX)  # of misses that were answered in time
-        self._tasks: set[asyncio.Future[None]] = set()
+        self._tasks = BackgroundTasks(expected=AlluxioError)
         self._is_closed = False
 
     async def look_up(self, path: str, flags: int, offset: int = 0, length: int = 0) -> Hit | None:
@@ -238,7 +238,7 @@ class Hits:
                 hit.data = await link.whole_frame()
                 if is_counted and (read_bytes := self.unreported.add(path, len(hit.data))):
                     report = partial(self._report, path, address, offset, read_bytes)
-                    self._context.loop.call_soon_threadsafe(lambda: self._start(report()))
+                    self._context.loop.call_soon_threadsafe(lambda: self._tasks.start(report(), "report-reads"))
             return hit
         except FINAL_IN_STORAGE:
             raise
@@ -262,6 +262,7 @@ class Hits:
 
     def _keep(self, path: str, status: _Status) -> _Status:
         if len(self._kept) >= KEPT_MAX or self._kept_bytes >= KEPT_BYTES_MAX:
+            # Readers' threads share this map, and evicting single entries would need a lock.
             self._kept, self._kept_bytes = {}, 0
         self._kept[path] = status
         self._kept_bytes += len(status.text)
@@ -270,9 +271,7 @@ class Hits:
     async def close(self) -> None:
         """End the work in the background."""
         self._is_closed, self._holders = True, []
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.close()
 
     # --- which worker is asked --------------------------------------------------------------------------------------
 
@@ -284,9 +283,9 @@ class Hits:
         await on_loop(context.loop)
         if context.clock() > self._listed_until_s and not self._is_closed:
             self._listed_until_s = math.inf
-            self._start(self._list_workers())
-        if self._workers is None and self._tasks:
-            await asyncio.wait(self._tasks, timeout=FIRST_LIST_WAIT_S)
+            self._tasks.start(self._list_workers(), "list-workers")
+        if self._workers is None:
+            await self._tasks.wait(FIRST_LIST_WAIT_S)
         if self._is_closed or self._workers is context.workers_known:
             return
         workers, _ = context.workers_known, context.silent  # which is made on the loop
@@ -362,7 +361,7 @@ class Hits:
         if address in self._failed:
             if self._failed[address] <= context.clock():
                 self._failed[address] = math.inf
-                self._start(self._try_again(route))
+                self._tasks.start(self._try_again(route), "probe-worker")
             return None
         with suppress(AlluxioError, TimeoutError):
             async with asyncio.timeout(TIMEOUT_S):
@@ -383,11 +382,6 @@ class Hits:
             self._failed.pop(route.address, None)
         except AlluxioError:
             self._failed[route.address] = self._context.clock() + ASK_AGAIN_AFTER_S
-
-    def _start(self, work: Coroutine[Any, Any, None]) -> None:
-        task = quiet_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
 
 
 def _claims(workers: list[WorkerInfo]) -> set[tuple[WorkerAddress, int]]:

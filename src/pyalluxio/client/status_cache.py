@@ -16,10 +16,10 @@ from __future__ import annotations
 
 import math
 import threading
-from collections import OrderedDict
 from functools import lru_cache
 from typing import NamedTuple
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import BlockInfo, BlockLocation, FileInfo
 
 # Of all statuses in a cache; one without blocks counts as one. That of a file of one block takes about 1 kB.
@@ -50,7 +50,7 @@ class StatusCache:
 
     def __init__(self, timeout_s: float) -> None:
         self.timeout_s = timeout_s
-        self._kept: OrderedDict[str, Kept] = OrderedDict()  # oldest first
+        self._kept: BoundedMap[str, Kept] = BoundedMap(BLOCKS_MAX, on_evict=self._uncount)
         self._block_count = 0
         self._cleared_s = -math.inf
         self._lock = threading.Lock()  # of changes; `find` needs none
@@ -70,11 +70,9 @@ class StatusCache:
             if not status.is_volatile:
                 self._kept[status.path] = Kept(_compact(status), asked_s)
                 self._block_count += _weight(status)
-            while self._kept:
-                path, oldest = next(iter(self._kept.items()))
-                if self._block_count <= BLOCKS_MAX and asked_s - oldest.asked_s < self.timeout_s:
-                    break
-                self._remove(path)
+            self._kept.evict_while(
+                lambda oldest: self._block_count > BLOCKS_MAX or asked_s - oldest.asked_s >= self.timeout_s
+            )
 
     def find(self, path: str, now_s: float) -> Kept | None:
         """Return the status of a path, unless it has expired."""
@@ -94,7 +92,10 @@ class StatusCache:
 
     def _remove(self, path: str) -> None:
         if (kept := self._kept.pop(path, None)) is not None:
-            self._block_count -= _weight(kept.status)
+            self._uncount(path, kept)
+
+    def _uncount(self, _path: str, kept: Kept) -> None:
+        self._block_count -= _weight(kept.status)
 
 
 def is_cached_file(status: FileInfo) -> bool:

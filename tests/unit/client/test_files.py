@@ -743,7 +743,7 @@ async def test_no_file_is_reported_with_its_path() -> None:
 async def test_a_cancelled_read_leaves_the_buffer_and_no_open_file(tmp_path: Path) -> None:
     """It waited for a thread; the caller may use its buffer for other data by the time that one is free."""
     (tmp_path / "block").write_bytes(b"x" * (INLINE_BYTES_MAX + 1))
-    reader, buffer = LocalBlockReader(None, f"{tmp_path}/block", 1, lambda count: None), bytearray(INLINE_BYTES_MAX + 1)
+    reader, buffer = LocalBlockReader(None, f"{tmp_path}/block", 1, lambda _: None), bytearray(INLINE_BYTES_MAX + 1)
     with ThreadPoolExecutor(1) as threads:
         asyncio.get_running_loop().set_default_executor(threads)
         is_free = threading.Event()

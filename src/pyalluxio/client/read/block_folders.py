@@ -21,8 +21,11 @@ import asyncio
 import threading
 from collections import Counter, defaultdict
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from pyalluxio.background import BackgroundTasks
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.block_reader import LocalBlockReader
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, Unauthenticated
 from pyalluxio.wire.blocks.small_blocks import WORKER
@@ -55,14 +58,14 @@ class BlockFolders:
         self._uncounted_bytes = 0  # read from the files of workers that do not count them
         self._is_report_due = self._is_closed = False
         self._clock = context.clock
-        self._known: dict[WorkerAddress, dict[str, float]] = {}  # by folder, until when
+        self._known: dict[WorkerAddress, BoundedMap[str, float]] = {}  # by folder, until when
         self._sockets: dict[WorkerAddress, DescriptorClient] = {}
         self._unreported: dict[WorkerAddress, set[int]] = {}
         self._counting: set[WorkerAddress] = set()  # the workers that take the number of bytes read
         self._readers: dict[LocalBlockReader, WorkerAddress] = {}  # the open files of these
         self._read_bytes: defaultdict[WorkerAddress, Counter[int]] = defaultdict(Counter)  # not reported yet, by block
         self._open_bytes = 0
-        self._reporting: asyncio.Task[None] | None = None
+        self._reporting = BackgroundTasks()
 
     async def open_locked(
         self, address: WorkerAddress, block_id: int, grant: bytes, stream: Stream, reply: Any
@@ -76,9 +79,9 @@ class BlockFolders:
                 received = await self._socket(address, reply).open(block_id, grant, is_locked=True)
             except Unauthenticated as error:  # the login has ended just now; a stream logs in again
                 raise BlockDoesNotExist(str(error)) from error
-            reader = LocalBlockReader(stream, f"block {block_id}", block_id, self._count, received)
+            reader = LocalBlockReader(stream, f"block {block_id}", block_id, partial(self._closed, 0), received)
         else:
-            reader = LocalBlockReader(stream, reply.path, block_id, self._count)
+            reader = LocalBlockReader(stream, reply.path, block_id, partial(self._closed, 0))
         if reply.mayOpenOthers:
             self._learn(address, reply.path.rpartition("/")[0])
         if reply.mayOpenOthers or reply.socketName:
@@ -108,10 +111,11 @@ class BlockFolders:
         self, address: WorkerAddress, block: BlockInfo, grant: bytes, timeout_s: float
     ) -> LocalBlockReader | None:
         """Return a block from its worker's socket; None if a call is needed. Raises the worker's error."""
+        on_close = partial(self._closed, block.length)
         try:
             async with asyncio.timeout(timeout_s):
                 received = await self._sockets[address].open(block.block_id, grant, is_locked=False)
-            reader = LocalBlockReader(None, f"block {block.block_id}", block.block_id, self._count, received)
+            reader = LocalBlockReader(None, f"block {block.block_id}", block.block_id, on_close, received)
         except (Unauthenticated, OSError) as error:
             if isinstance(error, AlluxioError) and not isinstance(error, Unauthenticated):
                 raise
@@ -121,11 +125,7 @@ class BlockFolders:
         return reader
 
     def _learn(self, address: WorkerAddress, folder: str) -> None:
-        folders = self._known.setdefault(address, {})
-        folders.pop(folder, None)
-        folders[folder] = self._clock() + KNOWN_FOR_S
-        if len(folders) > FOLDERS_MAX:
-            del folders[next(iter(folders))]
+        self._known.setdefault(address, BoundedMap(FOLDERS_MAX))[folder] = self._clock() + KNOWN_FOR_S
 
     def open(self, address: WorkerAddress, block: BlockInfo, *, is_brief: bool = False) -> LocalBlockReader | None:
         """Return a block of a worker, or None if the worker must be asked for it. Makes no call.
@@ -148,7 +148,7 @@ class BlockFolders:
         return None
 
     def _reader(self, address: WorkerAddress, path: str, block: BlockInfo) -> LocalBlockReader | None:
-        reader = LocalBlockReader(None, path, block.block_id, self._count)
+        reader = LocalBlockReader(None, path, block.block_id, partial(self._closed, block.length))
         self._watch(address, reader, block.length)
         if reader.length_bytes < block.length:  # a power failure may have cut it: the worker looks after that
             reader.close_now()
@@ -160,31 +160,26 @@ class BlockFolders:
 
     def _watch(self, address: WorkerAddress, reader: LocalBlockReader, unlocked_bytes: int) -> None:
         """Report the reads of a file until it is closed; `unlocked_bytes` count as open for so long."""
-
-        def closed(read_bytes: int) -> None:
-            with self._lock:
-                self._open_bytes -= unlocked_bytes
-                if self._readers.pop(reader, None) is None:
-                    self._count(read_bytes)
-                elif read_bytes:
-                    self._read_bytes[address][reader.block_id] += read_bytes
-
-        reader.count = closed
         with self._lock:
             self._open_bytes += unlocked_bytes
             if address in self._counting:
                 self._readers[reader] = address
             self._report_soon()
 
-    def _count(self, read_bytes: int) -> None:
+    def _closed(self, unlocked_bytes: int, reader: LocalBlockReader) -> None:
         with self._lock:
-            self._uncounted_bytes += read_bytes
+            self._open_bytes -= unlocked_bytes
+            address, read_bytes = self._readers.pop(reader, None), reader.take_read_bytes()
+            if address is None:
+                self._uncounted_bytes += read_bytes
+            elif read_bytes:
+                self._read_bytes[address][reader.block_id] += read_bytes
             self._report_soon()
 
     def _report_soon(self) -> None:
         def begin() -> None:
             if not self._is_closed:
-                self._reporting = asyncio.ensure_future(self._report_later())
+                self._reporting.start(self._report_later(), "report-local-reads")
 
         if not self._is_report_due:
             self._is_report_due = True
@@ -196,9 +191,7 @@ class BlockFolders:
         self._is_closed = True
         for address in list(self._sockets):
             self._forget_socket(address)
-        if self._reporting is not None:
-            self._reporting.cancel()
-            await asyncio.wait({self._reporting})
+        await self._reporting.close()
         await self._report()
 
     async def _report_later(self) -> None:

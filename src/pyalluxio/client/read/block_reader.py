@@ -261,13 +261,13 @@ class LocalBlockReader:
         stream: Stream | None,
         path: str,
         block_id: int,
-        count: Callable[[int], None],
+        on_close: Callable[[LocalBlockReader], None],
         received: Received | None = None,
     ) -> None:
         """Open a block's file, or take over the one that was `received` from its worker. Raises OSError.
 
-        stream  keeps the worker from evicting the block until `close`; None: see `block_folders`
-        count   is called at the end with the number of bytes read, less those of `take_read_bytes`
+        stream    keeps the worker from evicting the block until `close`; None: see `block_folders`
+        on_close  is called once, in the thread that closes the file
         """
         self._stream = stream
         self.path = path
@@ -283,7 +283,7 @@ class LocalBlockReader:
             os.close(descriptor)
             raise
         self.block_id = block_id
-        self.count = count
+        self._on_close = on_close
         self._read_bytes = 0
         self._lock = threading.Lock()
         self._users = 0
@@ -441,7 +441,7 @@ class LocalBlockReader:
             self.is_closed = True
             if self._users == 0:
                 os.close(self._descriptor)
-        self.count(self.take_read_bytes())
+        self._on_close(self)
         return True
 
     async def close(self) -> None:

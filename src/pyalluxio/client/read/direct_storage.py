@@ -13,7 +13,6 @@ import hashlib
 import logging
 import os
 import tempfile
-from collections import OrderedDict
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -21,6 +20,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import BlockInfo, FileInfo, MountPoint
 from pyalluxio.client.read import fallback_rules
 from pyalluxio.conf.masked import masked, passed_on, shown_option
@@ -124,15 +124,12 @@ class DirectStorage:
         self._user = user
         self._named = mounts_in(configuration)
         self._open: dict[bytes, Ufs] = {}  # by the encoded mount
-        self._etags: OrderedDict[str, tuple[str, str]] = OrderedDict()  # by path: fingerprint and ETag; oldest first
+        self._etags: BoundedMap[str, tuple[str, str]] = BoundedMap(ETAGS_MAX)  # by path: fingerprint and ETag
 
     def note_etag(self, path: str, ufs_fingerprint: str, etag: str) -> None:
         """Remember the ETag that the cluster has for a stored version, unless the storage has the same one."""
         if self._choice is not False and ufs_fingerprint and etag not in ufs_fingerprint:
             self._etags[path] = ufs_fingerprint, etag
-            self._etags.move_to_end(path)
-            if len(self._etags) > ETAGS_MAX:
-                self._etags.popitem(last=False)
 
     def configure(self, configuration: Configuration) -> None:
         self.configuration, self._choice = configuration, fallback_rules.choice(configuration)

@@ -17,12 +17,13 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.background import BackgroundTasks
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerInfo, mount_point
 from pyalluxio.client.key_page import Page
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.masters.master_client import FILES, Advice, MasterClient
 from pyalluxio.client.masters.presence import MastersAway, Presence, is_answer
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read import direct_storage, fallback_keys, fallback_rules
 from pyalluxio.client.read.direct_storage import DirectStorage, Mount, Saved
 from pyalluxio.client.read.fallback_scope import needs_master, only_reads
@@ -83,10 +84,10 @@ class Fallback:
         self._in_file = direct_storage.load(self._file) if self._file else Saved()
         self._storage = gateway.storage if gateway else DirectStorage(configuration, self._user, self._in_file)
         self._context: Context | None = None
-        self._renewing: asyncio.Future[None] | None = None
+        self._renewing = BackgroundTasks()
         self._report_at_s = 0.0
         # Directories whose next page will be requested, with the time of their listing.
-        self._paged: dict[tuple[str, bool], tuple[float, list[FileInfo]]] = {}
+        self._paged: BoundedMap[tuple[str, bool], tuple[float, list[FileInfo]]] = BoundedMap(PAGED_MAX)
 
     async def advice(self, *, cluster: bool, paths: bool) -> Advice:
         """Return the leader's defaults, or those that were saved."""
@@ -100,17 +101,16 @@ class Fallback:
         return await self._either(partial(self._master.advice, cluster=cluster, paths=paths), saved)
 
     async def serve(self, context: Context, configuration: Configuration, advice: Advice | None) -> None:
-        """Take over the lookups and the readers of a client, until it is closed; `advice` is saved."""
+        """Follow the mount table for a client, until that is closed; `advice` is saved."""
         if advice is not None:
             chosen = [(key, shown(key, value), source) for key, value, source in advice.cluster if source != "DEFAULT"]
             self._storage.saved = replace(self._storage.saved, cluster_defaults=chosen, path_defaults=advice.paths)
         self._context = context
         self._storage.configure(configuration)
-        context.lookups = context.shared(lambda _: self)
-        context.file_sources = self._sources
+        context.shared(lambda _: self)
         with contextlib.suppress(MastersAway, AlluxioError):  # the first call reports it
             await self._presence.answer(self._renew)
-        self._renewing = quiet_task(self._keep_renewing())
+        self._renewing.start(self._keep_renewing(), "renew-mount-table")
         if not fallback_rules.choice(configuration):
             return
         # The property may come from the cluster, so this is not an error. But an outage is too late to learn of it.
@@ -122,9 +122,7 @@ class Fallback:
             log.warning("In an outage, reads of %s will wait for the cluster. %s", ", ".join(sorted(points)), why)
 
     async def close(self) -> None:
-        if self._renewing is not None:
-            self._renewing.cancel()
-            await asyncio.wait([self._renewing])
+        await self._renewing.close()
         await self._presence.close()
         if self._gateway is None:
             await self._storage.close()
@@ -176,7 +174,7 @@ class Fallback:
             return False
         return self._storage.covers(path, recursive=recursive)
 
-    def _sources(self, context: Context, status: FileInfo, read_type: str) -> FileSources:
+    def file_sources(self, context: Context, status: FileInfo, read_type: str) -> FileSources:
         if status.is_direct or self._may_read(status.path):
             return FallbackSources(self._presence, self._storage, context, status, read_type)
         return FileSources(context, status, read_type)
@@ -342,8 +340,6 @@ class Fallback:
         end = len(rest) if batch_size is None else start + batch_size
         if end < len(rest):
             self._paged[path, recursive] = listed_s, whole
-            if len(self._paged) > PAGED_MAX:
-                del self._paged[next(iter(self._paged))]
         return rest[start:end], end < len(rest), -1 if recursive else len(whole)
 
 

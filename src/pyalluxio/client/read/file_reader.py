@@ -77,7 +77,8 @@ class AsyncFileReader:
 
     def _use_version(self, status: FileInfo, read_type: str) -> None:
         context = self._context
-        self._sources: FileSources = (context.file_sources or FileSources)(context, status, read_type)
+        sources_of = FileSources if context.fallback is None else context.fallback.file_sources
+        self._sources: FileSources = sources_of(context, status, read_type)
         self._cached = CachedBlocks(context, self._sources)
         self._ahead = ReadAhead(context, self._sources)
         self._in_sequence = Stream(self._ahead, Run(0))

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import lru_cache
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.read.fallback_scope import masters_only
@@ -32,7 +33,7 @@ VERSIONS_KEPT = 256
 # The ETag, the time of the last change in ms, the header lines with these two, and the stored attributes.
 _Description = tuple[str, int, str, tuple[bytes | None, ...]]
 # Of objects that are read in ranges, by the stamp of their status.
-_described: dict[int, _Description] = {}
+_described: BoundedMap[int, _Description] = BoundedMap(VERSIONS_KEPT)
 
 
 async def get(request: Request) -> None:
@@ -130,8 +131,6 @@ def _describe_hit(request: Request, hit: Hit, *, is_kept: bool) -> _Description:
     description = _describe(etag, message.lastModificationTimeMs, xattr)
     _note_etag(request, message.ufsFingerprint, etag)
     if is_kept:
-        if len(_described) >= VERSIONS_KEPT:
-            _described.clear()
         _described[hit.stamp] = description
     return description
 
