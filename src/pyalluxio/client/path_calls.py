@@ -188,8 +188,7 @@ class PathCalls:
             path = self._path_to_read(path)
         except NotFound:
             return False
-        wanted = options.exists(self._defaults_at(path), load_metadata_type=load_metadata_type)
-        return await self._lookups.exists(path, wanted)
+        return await self.routes.exists(path, load_metadata_type)
 
     async def get_status(
         self,
@@ -205,16 +204,14 @@ class PathCalls:
         confirm_absence  ask the bucket for a name that a young listing lacks, as an open does
         will_read        the file is read next, so its status comes with the right to read its blocks
         """
-        path = self._path_to_read(path)
-        wanted = options.get_status(
-            self._defaults_at(path), load_metadata_type=load_metadata_type, sync_interval_ms=sync_interval_ms
+        version = await self.routes.stat_exact(
+            self._path_to_read(path),
+            confirm_absence=confirm_absence,
+            will_read=will_read,
+            load_metadata_type=load_metadata_type,
+            sync_interval_ms=sync_interval_ms,
         )
-        if confirm_absence:
-            wanted.confirmsAbsence = True
-        if will_read:
-            wanted.willRead = True
-        async with self._naming_files_on_the_way(path):
-            return await self._lookups.get_status(path, wanted)
+        return version.status
 
     async def get_object_status(
         self, path: StrPath, *, with_tags: bool = False, will_read: bool = False, is_read_whole: bool = False
@@ -225,12 +222,8 @@ class PathCalls:
         `will_read` is as for `get_status`. `is_read_whole` has no effect; versions before 0.5 took it.
         """
         path = self._path_to_read(path)
-        wanted = options.get_status(self._defaults_at(path))
-        wanted.withObjectAttributes, wanted.withObjectTags = True, with_tags
-        if will_read:
-            wanted.willRead = True
-        async with self._naming_files_on_the_way(path):
-            return await self._lookups.get_status(path, wanted)
+        version = await self.routes.stat_exact(path, will_read=will_read, with_attributes=True, with_tags=with_tags)
+        return version.status
 
     async def iterate_status(
         self,

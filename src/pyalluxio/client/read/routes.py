@@ -1,6 +1,6 @@
 """`stat`, `open` and `read`: how the client, fsspec, the S3 endpoint, mounts and prefetching find a file.
 
-Three parties can say what a path has, and each call here tries them in this order:
+Three parties can say what a path has, and they are tried in this order:
 
 1. The path's worker (`hits.py`). That takes one round trip in the caller's thread, which also brings up to a megabyte
    of the content. A worker declines whenever it is in doubt, and has no answer for a missing or forbidden path.
@@ -64,7 +64,37 @@ class Routes:
         flags |= frames.FOLDERS if folder_may_lag else 0
         flags |= frames.FETCHES if may_fetch else 0
         hit = None if expects_missing else await self._ask_worker(path, flags, 0, early_open_bytes or 0)
-        return hit or await self._stat_at_leader(path, confirm_absence, will_read, with_attributes)
+        return hit or await self.stat_exact(
+            path, confirm_absence=confirm_absence, will_read=will_read, with_attributes=with_attributes
+        )
+
+    async def stat_exact(
+        self,
+        path: str,
+        *,
+        confirm_absence: bool = False,
+        will_read: bool = False,
+        with_attributes: bool = False,
+        with_tags: bool = False,
+        load_metadata_type: str | None = None,
+        sync_interval_ms: int | None = None,
+    ) -> FileVersion:
+        """Like `stat`, with the current access time and locations, which no worker knows."""
+        defaults = self._context.defaults_at(path)
+        request = options.get_status(defaults, load_metadata_type=load_metadata_type, sync_interval_ms=sync_interval_ms)
+        if with_attributes:  # this confirms an absence, too
+            request.withObjectAttributes, request.withObjectTags = True, with_tags
+        elif confirm_absence:
+            request.confirmsAbsence = True
+        if will_read:
+            request.willRead = True
+        return await self._ask_leader(path, request)
+
+    async def exists(self, path: str, load_metadata_type: str | None) -> bool:
+        """Return whether a path exists, without transferring its status."""
+        request = options.exists(self._context.defaults_at(path), load_metadata_type=load_metadata_type)
+        await on_loop(self._context.loop)
+        return await self._context.lookups.exists(path, request)
 
     async def open(self, path: str, read_type: str, content_bytes: int) -> FileVersion:
         """Check the permission to read a file, record the access, and return its status.
@@ -95,7 +125,7 @@ class Routes:
         flags = _READ_OBJECT | frames.WITH_ATTRIBUTES if with_attributes else _READ_OBJECT
         if length > frames.DATA_BYTES_MAX:  # such a range fits into the answer only if it is all of a short file
             flags, length = (flags & ~_READ, 0) if offset else (flags | frames.ONLY_WHOLE, frames.DATA_BYTES_MAX)
-        return await self._ask_worker(path, flags, offset, length) or await self._stat_at_leader(
+        return await self._ask_worker(path, flags, offset, length) or await self.stat_exact(
             path, confirm_absence=True, will_read=True, with_attributes=with_attributes
         )
 
@@ -134,18 +164,6 @@ class Routes:
         elif read_type == "CACHE_PROMOTE":
             length = 0  # only the request for a block moves it to the top tier
         return await context.hits.look_up(path, flags, offset, length)
-
-    async def _stat_at_leader(
-        self, path: str, confirm_absence: bool, will_read: bool, with_attributes: bool
-    ) -> FileVersion:
-        request = options.get_status(self._context.defaults_at(path))
-        if with_attributes:  # this confirms an absence, too
-            request.withObjectAttributes = True
-        elif confirm_absence:
-            request.confirmsAbsence = True
-        if will_read:
-            request.willRead = True
-        return await self._ask_leader(path, request)
 
     async def _open_at_leader(self, path: str) -> FileVersion:
         settings = self._context.settings_at(path)
