@@ -16,8 +16,10 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from pyalluxio.client.blocking.session import Session
+from pyalluxio.client.read.block_reader import RemoteBlockReader
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.wire.links import read_link
+from pyalluxio.wire.links.read_links import ReadLinks
 from tests.support.e2e import cluster
 from tests.support.waiting import wait_until
 
@@ -122,6 +124,15 @@ def test_a_hit_stays_in_its_thread(fs, read, requests, calls_max, monkeypatch):
         switches, sent, calls = costs(lambda: read(fs, file))
     assert (switches, sent) == (0, requests)
     assert calls <= calls_max
+
+
+def test_small_reads_without_links_open_no_stream(site, monkeypatch):
+    """On Windows or behind a proxy, ReadBlock would about double the client's work for each of them."""
+    monkeypatch.setattr(ReadLinks, "_may_open", lambda _: False)
+    monkeypatch.delattr(RemoteBlockReader, "open")
+    with site.file_system(**REMOTE) as fs, fs.open(LARGE) as file:
+        assert fs.read_bytes(SMALL) == FILES[SMALL]
+        assert file.pread(12_345, 65_536) == FILES[LARGE][12_345:][:65_536]
 
 
 def test_a_worker_of_another_cluster_does_not_answer(fs, tmp_path):

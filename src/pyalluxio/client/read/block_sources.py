@@ -108,7 +108,8 @@ class WorkerSource(BlockSource):
     That is one request on a read link. If the link breaks or delivers damaged bytes, the rest is requested once more,
     and the worker then verifies and mends what it sends.
 
-    Without a link it is a ReadBlock stream, or one GetBlock call for a small range that needs no commit.
+    Without a link it is a ReadBlock stream, or one GetBlock call for a small range that needs no commit. A stream
+    would about double the client's CPU time for that, and clients on Windows or behind a proxy never have links.
     """
 
     def __init__(
