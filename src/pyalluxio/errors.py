@@ -401,6 +401,12 @@ class TooManyOpenFiles(Unavailable):
     MARKS = ("Too many open files", "too many open files")
 
 
+class NoGoodCopy(DataLoss):
+    """The only copy of a block is damaged."""
+
+    MARKS = ("neither another worker nor the under storage has a good copy",)
+
+
 class BlockAlreadyExists(AlreadyExists):
     pass
 
@@ -629,6 +635,11 @@ def unreachable(address: str, why: str) -> Unreachable:
     """Return the error of a failed connection. gRPC reports the reason only in words, which are mostly the system's."""
     kinds = (ConnectionRefused, ConnectionDropped, OutOfSockets)
     return next((kind for kind in kinds if kind._matches(why)), Unreachable).at(address, why)
+
+
+def from_report(text: str) -> AlluxioError:
+    """Return the error that stands for the report of a failed upload, which has only a text and no status."""
+    return refusal_in(text) or (NoGoodCopy if NoGoodCopy._matches(text) else Unknown)(text)
 
 
 def refusal_in(text: str) -> AlluxioError | None:

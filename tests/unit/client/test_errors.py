@@ -83,6 +83,16 @@ def test_the_texts_of_released_servers_become_classes(kind: type[AlluxioError], 
     assert (type(error), str(error)) == (kind, text)
 
 
+def test_the_reports_of_failed_uploads_become_classes() -> None:
+    """The leader would repeat a refused upload, or not list a file whose only copy is damaged."""
+    reports = {
+        "Block 1 is damaged, and neither another worker nor the under storage has a good copy.": errors.NoGoodCopy,
+        "S3 denies access to data/f.": errors.UfsAccessDenied,
+        "The under storage is unavailable. S3 denies access to data.": errors.Unknown,
+    }
+    assert {text: type(errors.from_report(text)) for text in reports} == reports
+
+
 def test_a_reworded_error_still_names_its_server() -> None:
     """A writer waits for a restart only if it is its own worker that cannot be reached."""
     error = errors.reworded(errors.unreachable("[::1]:1", "Connection refused"), "Cannot write /f.")

@@ -5,10 +5,10 @@ Such a block may be the only copy, so its checksums are stored beside it. Those 
 
 from __future__ import annotations
 
-from pyalluxio.errors import DataLoss, UfsFileDoesNotExist
+from pyalluxio.errors import NoGoodCopy, UfsFileDoesNotExist
 from pyalluxio.ufs.interface import Ufs, UfsReader
 from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX
-from pyalluxio.wire.blocks.checksums import NO_GOOD_COPY, Checksums
+from pyalluxio.wire.blocks.checksums import Checksums
 
 RECORD_BYTES_MAX = 16 << 20  # enough for a block of nearly 64 GB
 
@@ -44,9 +44,9 @@ class _VerifiedReader(UfsReader):
         if end > begin:
             data = await self._source.read(end - begin)
             if len(data) < end - begin or not self._checksums.matches(begin, data):
-                raise DataLoss(
-                    f"Bytes {begin} to {end} of {self._path} do not match their checksums, and {NO_GOOD_COPY}. Try "
-                    "again; if that recurs, write the file again."
+                raise NoGoodCopy(
+                    f"Bytes {begin} to {end} of {self._path} do not match their checksums, and {NoGoodCopy.MARKS[0]}. "
+                    "Try again; if that recurs, write the file again."
                 )
             self._rest, self._verified_until = self._rest + data, end
         start = len(self._rest) - (self._verified_until - self._position)

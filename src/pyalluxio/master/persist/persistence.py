@@ -27,7 +27,17 @@ from msgspec import Struct, field
 
 from pyalluxio import path as paths
 from pyalluxio.background import BackgroundTasks
-from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, ReadOnly, UfsRefused, refusal_in
+from pyalluxio.errors import (
+    REFUSALS,
+    AlluxioError,
+    FileDoesNotExist,
+    NoGoodCopy,
+    NotLeader,
+    ReadOnly,
+    UfsRefused,
+    from_report,
+    refusal_in,
+)
 from pyalluxio.journal.entries import TO_BE_PERSISTED, PublicationEntry
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -52,7 +62,6 @@ from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.reserved_paths import persist_path
-from pyalluxio.wire.blocks.checksums import NO_GOOD_COPY
 from pyalluxio.wire.gen.publication_pb2 import Step
 
 log = logging.getLogger(__name__)
@@ -181,7 +190,7 @@ class Persistence:
         self._registration_count = registration_count
         self._is_stored = is_stored
         self._reported: set[int] = set()  # files that wait for blocks that no worker has
-        self._reasons: dict[int, str] = {}  # why files could not be persisted, each logged once
+        self._reasons: dict[int, AlluxioError] = {}  # why files could not be persisted, each logged once
         self._began_ms = 0
         self._registrations: dict[int, int] = {}
         self._own = BackgroundTasks()  # if one fails, the assignment of its file expires, and it is tried again
@@ -235,13 +244,13 @@ class Persistence:
 
     def refusal_of(self, file_id: int) -> str:
         """Return the storage's final answer to the last attempt for a file; "" if there was none."""
-        if (why := self._reasons.get(file_id)) and refusal_in(why):
-            return why
+        if isinstance(why := self._reasons.get(file_id), REFUSALS):
+            return str(why)
         return "the under storage refuses it; its worker's log has the reason" if self._queue.is_final(file_id) else ""
 
     def damaged_files(self) -> list[int]:
         """Return the files whose last attempt found a damaged only copy; some may have been deleted since."""
-        return [file_id for file_id, why in self._reasons.items() if NO_GOOD_COPY in why]
+        return [file_id for file_id, why in self._reasons.items() if isinstance(why, NoGoodCopy)]
 
     def _ended(self, file_id: int, path: str = "", error: object = "") -> None:
         """Record an attempt; the reason why a file cannot be persisted is logged once, however often it is tried."""
@@ -251,8 +260,9 @@ class Persistence:
             self._reasons.pop(file_id, None)
         else:
             self.failure_count += 1
-            if self._reasons.get(file_id) != why and (file_id in self._reasons or len(self._reasons) < REPORTED_MAX):
-                self._reasons[file_id] = why
+            known, reason = self._reasons.get(file_id), from_report(why)
+            if str(known) != str(reason) and (known is not None or len(self._reasons) < REPORTED_MAX):
+                self._reasons[file_id] = reason
                 log.warning("%s cannot be persisted: %s", path or f"File {file_id}", why)
         self.history.add(Attempt(file_id, path, self._now_ms(), why))
 
@@ -340,7 +350,7 @@ class Persistence:
         if grown.wait_ms is not None:
             merged_ms = self._append_wait_ms + grown.length_bytes * 1000 // MERGED_BYTES_PER_S
             self._queue.follow(grown.old_id, grown.inode_id, self._now_ms(), max(grown.wait_ms, merged_ms))
-            if why := self._reasons.pop(grown.old_id, ""):
+            if why := self._reasons.pop(grown.old_id, None):
                 self._reasons[grown.inode_id] = why
 
     def forget_deleted(self, changed: Iterable[int], read: Callable[[], View]) -> None:
@@ -395,7 +405,7 @@ class Persistence:
         if inode is not None and any(map(self._is_stored, inode.block_ids)):
             self.add(file_id)  # readers only look for overflowed blocks while their file is to be persisted
             return
-        why = self._reasons.pop(file_id, "")
+        why = self._reasons.pop(file_id, None)
         log.warning(
             "%s (file %d) was not persisted in time and stays in Alluxio only%s. `alluxio fs persist` tries again.",
             self.path_of(file_id) or "A deleted file",

@@ -41,8 +41,6 @@ ATTRIBUTE = "user.crc32c"
 ATTRIBUTE_BYTES_MAX = 2 << 10
 # tmpfs keeps a link's target of up to 128 characters in its inode.
 LINK_BYTES_MAX = 60
-# A worker reports why it has not persisted a file as text, in which the master recognizes these words.
-NO_GOOD_COPY = "neither another worker nor the under storage has a good copy"
 
 _LENGTH, _CHECKSUM = struct.Struct("=Q"), struct.Struct("=I")
 _NO_ATTRIBUTE = frozenset({errno.ENODATA, errno.ENOTSUP})

@@ -20,9 +20,9 @@ from functools import partial
 from typing import Any
 from weakref import WeakValueDictionary
 
-from pyalluxio.errors import AlluxioError, BlockDoesNotExist, DataLoss, Status, Unavailable
+from pyalluxio.errors import AlluxioError, BlockDoesNotExist, NoGoodCopy, Status, Unavailable
 from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
-from pyalluxio.wire.blocks.checksums import NO_GOOD_COPY, PIECE_BYTES, Checksums
+from pyalluxio.wire.blocks.checksums import PIECE_BYTES, Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import ReadFile, failed, write_all
@@ -124,9 +124,9 @@ class Mender:
                 raise Unavailable(f"{what}. It is deleted, and then read from the under storage. Try again.")
         if obstacle:
             raise Unavailable(f"{what}, and cannot be mended now from {obstacle}")
-        raise DataLoss(
+        raise NoGoodCopy(
             f"Block {block_id} of {info.path} is damaged: the piece at byte {damaged[0]} of {file.path} does not match "
-            f"its checksum, and {NO_GOOD_COPY}. Start a worker that has one, or write the file again."
+            f"its checksum, and {NoGoodCopy.MARKS[0]}. Start a worker that has one, or write the file again."
         )
 
     def _sources(self, block_id: BlockId, info: Any) -> list[tuple[str, Fetch, bool]]:

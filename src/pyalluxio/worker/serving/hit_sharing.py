@@ -24,7 +24,7 @@ from contextlib import ExitStack, asynccontextmanager, suppress
 from functools import partial
 from typing import Any
 
-from pyalluxio.errors import Unavailable
+from pyalluxio.errors import TooManyOpenFiles
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.blocks.read_frames import IS_AHEAD
@@ -222,7 +222,7 @@ class BorrowedHits:
         """Return the replies of this process, and add the worker's directories to `disks`. Raises Unavailable."""
         (payload, of_index), (_, of_log) = await self._next(), await self._next()
         if min(of_index, of_log) < 0:
-            raise Unavailable("This worker has too many open files; raise `ulimit -n`.")
+            raise TooManyOpenFiles("This worker has too many open files; raise `ulimit -n`.")
         index, log = BlockIndex(of_index), HitLog(of_log)
         os.close(of_index)
         os.close(of_log)
