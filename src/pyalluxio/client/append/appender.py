@@ -22,8 +22,7 @@ from pyalluxio.client.append.extension import Extension, NewBytes, SameWorkers
 from pyalluxio.client.append.failures import Failures
 from pyalluxio.client.append.marks import Mark
 from pyalluxio.client.options import WRITE_TYPES, one_of
-from pyalluxio.client.write.attempt import WriteOptions
-from pyalluxio.client.write.plan import WRITTEN_THROUGH
+from pyalluxio.client.write.attempt import WRITTEN_THROUGH, WriteOptions
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import (
     AlluxioError,

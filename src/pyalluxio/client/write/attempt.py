@@ -22,7 +22,6 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.block_writer import WriteLimits, ufs_file_command
 from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.placement import PATIENCE_S, Placement
-from pyalluxio.client.write.plan import WRITTEN_THROUGH
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, ResourceExhausted, Unavailable
 from pyalluxio.ids import ROOT_INODE_ID, first_block_id
 from pyalluxio.schemes import is_bucket
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.policy import Policy
     from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
+WRITTEN_THROUGH = frozenset({"CACHE_THROUGH", "THROUGH"})
 LATE_S = 4.0  # before a worker can count as silent
 
 

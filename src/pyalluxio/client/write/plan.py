@@ -17,8 +17,6 @@ if TYPE_CHECKING:
     from pyalluxio.client.write.attempt import WriteOptions
     from pyalluxio.wire.gen.file_system_master_pb2 import CreateFilePOptions
 
-WRITTEN_THROUGH = frozenset({"CACHE_THROUGH", "THROUGH"})
-
 
 class PlanKind(Enum):
     SMALL = auto()
