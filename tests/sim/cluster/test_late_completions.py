@@ -212,13 +212,13 @@ async def random_program(seed: int, endpoint: Endpoint) -> None:
             endpoint.parts.deliver()
         expected = await endpoint.take(step, failed)
         endpoint.parts.deliver()
-        check(cluster.bucket.content(KEY) == expected, f"a late completion has undone the {step}")
+        assert cluster.bucket.content(KEY) == expected, f"a late completion has undone the {step}"
 
 
 def run_seeds(seeds: Iterable[int]) -> None:
     for seed in seeds:
         print(f"SEED={seed}")
-        run(partial(random_program, seed))
+        run(lambda endpoint, seed=seed: random_program(seed, endpoint))
 
 
 def test_no_upload_is_lost_and_none_undoes_a_later_change() -> None:
