@@ -89,7 +89,7 @@ async def compare_thrice(site: Site, keys: list[str]) -> list[Cell]:
             site.bucket.generate(replaced, MB)
             began_s, cursor, change_count, peak_bytes = time.perf_counter(), "", 0, 0
             while cursor is not None:
-                portion = await harness.master.metadata.sync_some("/", cursor)
+                portion = await harness.master.metadata.path_sync.sync_some("/", cursor)
                 cursor, change_count = portion.cursor, change_count + portion.change_count
                 peak_bytes = max(peak_bytes, memory_bytes(os.getpid(), "RssAnon"))
             cells.append(Cell(title, "time", time.perf_counter() - began_s))

@@ -359,7 +359,9 @@ class Master:
         )
         block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
         self.reconciler = Reconciler(self.file_system, self.persistence, self.overflowed.needs, block_size_bytes)
-        self.publications = Publications(self.file_system, self.reconciler, self.persistence, self.metadata.resync)
+        self.publications = Publications(
+            self.file_system, self.reconciler, self.persistence, self.metadata.path_sync.resync
+        )
         self.persistence.publications = self.publications
         self.given_up_files = GivenUpFiles(self.file_system, self.publications)
         session_timeout_s = conf.duration_ms("alluxio.master.session.timeout") / 1000

@@ -29,7 +29,7 @@ from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness import max_ages
 from pyalluxio.master.namespace.freshness.freshness import Freshness
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
-from pyalluxio.master.namespace.sync.ufs_sync import Metadata
+from pyalluxio.master.namespace.sync.absences import Absences
 from pyalluxio.master.ops import complete_file, conflicts, delete, lost_files, older_version, rename
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.files import openings
@@ -404,7 +404,7 @@ def ticket_for_any_file() -> list[Change]:
         found = real(tx, path)
         return replace(found, inodes=found.inodes[: len(found.names)])
 
-    return [(openings, "lookup", without_file), (Metadata, "has_lacked", lambda *_: False)]
+    return [(openings, "lookup", without_file), (Absences, "has_lacked", lambda *_: False)]
 
 
 # --- links -----------------------------------------------------------------------------------------------------------

@@ -199,7 +199,7 @@ class Forgetting:
                 await self._master.write(None, forget)
                 self.forgotten_count += len(leaving)
             finally:
-                self._metadata.forgot(leaving)
+                self._metadata.absences.forgot(leaving)
 
     def _busy_paths(self, context: ReadContext) -> Reach:
         watched = (path for (_, path), _ in context.tx.scan(SYNC_POINTS))

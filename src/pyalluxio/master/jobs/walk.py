@@ -124,7 +124,7 @@ class Walk:
                 async with self._listing:
                     try:
                         if not await self._metadata.access(directory, wanted, Descendants.ONE):
-                            await self._metadata.load_children(directory, wanted, recursive=False, always=False)
+                            await self._metadata.loader.load_children(directory, wanted, recursive=False, always=False)
                     except NotLeader as error:
                         await leads_again(self._master)
                         wanted.note(error)

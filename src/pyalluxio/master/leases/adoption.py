@@ -148,7 +148,9 @@ class Adoption:
         """Load the new versions, which could otherwise never be cached where answers do not expire."""
         for path in self._differing:
             with suppress(AlluxioError):
-                await self._metadata.sync(path, Wanted(is_revalidation=True, keeps_permissions=True), Descendants.NONE)
+                await self._metadata.path_sync.sync(
+                    path, Wanted(is_revalidation=True, keeps_permissions=True), Descendants.NONE
+                )
 
 
 def _status_of(found: Any, folder: UfsStatus, name: str) -> UfsStatus:

@@ -68,7 +68,8 @@ class Tickets:
         elif inode is not None:  # a sync interval compares more than a GET can
             length = inode.length_bytes if ages is IMMUTABLE or (ages.may_reuse and not ages.is_interval) else 0
         else:
-            length, is_lacking = expected_bytes(bucket.lengths, limit), bool(entry) or metadata.has_lacked(found, mount)
+            length = expected_bytes(bucket.lengths, limit)
+            is_lacking = bool(entry) or metadata.absences.has_lacked(found, mount)
         if is_lacking and not self._may_have_appeared(context, found, ages):
             return
         if not 0 < length <= limit or (issued := ledger.issue(holder, path, metadata.freshness.now_s())) is None:

@@ -22,8 +22,8 @@ from pyalluxio.master.leases.recalls import LeaseCounts
 from pyalluxio.master.master import Master
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.journal_disk import JournalDisk, JournalDiskWatch
+from pyalluxio.master.namespace.sync.path_sync import SyncCounts
 from pyalluxio.master.namespace.sync.revalidation import RevalidationCounts
-from pyalluxio.master.namespace.sync.ufs_sync import SyncCounts
 from pyalluxio.master.ops import conflicts
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.rpc.metrics_service import cluster_gauges
@@ -194,13 +194,13 @@ def job_counters(totals: Mapping[JobKind, JobTotals]) -> dict[str, float]:
 
 def own_counters(master: Master) -> dict[str, float]:
     """Return the `Master.` counters; `clear_counters` sets them back."""
-    syncs, loads = master.metadata.sync_counts, master.loads.totals
+    syncs, loads = master.metadata.path_sync.counts, master.loads.totals
     revalidations = master.metadata.revalidation.counts
     return {
         **_call_counters(master.call_times),
         **job_counters(master.jobs.totals),
-        "Master.AbsentCacheHits": syncs.absent_hits,
-        "Master.AbsentCacheMisses": syncs.absent_misses,
+        "Master.AbsentCacheHits": master.metadata.absences.hit_count,
+        "Master.AbsentCacheMisses": master.metadata.absences.miss_count,
         "Master.AsyncPersistBytesCopied": master.copier.copied_bytes,
         "Master.AsyncPersistFail": master.persistence.failure_count,
         "Master.AsyncPersistFileCount": master.persistence.persisted_count,
@@ -240,7 +240,8 @@ def clear_counters(master: Master) -> None:
     master.file_system.reverted_count = master.forgetting.forgotten_count = 0
     master.loads.clear_totals()
     master.recalls.counts = LeaseCounts()
-    master.metadata.sync_counts = SyncCounts()
+    master.metadata.path_sync.counts = SyncCounts()
+    master.metadata.absences.hit_count = master.metadata.absences.miss_count = 0
     master.metadata.revalidation.counts = RevalidationCounts()
     for times in master.file_system.under_storages.call_times.values():
         times.clear()

@@ -71,7 +71,7 @@ class Site:
     async def forget(self, *paths: str, then: Any = ()) -> None:
         entries = [*[ForgetEntry((await self.cluster.status(path)).fileId) for path in paths], *then]
         await self.cluster.master.pipeline.submit(lambda batch: list(map(batch.emit, entries)))
-        self.cluster.master.metadata.forgot(list(paths))
+        self.cluster.master.metadata.absences.forgot(list(paths))
 
 
 @pytest.fixture

@@ -282,7 +282,7 @@ async def test_resync_looks_at_one_path_whatever_the_interval_is() -> None:
         assert await cluster.names("/") == ["/f", "/g"]
         for name in ("f", "g"):
             await disk.ufs.put(f"/data/{name}", b"22")
-        await cluster.master.metadata.resync("/f")
+        await cluster.master.metadata.path_sync.resync("/f")
         assert {info.path: info.length for info in await cluster.infos("/")} == {"/f": 2, "/g": 1}
     disk.check()
 

@@ -10,7 +10,7 @@ import pytest
 
 from pyalluxio.errors import AccessDenied, FailedPrecondition, FileDoesNotExist, InvalidPath
 from pyalluxio.journal.entries import AddSyncPointEntry
-from pyalluxio.master.namespace.sync import ufs_sync, watched_paths
+from pyalluxio.master.namespace.sync import loader, path_sync, watched_paths
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import MUST_CACHE, Disk, Harness
 from tests.support.scale import sample
@@ -211,7 +211,8 @@ async def test_a_folder_that_is_exchanged(tmp_path: Path, monkeypatch: pytest.Mo
 
 async def test_a_change_that_cannot_be_compared_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The kernel reports it only once: a file that was locked for too long did not appear."""
-    monkeypatch.setattr(ufs_sync, "LOCK_TIMEOUT_S", 0.1)
+    for module in (loader, path_sync):
+        monkeypatch.setattr(module, "LOCK_TIMEOUT_S", 0.1)
     monkeypatch.setattr(watched_paths, "RETRY_S", 0.2)
     disk = Disk()
     async with disk.master() as cluster:
@@ -220,7 +221,7 @@ async def test_a_change_that_cannot_be_compared_at_once(tmp_path: Path, monkeypa
         await until_first_sync(cluster, "/l")
         async with cluster.master.file_system.locks.hold(("/l/f",), None):
             (tmp_path / "f").write_text("x")
-            await until(lambda: cluster.master.metadata.sync_counts.failed > 0)
+            await until(lambda: cluster.master.metadata.path_sync.counts.failed > 0)
         await until_names(cluster, "/l", "f")
     disk.check()
 

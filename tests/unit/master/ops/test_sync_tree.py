@@ -196,7 +196,7 @@ class Model:
     async def sync(self) -> None:
         cursor: str | None = ""
         while cursor is not None:
-            portion = await self.cluster.master.metadata.sync_some("/", cursor)
+            portion = await self.cluster.master.metadata.path_sync.sync_some("/", cursor)
             assert portion.cursor != cursor
             cursor = portion.cursor
 
@@ -349,7 +349,7 @@ async def test_a_directory_that_returns_after_the_listing(monkeypatch: pytest.Mo
                 yield page
 
         monkeypatch.setattr(MemoryStorage, "tree", tree)
-        await cluster.master.metadata.resync("/", Descendants.ALL)
+        await cluster.master.metadata.path_sync.resync("/", Descendants.ALL)
         assert await cluster.names("/", recursive=True) == ["/d", "/d/new"]
     disk.check()
 
@@ -369,13 +369,13 @@ async def test_a_path_that_is_mounted_again_between_two_portions(monkeypatch: py
                 await storage.put(f"/top/{name}")
 
         await mounted()
-        portion = await metadata.sync_some("/m")
-        portion = await metadata.sync_some("/m", portion.cursor or "")
+        portion = await metadata.path_sync.sync_some("/m")
+        portion = await metadata.path_sync.sync_some("/m", portion.cursor or "")
         assert await cluster.names("/m", load=messages.NEVER) == ["/m/0", "/m/1", "/m/2"]
         await cluster.unmount("/m")
         await mounted()
         while portion.cursor is not None:
-            portion = await metadata.sync_some("/m", portion.cursor)
+            portion = await metadata.path_sync.sync_some("/m", portion.cursor)
         assert await cluster.names("/m") == [f"/m/{name}" for name in names]
         await synced(cluster, "/m")
         assert await cluster.names("/m", load=messages.NEVER) == [f"/m/{name}" for name in names]
@@ -446,7 +446,7 @@ async def synced(cluster: Harness, path: str) -> tuple[int, int]:
     files = changes = 0
     cursor: str | None = ""
     while cursor is not None:
-        portion = await cluster.master.metadata.sync_some(path, cursor)
+        portion = await cluster.master.metadata.path_sync.sync_some(path, cursor)
         assert portion.failures == ()
         cursor, files, changes = portion.cursor, files + portion.file_count, changes + portion.change_count
     return files, changes

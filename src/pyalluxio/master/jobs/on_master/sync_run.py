@@ -56,7 +56,7 @@ class SyncRun(OwnRun):
         retry = Retry(RETRIES)
         while True:
             try:
-                portion = await self._metadata.sync_some(self.path, self.cursor[0])
+                portion = await self._metadata.path_sync.sync_some(self.path, self.cursor[0])
                 # The sync also enters folders that its user may not list.
                 named = [each for each in portion.failures if self._master.may_know(self.user or "", each[0])]
             except NotLeader:

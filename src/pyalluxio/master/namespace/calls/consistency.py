@@ -9,9 +9,11 @@ from msgspec import Struct, field
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import checks, older_version
 from pyalluxio.master.ops.load_metadata import FoundStatus
@@ -20,6 +22,7 @@ from pyalluxio.master.state.acl import EXECUTE, READ
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 
 PAGE_INODES = 500  # read in one step of the loop
 
@@ -54,7 +57,7 @@ class Consistency:
         with self._master.view(user) as context:
             _, top = checks.existing(context, path, bits=READ)
         found = Difference()
-        if not matches(top, await self._metadata.status_of(path)):
+        if not matches(top, await self._metadata.loader.status_of(path)):
             await self._add(found, path, top, descendants)
         elif top.is_directory and descendants is not Descendants.NONE:
             pending = [path]
@@ -71,13 +74,13 @@ class Consistency:
         """Compare the children of a directory; return the directories that match."""
         if not await self._may_list(directory):
             return []
-        there = {status.name: status for status in await self._metadata.listing_of(directory)}
+        there = await self._stored_children(directory)
         matching = []
         async for name, child in self._children(directory):
             child_path = paths.join(directory, name)
             status = there.pop(name, None)
             if child.is_directory and child.mount_point:
-                status = await self._metadata.status_of(child_path)
+                status = await self._metadata.loader.status_of(child_path)
             if not matches(child, status):
                 await self._add(found, child_path, child, descendants)
             elif child.is_directory:
@@ -88,6 +91,22 @@ class Consistency:
                 if not paths.is_temporary(name):
                     found.differing.append(paths.join(directory, name))
         return matching
+
+    async def _stored_children(self, path: str) -> dict[str, FoundStatus]:
+        """Return the storage's listing of a directory by name; empty if it has no such directory."""
+        with self._master.view() as context:
+            ufs_path, mount = context.mounts.resolve(path)
+        storages, mount_id = self._master.under_storages, mount.mount_id
+        with waiting_for(Wait.STORAGE):
+            listing = await storages.health(mount_id).ask(
+                lambda: storages.of_mount(mount_id).list(ufs_path), f"{ufs_path} cannot be listed"
+            )
+        ufs, stored = storages.of_mount(mount_id), {}
+        for status in listing or ():
+            await self._budget.spend(status.name)
+            if status.name != PERSISTENCE_FOLDER:  # the folder for files that are being persisted is internal
+                stored[status.name] = found_status(ufs, status, status.name)
+        return stored
 
     async def _add(self, found: Difference, path: str, inode: Inode, descendants: Descendants) -> None:
         """Add a path that does not match, and what is below it."""

@@ -143,10 +143,10 @@ class Listing(Children):
                 await self._revalidation.directory(path, tree.top, wanted, tree.ages, self._began_s)
                 return
             except AlluxioError as error:
-                metadata.bear(error, path, wanted, Descendants.NONE)
+                metadata.path_sync.bear(error, path, wanted, Descendants.NONE)
         with self._master.view() as context:
             is_missing = lookup(context.tx, path).inode is None
-        if is_missing and (wanted.loading is not Loading.NEVER or metadata.may_be_forgotten(path)):
+        if is_missing and (wanted.loading is not Loading.NEVER or metadata.absences.may_be_forgotten(path)):
             await metadata.load_missing(path, wanted, even_if_absent=wanted.loading is Loading.ALWAYS)
 
     def _tree_of(self, context: ReadContext, directory: str, mount: MountInfo) -> _Tree:
@@ -266,7 +266,7 @@ class Listing(Children):
             raise Unlisted(partial(self._load_directory, tree, folder.path))
         if (segment := self._known(context, tree, folder, after)) is not None:
             return segment
-        if tree.has_failed and self._metadata.knows_all_names(context, folder.path):
+        if tree.has_failed and self._metadata.absences.knows_all_names(context, folder.path):
             return None
         raise Unlisted(partial(self._fetch, tree, _prefix(tree.path, folder.path) + after, loads=loads))
 
@@ -308,7 +308,7 @@ class Listing(Children):
         except (StorageFailed, DiskFull) as error:
             if tree.has_failed:
                 raise
-            self._metadata.bear(error, tree.path, self.wanted, Descendants.NONE)
+            self._metadata.path_sync.bear(error, tree.path, self.wanted, Descendants.NONE)
             tree.has_failed = True
         else:
             self._own.extend((tree.path, span) for span in spans)
@@ -318,7 +318,7 @@ class Listing(Children):
         await self._revalidation.load_page(segment, self.wanted)
 
     async def _load_directory(self, tree: _Tree, path: str) -> None:
-        await self._metadata.load_children(path, self.wanted, recursive=False, always=tree.is_forced)
+        await self._metadata.loader.load_children(path, self.wanted, recursive=False, always=tree.is_forced)
         self._loaded = {above for above in self._loaded if paths.is_below(path, above)} | {path}
 
     async def _describe_directories(self, tree: _Tree) -> None:

@@ -65,7 +65,7 @@ class OverwrittenFiles:
     async def _ask(self, path: str, stored: _Answer) -> None:
         found = None
         try:
-            found = await self._metadata.status_of(path)
+            found = await self._metadata.loader.status_of(path)
         except AlluxioError as error:
             log.info("It is not known whether %s replaces a file in its under storage: %s", path, error)
         finally:

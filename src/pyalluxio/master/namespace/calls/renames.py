@@ -54,13 +54,13 @@ async def rename(
     try:
         is_known_version = await master.change(user, request)
     except ConditionFailed as error:
-        await metadata.resync(request.new_path)  # the loser of a race reads the winner's file next
+        await metadata.path_sync.resync(request.new_path)  # the loser of a race reads the winner's file next
         if request.if_file_id is not None:
             raise FileReplaced.at(request.new_path, request.if_file_id) from error
         raise already_exists(request.new_path) from error
     except PathVanished:
         # After this, it only has what exists in the cluster alone.
-        await metadata.resync(request.path)
+        await metadata.path_sync.resync(request.path)
         try:
             is_known_version = await master.change(user, request)
         except PathVanished as error:
@@ -99,7 +99,7 @@ async def _check_ttl(master: FileSystemMaster, metadata: Metadata, user: str, re
         if not actions:
             return
         checks.check_removal(context, lookup(context.tx, request.path))
-    await metadata.load_children(request.path, Wanted(), recursive=True, always=True)
+    await metadata.loader.load_children(request.path, Wanted(), recursive=True, always=True)
     await master.read_in_parts(user, lambda context: ttl_rights.check_move(context, request.path, actions))
 
 

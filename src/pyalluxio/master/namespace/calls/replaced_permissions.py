@@ -20,7 +20,7 @@ async def load_if_sticky(master: FileSystemMaster, metadata: Metadata, user: str
         found = lookup(context.tx, path)
         if found.is_complete or not found.deepest.is_sticky or checks.has_all_rights(context):
             return
-    await metadata.insist(path, lambda: metadata.load_path(path, Wanted()))
+    await metadata.insist(path, lambda: metadata.loader.load_path(path, Wanted()))
 
 
 async def load_overwritten(master: FileSystemMaster, metadata: Metadata, user: str, request: CreateFileRequest) -> None:
@@ -39,4 +39,4 @@ async def load_overwritten(master: FileSystemMaster, metadata: Metadata, user: s
     # An object has no permissions of its own to pass on, and under a maximum age the call looks for it anyway.
     if not is_bucket or (is_checked and not (is_stored and metadata.freshness.has_max_age(path))):
         with suppress(StorageFailed):  # asynchronous writes go on during an outage
-            await metadata.load_path(path, Wanted())
+            await metadata.loader.load_path(path, Wanted())

@@ -46,7 +46,7 @@ class UnlistedFiles:
         self._silent_until_s.pop(mount_id, None)
         try:
             async with storage_timeout(ANSWER_TIMEOUT_S):
-                found = await self._metadata.status_of(request.path)
+                found = await self._metadata.loader.status_of(request.path)
         except TimeoutError:
             self._silent_until_s[mount_id] = now_s + PAUSE_S
             log.warning(

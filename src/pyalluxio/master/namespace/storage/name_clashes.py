@@ -10,6 +10,7 @@ before a file at or below one is persisted. They are kept in memory: a new leade
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
@@ -32,6 +33,8 @@ from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import EDGES, INODES
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
+
+log = logging.getLogger(__name__)
 
 SUSPECTS_MAX = 1000
 # A report waits so long for the storage, asks it about so many names, and about each at most once in this time.
@@ -83,12 +86,18 @@ class NameClashes:
         if inode is not None and not inode.is_directory:
             self.suspect(at)
 
-    def found(self, path: str, stored: FoundStatus) -> bool:
-        """Note what the storage has at a path that only exists in the cluster; return whether that is new."""
+    def report(self, path: str, stored: FoundStatus) -> None:
+        """Note what the storage has at a path that only exists in the cluster, and log each version of it once."""
         self.suspect(path)
         suspect = self._suspects[path]
         is_new, suspect.logged = suspect.logged != stored.fingerprint, stored.fingerprint
-        return is_new
+        if is_new:
+            log.warning(
+                "%s exists only in Alluxio, and its under storage has another %s with that name. Both stay; clients "
+                "see the one in Alluxio; rename or delete that to see the other.",
+                path,
+                "directory" if stored.is_directory else "file",
+            )
 
     def at_or_above(self, path: str) -> list[str]:
         """Return the suspects among a path and its ancestors."""

@@ -67,7 +67,7 @@ async def check_sync(master: FileSystemMaster, metadata: Metadata, user: str, pa
     with master.view(user) as context:
         is_strict = checks.is_strict(context)
     if is_strict:
-        await metadata.load_path(path, Wanted())
+        await metadata.loader.load_path(path, Wanted())
     with suppress(FileDoesNotExist), master.view(user) as context:
         checks.existing(context, path, bits=READ)
 
@@ -104,7 +104,7 @@ class SyncTasks:
     async def _run(self, task: SyncTask) -> None:
         wanted = Wanted(interval_ms=0, saw=task.saw)
         try:
-            await self._metadata.sync(task.path, wanted, task.descendants)
+            await self._metadata.path_sync.sync(task.path, wanted, task.descendants)
             task.problem = wanted.unanswered[0] if wanted.unanswered else ""
             task.state = State.FAILED if task.problem else State.SUCCEEDED
         except asyncio.CancelledError:

@@ -70,9 +70,8 @@ class PathResult(Struct, frozen=True):
 class TreeSync:
     """Compares directories while this master leads.
 
-    options_of       the attributes of loaded paths
-    compare_path     compares one path under a lock
-    report_conflict  logs a path that the storage and the cluster have with different contents
+    options_of    the attributes of loaded paths
+    compare_path  compares one path under a lock
     """
 
     def __init__(
@@ -81,13 +80,11 @@ class TreeSync:
         times: SyncTimes,
         options_of: Callable[[Wanted], LoadOptions],
         compare_path: Callable[[str, Wanted], Awaitable[PathResult]],
-        report_conflict: Callable[[str, FoundStatus], None],
     ) -> None:
         self._master = master
         self._times = times
-        self._options_of = options_of
+        self.options_of = options_of
         self._compare_path = compare_path
-        self._report_conflict = report_conflict
         self.in_use = PathsInUse()
         self._applying_count = 0
         self._listings: set[Listing] = set()
@@ -335,7 +332,7 @@ class TreeSync:
     async def _packed(self, ufs: Ufs, entries: Entries, part: Part, wanted: Wanted) -> ListedPage:
         """Return the entries of a part that can be loaded."""
         page = ListedPage(entries[0][1], functools.partial(found_status, ufs), self._master.clock.now_ms())
-        options, budget = self._options_of(wanted), LoopBudget(PAGE_ENTRIES)
+        options, budget = self.options_of(wanted), LoopBudget(PAGE_ENTRIES)
         for at, found in part.found:
             if budget.must_yield_before(at):
                 await asyncio.sleep(0)
@@ -454,7 +451,7 @@ class TreeSync:
         differences = await self._master.read_in_parts(None, lambda context: sync_tree.compare(context, area, part))
         new: set[str] = set()
         if has_page and differences.to_apply:
-            must_load = functools.partial(self._must_load, area, listing.touched, self._options_of(wanted))
+            must_load = functools.partial(self._must_load, area, listing.touched, self.options_of(wanted))
             sort_out = functools.partial(
                 sync_tree.sort_out, area=area, differences=differences.to_apply, must_load=must_load
             )
@@ -626,7 +623,7 @@ class TreeSync:
     async def _apply(
         self, area: Area, differences: Sequence[Difference], wanted: Wanted, is_doubtful: Callable[[str], bool]
     ) -> Applied:
-        options, published = self._options_of(wanted), self._master.published
+        options, published = self.options_of(wanted), self._master.published
 
         def is_touched(path: str) -> bool:
             return is_doubtful(path) or bool(published.at(path))
@@ -647,7 +644,7 @@ class TreeSync:
         for at, problem in applied.skipped:
             log.warning("%s cannot appear: %s.", path_of(area, at), problem)
         for at, found in applied.conflicts:
-            self._report_conflict(path_of(area, at), found)
+            self._master.clashes.report(path_of(area, at), found)
         return applied
 
     async def _look(

@@ -127,7 +127,7 @@ class WatchedPaths:
         cursor: str | None = ""
         while cursor is not None:
             began_s = loop.time()
-            portion = await self._metadata.sync_some(path, cursor)
+            portion = await self._metadata.path_sync.sync_some(path, cursor)
             for failed, reason in portion.failures:
                 log.warning("%s could not be compared with its under storage: %s", failed, reason)
             if has_budget:
@@ -213,7 +213,7 @@ class WatchedPaths:
         """
         wanted = Wanted(interval_ms=0)
         with suppress(InvalidPath):  # a file of the cluster has the name of a directory above it
-            await self._metadata.sync(path, wanted, descendants)
+            await self._metadata.path_sync.sync(path, wanted, descendants)
         if wanted.unanswered:
             raise StorageFailed(wanted.unanswered[0])
 

@@ -61,7 +61,7 @@ class AttributeCalls:
             with self._master.view(call.user) as context:
                 loads_tree = needs_whole_tree(context, wanted)
             if loads_tree:
-                await self._metadata.load_children(path, Wanted(), recursive=True, always=True)
+                await self._metadata.loader.load_children(path, Wanted(), recursive=True, always=True)
         if reach := self._further_reach(wanted):
             await self._metadata.bring_back(path, reach)
         if wanted.ttl_ms not in (None, NO_TTL) and wanted.ttl_action is TtlAction.DELETE:
@@ -72,7 +72,9 @@ class AttributeCalls:
             await self._master.change(call.user, wanted)
         except PathVanished:
             # After this, it only has what exists in the cluster alone.
-            await self._metadata.resync(wanted.path, Descendants.ALL if wanted.recursive else Descendants.NONE)
+            await self._metadata.path_sync.resync(
+                wanted.path, Descendants.ALL if wanted.recursive else Descendants.NONE
+            )
             await self._master.change(call.user, wanted)
         return messages.SetAttributePResponse()
 

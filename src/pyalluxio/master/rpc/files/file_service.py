@@ -157,7 +157,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await self._unlisted.check_free(call.user, creation)
         is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
         may_replace = creation.overwrite and not creation.write_type.is_through and not self._is_free(creation.path)
-        with self._metadata.creating(creation.path, is_directory=False):
+        with self._metadata.absences.creating(creation.path, is_directory=False):
             reply = await self._create(call.user, creation, writer)
         if is_append:  # it replaces only the version that it extends: any other object is a rival, and stays
             self._master.append_turns.writes(creation.path, request.options.appenderId, reply.fileInfo.fileId)
@@ -283,7 +283,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         with self._master.view(user) as context:
             if not create_file.may_be_stored(context, request):
                 return
-        await self._before_writing_through(request.path, partial(self._metadata.load_path, request.path, wanted))
+        await self._before_writing_through(request.path, partial(self._metadata.loader.load_path, request.path, wanted))
 
     async def _before_writing_through(self, path: str, ask: Callable[[], Awaitable[object]]) -> object:
         """Return the storage's answer about a path. Raises StorageFailed, after a wait."""
@@ -312,7 +312,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                 if not create_file.may_hide_another(context, request):
                     return False
                 ufs_path = context.mounts.resolve(request.path).ufs_path
-            found = await self._before_writing_through(request.path, partial(self._metadata.status_of, request.path))
+            found = await self._before_writing_through(
+                request.path, partial(self._metadata.loader.status_of, request.path)
+            )
         if found is not None:
             raise hidden_files.refusal(request.path, ufs_path)
         return True
@@ -324,7 +326,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await self._metadata.load_object(wanted.path)
         await self._metadata.load_before_claim(wanted.path)
         try:
-            with self._metadata.creating(wanted.path, is_directory=True):
+            with self._metadata.absences.creating(wanted.path, is_directory=True):
                 await self._master.change(call.user, wanted)
         except AccessDenied as refusal:
             with self._master.view(call.user) as context:
@@ -467,7 +469,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                 await metadata.bring_back(path, Descendants.ONE)
         if deletion.sync_parent_next_time is False and metadata.revalidation.lists_pages(path):
             deletion.sync_parent_next_time = None  # its folder would count as complete without its listed objects
-        metadata.dropping(path)
+        metadata.absences.dropping(path)
 
     def _left_by(self, file_id: int, deletion: DeleteRequest) -> str | None:
         """Return the path to compare with the storage once an unfinished file is deleted, if it may have changed."""
@@ -507,7 +509,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             with self._master.view(user) as context:
                 if may_skip_listing(context):
                     return
-            await self._metadata.load_children(deletion.path, Wanted(), recursive=True, always=True)
+            await self._metadata.loader.load_children(deletion.path, Wanted(), recursive=True, always=True)
 
     async def _keep_stored_version(self, user: str, request: DeleteRequest) -> None:
         """Revert a LOST file instead of deleting it: the user sees a broken file, not the good version behind it.

@@ -159,7 +159,9 @@ class ReadCalls:
             self._master.clashes.suspect_file_above(path)
             raise
         except FileDoesNotExist:
-            if is_answered or (options.loadMetadataType == NEVER and not self._metadata.may_be_forgotten(path)):
+            if is_answered or (
+                options.loadMetadataType == NEVER and not self._metadata.absences.may_be_forgotten(path)
+            ):
                 raise
             return await self._loaded_status(path, wanted, options, call)
 
@@ -183,7 +185,7 @@ class ReadCalls:
             was_synced = await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
             if self._exists(path, call):
                 return messages.ExistsPResponse(exists=True)
-            if was_synced or (options.loadMetadataType == NEVER and not self._metadata.may_be_forgotten(path)):
+            if was_synced or (options.loadMetadataType == NEVER and not self._metadata.absences.may_be_forgotten(path)):
                 return messages.ExistsPResponse(exists=False)
             await self._metadata.load_missing(path, wanted, even_if_absent=options.loadMetadataType == ALWAYS)
         except (FileDoesNotExist, InvalidPath):
@@ -204,7 +206,7 @@ class ReadCalls:
         if request.HasField("lateUploadBytes"):
             return self._judge_late_upload(path, request.lateUploadBytes, call)
         metadata = self._metadata
-        if metadata.may_be_forgotten(path) or metadata.may_be_object(path):
+        if metadata.absences.may_be_forgotten(path) or metadata.may_be_object(path):
             return self._access_once_committed(path, bits, call)
         return self._checked_access(path, bits, call)
 
@@ -393,7 +395,7 @@ class ReadCalls:
             await self._metadata.load_missing(path, wanted, even_if_absent=always)
         elif inode.is_directory and inode.direct_children_loaded and not recursive and not always:
             return wanted.unanswered
-        await self._metadata.load_children(
+        await self._metadata.loader.load_children(
             path, wanted, recursive=recursive, always=always or options.disableAreDescendantsLoadedCheck
         )
         return wanted.unanswered
