@@ -11,8 +11,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from pyalluxio.client.read.column_pattern import Query, TableFile
-from pyalluxio.client.read.parquet_footer import FOOTER_BYTES_MAX, MAGIC, Chunk, chunks_in, footer_bytes
+from pyalluxio.client.read.predictors.column_pattern import Query, TableFile
+from pyalluxio.client.read.predictors.parquet_footer import FOOTER_BYTES_MAX, MAGIC, Chunk, chunks_in, footer_bytes
 
 MB = 1 << 20
 AHEAD_MB, COLUMNS = 32, 20

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 
 import pytest
 
-from pyalluxio.client.read import file_pattern
-from pyalluxio.client.read.file_pattern import Coverage, Ranges, Run
+from pyalluxio.client.read.predictors import file_pattern
+from pyalluxio.client.read.predictors.file_pattern import Coverage, Ranges, Run
 
 MB = 1 << 20
 FILE_MB = 2000

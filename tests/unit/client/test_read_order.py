@@ -8,7 +8,7 @@ from itertools import chain
 
 import pytest
 
-from pyalluxio.client.read.read_order import EVIDENCE_MAX, EVIDENCE_MIN, RIGHT_TO_FORGIVE, ReadOrder
+from pyalluxio.client.read.predictors.read_order import EVIDENCE_MAX, EVIDENCE_MIN, RIGHT_TO_FORGIVE, ReadOrder
 
 SEED = 44
 

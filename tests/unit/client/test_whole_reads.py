@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from pyalluxio.client.read.whole_reads import KINDS_MAX, WholeReads
+from pyalluxio.client.read.predictors.whole_reads import KINDS_MAX, WholeReads
 
 SIZE = 4_000_000
 HEADER = [(0, 1000)]

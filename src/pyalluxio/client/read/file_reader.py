@@ -21,9 +21,9 @@ from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.read.block_reader import LocalBlockReader
 from pyalluxio.client.read.block_sources import NOTHING
 from pyalluxio.client.read.cached_blocks import CachedBlocks
-from pyalluxio.client.read.file_pattern import NEVER, Run
 from pyalluxio.client.read.file_sources import FileReplaced, FileSources, has_other_content
-from pyalluxio.client.read.parquet_footer import MAGIC
+from pyalluxio.client.read.predictors.file_pattern import NEVER, Run
+from pyalluxio.client.read.predictors.parquet_footer import MAGIC
 from pyalluxio.client.read.read_ahead import ReadAhead, Stream
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import FileIncomplete, InvalidArgument, IsDirectory, NotFound, PermissionDenied
@@ -33,8 +33,8 @@ from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCK_BYT
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
+    from pyalluxio.client.read.predictors.whole_reads import SteppedRead
     from pyalluxio.client.read.table_scans import Scan, TableScans
-    from pyalluxio.client.read.whole_reads import SteppedRead
 
 __all__ = ["AsyncFileReader", "FileReplaced", "check_readable", "has_other_content"]
 

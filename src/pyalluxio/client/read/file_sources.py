@@ -59,7 +59,7 @@ from pyalluxio.wire.blocks.small_blocks import (
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress, WorkerInfo
-    from pyalluxio.client.read.whole_reads import SteppedRead
+    from pyalluxio.client.read.predictors.whole_reads import SteppedRead
 
 _RETRYABLE = TRANSIENT | RESTARTING
 # If the under storage lacks the file, the replica that is known here may be evicted while another worker has one.

@@ -24,9 +24,9 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pyalluxio.client.read.read_order import ReadOrder, WantedPage
+from pyalluxio.client.read.predictors.read_order import ReadOrder, WantedPage
+from pyalluxio.client.read.predictors.whole_reads import SteppedRead, WholeReads
 from pyalluxio.client.read.routes import Routes
-from pyalluxio.client.read.whole_reads import SteppedRead, WholeReads
 from pyalluxio.errors import AlluxioError, Unimplemented
 from pyalluxio.forks import cached_property
 from pyalluxio.wire.blocks.small_blocks import (

@@ -29,8 +29,8 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.block_reader import fetch_ahead
 from pyalluxio.client.read.block_sources import WorkerSource
 from pyalluxio.client.read.failover import BlockRead
-from pyalluxio.client.read.file_pattern import FILE_BYTES_MIN, NEVER, SHARE_AFTER_JUMP, Coverage, Run
 from pyalluxio.client.read.file_sources import FileSources, is_cold
+from pyalluxio.client.read.predictors.file_pattern import FILE_BYTES_MIN, NEVER, SHARE_AFTER_JUMP, Coverage, Run
 from pyalluxio.client.read.unread import GRANTED_BYTES_MIN, UNREAD
 from pyalluxio.errors import AlluxioError
 from pyalluxio.forks import cached_property

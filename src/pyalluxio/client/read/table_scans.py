@@ -18,9 +18,9 @@ from collections.abc import Coroutine
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pyalluxio.client.read.column_pattern import Query, TableFile
 from pyalluxio.client.read.file_sources import FileSources, has_other_content
-from pyalluxio.client.read.parquet_footer import Chunk, chunks_in, footer_bytes
+from pyalluxio.client.read.predictors.column_pattern import Query, TableFile
+from pyalluxio.client.read.predictors.parquet_footer import Chunk, chunks_in, footer_bytes
 from pyalluxio.client.read.read_ahead import ReadAhead, cache_ranges
 from pyalluxio.errors import AlluxioError
 from pyalluxio.wire.blocks.small_blocks import AHEAD_HELD_S, LOOKED_UP_BYTES_MAX

@@ -16,7 +16,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any
 
-from pyalluxio.client.read.file_pattern import Ranges
+from pyalluxio.client.read.predictors.file_pattern import Ranges
 from pyalluxio.errors import AlluxioError, InvalidArgument
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for, current_user

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from pyalluxio.client.read.file_pattern import Ranges
+from pyalluxio.client.read.predictors.file_pattern import Ranges
 from pyalluxio.errors import AlluxioError, BlockAlreadyExists, Unavailable
 from pyalluxio.wire.blocks.small_blocks import AHEAD_HELD_S
 from pyalluxio.worker import metrics as counters

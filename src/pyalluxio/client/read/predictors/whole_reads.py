@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from pyalluxio.client.read.file_pattern import Ranges
+from pyalluxio.client.read.predictors.file_pattern import Ranges
 
 EARNED_SHARE = 4
 EARNED_BYTES_MAX = 64 << 20

@@ -18,8 +18,8 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 
-from pyalluxio.client.read.file_pattern import SHARE_AFTER_JUMP
-from pyalluxio.client.read.parquet_footer import Chunk
+from pyalluxio.client.read.predictors.file_pattern import SHARE_AFTER_JUMP
+from pyalluxio.client.read.predictors.parquet_footer import Chunk
 
 IN_ORDER_MIN = 2
 GROUPS_AHEAD_MAX = 16  # in one file

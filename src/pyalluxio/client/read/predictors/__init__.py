@@ -1,0 +1,1 @@
+"""What a program will read next, judged by what it has read. Nothing here does I/O or reads a clock."""
