@@ -17,6 +17,7 @@ from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterable, I
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.options import READ_TYPES, one_of
 from pyalluxio.errors import AlluxioError, InvalidArgument
 
@@ -74,7 +75,7 @@ class Announcement:
         self._reached_count = 0  # the files up to the furthest one that was opened
         self._has_room = asyncio.Event()
         self._has_room.set()
-        self._early_opens: OrderedDict[str, None] = OrderedDict()  # the reader may be faster than the iterator
+        self._early_opens = BoundedMap[str, None](EARLY_OPENS_MAX)  # the reader may be faster than the iterator
         self._is_exhausted = False
         prefetcher.catch_up()
         if len(prefetcher.followers) >= ANNOUNCEMENTS_MAX:
@@ -120,8 +121,6 @@ class Announcement:
             self._reach(self._leave_window(path))
         elif self._has_room.is_set() and not self._is_exhausted:
             self._early_opens[path] = None
-            if len(self._early_opens) > EARLY_OPENS_MAX:
-                self._early_opens.popitem(last=False)
 
     def _leave_window(self, path: str) -> int:
         numbers = self._numbers[path]

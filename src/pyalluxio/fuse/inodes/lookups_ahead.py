@@ -15,8 +15,7 @@ Reads no clock.
 
 from __future__ import annotations
 
-from collections import OrderedDict
-
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.status_cache import Kept, StatusCache
@@ -57,19 +56,17 @@ class LookupsAhead:
 
     def __init__(self, timeout_s: float) -> None:
         self._age_s = min(timeout_s, AGE_MAX_S)
-        self._runs: OrderedDict[int, Run] = OrderedDict()  # by node id, the latest last
+        self._runs: BoundedMap[int, Run] = BoundedMap(DIRECTORIES_MAX)  # by node id
 
     def follow(self, directory: Node, name: str) -> Run | None:
         """Note a lookup; return its run if that is long enough."""
         if not (self._age_s and directory.was_listed):
             return None
-        run = self._runs.pop(directory.id, None)
+        run = self._runs.get(directory.id)
         if run is None or name <= run.last_name:
             run = Run()
         run.last_name, run.length = name, run.length + 1
         self._runs[directory.id] = run
-        if len(self._runs) > DIRECTORIES_MAX:
-            self._runs.popitem(last=False)
         return run if run.length >= RUN_MIN else None
 
     def answer(self, run: Run, directory: Node, path: str, now_s: float) -> Kept | None:

@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 from time import monotonic
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.read.unread import UNREAD
@@ -34,7 +35,7 @@ class PiecesAhead:
         self._file, self._blocks, self._size_bytes = file, file.cached_blocks, file.version.length
         self._reads = reads
         self._loop = asyncio.get_running_loop()
-        self._runs: dict[int, int] = {}  # their lengths by their ends, the latest last
+        self._runs: BoundedMap[int, int] = BoundedMap(RUNS_MAX)  # their lengths by their ends
         self._pieces: dict[int, memoryview] = {}  # by index
         self._fetches: dict[int, asyncio.Future[None]] = {}
 
@@ -78,8 +79,6 @@ class PiecesAhead:
     def _extend_run(self, offset: int, count: int) -> int:
         runs, self.used_s = self._runs, monotonic()
         run_bytes = runs[offset + count] = runs.pop(offset, 0) + count
-        if len(runs) > RUNS_MAX:
-            del runs[next(iter(runs))]
         return run_bytes
 
     def _request(self, current: int, stop: int) -> None:

@@ -11,11 +11,11 @@ from __future__ import annotations
 import asyncio
 import copy
 import logging
-from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.predictors.file_pattern import Ranges
 from pyalluxio.errors import AlluxioError, InvalidArgument
 from pyalluxio.ids import BlockId
@@ -51,7 +51,7 @@ class FetchedAhead:
         self._fetches = fetches
         self._opened = opened
         self._is_elsewhere = is_elsewhere
-        self._read_at_s: OrderedDict[int, float] = OrderedDict()
+        self._read_at_s: BoundedMap[int, float] = BoundedMap(HINTS_MAX)
         self._slots = asyncio.Semaphore(FETCHES_MAX)
         self._queued: set[int] = set()  # blocks whose hints wait for a slot, and have not been overtaken
         self._hint_count = 0
@@ -75,8 +75,6 @@ class FetchedAhead:
             self._begin(hint, is_announced=False)
         self._queued.discard(block_id)  # the reader does not queue behind other hints
         self._read_at_s[block_id] = now_s()
-        if len(self._read_at_s) > HINTS_MAX:
-            self._read_at_s.popitem(last=False)
         fetch = self._fetches.in_memory(StoredBlock.of(request)) if block_id in self._fetches.running else None
         if fetch is None or fetch.sent is None or request.isForMending:
             return self._opened(request)
