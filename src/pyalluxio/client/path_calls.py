@@ -24,8 +24,9 @@ from pyalluxio.client.file_info import AclEntry, FileInfo, MountPoint, WorkerInf
 from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.options import READ_TYPES, WRITE_TYPES, one_of
 from pyalluxio.client.path_errors import TranslateNotDirectory, path_to_read
-from pyalluxio.client.read.prefetching import Prefetcher, WantedFile
+from pyalluxio.client.read.prefetching import Prefetcher
 from pyalluxio.client.read.routes import Routes
+from pyalluxio.client.read.scheduler import WantedFile
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
     AlreadyExists,
@@ -696,7 +697,7 @@ class PathCalls:
         else:
             version = await self.routes.open(path, kind, SMALL_BLOCK_BYTES_MAX)
         if version.is_fetched and version.data is not None:
-            context.loop.call_soon_threadsafe(self.prefetcher.looked_up, kind)
+            context.loop.call_soon_threadsafe(self.prefetcher.looked_up, path, len(version.data), kind)
         return OpenedFile(version, kind, self.prefetcher, prefetched)
 
     async def create_file(

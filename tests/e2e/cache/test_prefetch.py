@@ -21,7 +21,7 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio import AsyncFileSystem, FileSystem
-from pyalluxio.client.read import prefetching
+from pyalluxio.client.read import scheduler
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, PermissionDenied, Unimplemented
 from pyalluxio.wire.client.channel import Channel
 from tests.support.e2e import cluster, mounted, proxy
@@ -240,7 +240,7 @@ def test_other_readers_cause_no_fetch(site: Site) -> None:
 
 def test_a_wrong_guess_makes_the_next_one_wait(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """A program that looks at the first four files of each folder wastes one guess, and not one for each folder."""
-    monkeypatch.setattr(prefetching, "WRONG_AFTER_OPENS", 3)
+    monkeypatch.setattr(scheduler, "WRONG_AFTER_OPENS", 3)
     with site.client() as fs:
         fs.list_status(site.top, recursive=True)
         site.read(fs.read_bytes, site.paths("loop")[:3])
@@ -342,14 +342,14 @@ async def test_the_budget_limits_what_waits(site: Site) -> None:
     async with await AsyncFileSystem.connect(properties=properties) as fs:
         await fs.load_metadata(f"{site.top}/small", recursive=True)
         await fs.prefetch(order(), read_type="NO_CACHE")
-        await until(lambda: len(fs.prefetcher._over_budget) == FILES - 5 and site.fetches >= 5)
+        await until(lambda: len(fs.prefetcher.scheduler._over_budget) == FILES - 5 and site.fetches >= 5)
         await fs.get_status(site.top)
         assert site.fetches == 5
         for path in paths:
             assert await fs.read_bytes(path, read_type="NO_CACHE") == site.content(path)
         assert site.fetches == FILES
         assert not any([one.in_alluxio_percentage async for one in fs.find(f"{site.top}/small")])
-        assert not fs.prefetcher.followers, "it ends with its last file"
+        assert not fs.prefetcher.scheduler.followers, "it ends with its last file"
 
 
 def test_an_abandoned_announcement_does_not_keep_the_budget(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -358,7 +358,7 @@ def test_an_abandoned_announcement_does_not_keep_the_budget(site: Site, monkeypa
         paths = by_walk(fs, f"{site.top}/small")
         fs.prefetch(paths[-4:])
         site.wait_for_fetches(4)
-        monkeypatch.setattr(prefetching, "AHEAD_HELD_S", 0)
+        monkeypatch.setattr(scheduler, "AHEAD_HELD_S", 0)
         site.read(fs.read_bytes, paths[:3])
         site.wait_for_fetches(4 + 3 + 4)
 

@@ -11,6 +11,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
+from pyalluxio.client.read.predictors.interface import File, Guess, GuessedRanges
+from pyalluxio.client.read.prefetching import Prefetcher
 from tests.support.waiting import wait_until
 
 from bench.bucket import seeded_content
@@ -41,6 +43,7 @@ def site() -> Iterator[Site]:
         site.new_file("table/damaged").write_bytes(content[:-5000] + bytes(4992) + content[-8:])
         site.new_file("groups").write_bytes(parquet(5))
         site.new_file("model.safetensors").write_bytes(seeded_content(1, MODEL_BYTES))
+        site.new_file("film.mp4").write_bytes(seeded_content(2, 3 * MB))
         site.bucket.options["alluxio.underfs.object.store.hedging.enabled"] = "false"  # or a busy machine adds bytes
         site.client["alluxio.user.hedging.enabled"] = "false"
         yield site
@@ -85,6 +88,22 @@ def test_columns_of_the_next_row_groups(site: Site, sent_bytes: Callable[[], int
                 wait_until(lambda: sent_bytes() >= 4 * GROUP_BYTES, what="the columns of two further row groups")
             assert table.read_row_group(number, COLUMNS).equals(TABLE.select(COLUMNS))
     assert sent_bytes() <= 1.3 * 5 * GROUP_BYTES
+
+
+def test_a_new_predictor(site: Site, sent_bytes: Callable[[], int], monkeypatch: pytest.MonkeyPatch) -> None:
+    """One that follows the recipe in `interface.py` would need changes in the reader or the scheduler, too."""
+
+    def predict_index(file: File, reads: list[range], now_s: float) -> Iterator[Guess]:
+        if any(read.start == 0 for read in reads):
+            yield GuessedRanges(file, [range(file.length - MB, file.length)])
+
+    monkeypatch.setattr(Prefetcher, "_predictors", property(lambda _: [predict_index]))
+    film = seeded_content(2, 3 * MB)
+    with python(site).open("film.mp4") as file:
+        assert file.pread(0, 100) == film[:100]
+        wait_until(lambda: sent_bytes() > MB, what="the index")
+        is_right = file.pread(2 * MB, MB) == film[2 * MB :]
+    assert is_right and sent_bytes() <= 1.3 * MB
 
 
 def test_shuffled_tensors(site: Site, sent_bytes: Callable[[], int]) -> None:

@@ -11,7 +11,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from pyalluxio.client.read.predictors.column_pattern import Query, TableFile
+from pyalluxio.client.read.predictors.column_pattern import FORGOTTEN_AFTER_S, Columns, Query, TableFile
+from pyalluxio.client.read.predictors.interface import File, GuessedRanges, GuessedTables
 from pyalluxio.client.read.predictors.parquet_footer import FOOTER_BYTES_MAX, MAGIC, Chunk, chunks_in, footer_bytes
 
 MB = 1 << 20
@@ -101,3 +102,14 @@ def test_a_query_waits_only_until_its_second_row_group(per_file: int) -> None:
 def test_skipped_row_groups_waste_little(groups: Iterable[int], per_file: int) -> None:
     read, _, wasted = run(Query(AHEAD_MB * MB), [19, 3, 7, 8], groups, per_file)
     assert wasted <= 0.3 * read
+
+
+@pytest.mark.parametrize("pause_s", [1, FORGOTTEN_AFTER_S + 1])
+def test_a_query_goes_on_in_the_next_files_unless_it_has_paused(pause_s: float) -> None:
+    """A mount would fetch the columns of yesterday's query for today's."""
+    chunks = [Chunk(at * MB, (at + 1) * MB, 0, b"%d" % at) for at in range(4)]
+    first, second, third = (File(f"/{number}", 5 * MB, chunks=chunks) for number in range(3))
+    columns, reads = Columns(AHEAD_MB * MB, lambda _: ["/1", "/2"]), [range(MB, 3 * MB)]
+    assert not list(columns.predict(first, reads, 0))
+    assert list(columns.predict(second, reads, 0)) == [GuessedTables(["/2"])]
+    assert list(columns.predict(third, [], pause_s)) == ([GuessedRanges(third, reads)] if pause_s == 1 else [])

@@ -110,13 +110,13 @@ def test_a_guess_ends_with_the_order() -> None:
 def test_wrong_guesses_demand_more_evidence_until_right_ones_follow() -> None:
     order = listed(files(300))
     for _ in range(10):
-        order.guessed_wrong(EVIDENCE_MIN)  # files of the same guess
+        order.note_outcome(EVIDENCE_MIN, was_opened=False)  # files of the same guess
     assert replay(order, files(300)) == (2 * EVIDENCE_MIN - 1, 0)
     for _ in range(10):
-        order.guessed_wrong(order.evidence_min)
+        order.note_outcome(order.evidence_min, was_opened=False)
     assert order.evidence_min == EVIDENCE_MAX
     for _ in range(10 * RIGHT_TO_FORGIVE):
-        order.guessed_right()
+        order.note_outcome(order.evidence_min, was_opened=True)
     assert order.evidence_min == EVIDENCE_MIN
 
 

@@ -7,6 +7,7 @@ import random
 
 import pytest
 
+from pyalluxio.client.read.predictors.interface import File, GuessedRanges
 from pyalluxio.client.read.predictors.whole_reads import KINDS_MAX, WholeReads
 
 SIZE = 4_000_000
@@ -15,13 +16,22 @@ ARCHIVE = [(0, 1000), (SIZE - 500, SIZE), (1000, SIZE - 20_000)]
 AT_ONCE = [(0, SIZE)]
 
 
+def miss(client: WholeReads, file: File, begin: int, end: int) -> bool:
+    file.read.add(begin, end)
+    file.miss_count += 1
+    return GuessedRanges(file, [range(SIZE)]) in list(client.predict(file, [range(begin, end)], 0))
+
+
+def close(client: WholeReads, file: File) -> None:
+    file.is_closed = True
+    assert not list(client.predict(file, [], 0))
+
+
 def read(client: WholeReads, ranges: list[tuple[int, int]], path: str = "/d/a.npz", mount_id: int = 1) -> bool:
     """Return whether the file was fetched whole with its first request."""
-    file, guesses = client.open(mount_id, path, SIZE), []
-    for begin, end in ranges:
-        guesses.append(file.note_request(end - begin))
-        file.note_received(begin, end)
-    file.close()
+    file = File(path, SIZE, mount_id, is_evidence=True)
+    guesses = [miss(client, file, begin, end) for begin, end in ranges]
+    close(client, file)
     assert not any(guesses[1:])
     return any(guesses)
 
@@ -59,13 +69,12 @@ def test_wrong_guesses_waste_at_most_a_quarter_of_what_is_read_whole() -> None:
     print(f"SEED={seed}")
     chance, client, whole_count, wrong_count = random.Random(seed), WholeReads(), 0, 0
     for _ in range(300):
-        files = [client.open(1, "/a", SIZE) for _ in range(chance.randrange(1, 20))]
+        files = [File("/a", SIZE, is_evidence=True) for _ in range(chance.randrange(1, 20))]
         share = chance.choice([0, 0.8, 1])
-        for file, is_guessed in [(file, file.note_request(1000)) for file in files]:
+        for file, is_guessed in [(file, miss(client, file, 0, 1000)) for file in files]:
             if is_whole := chance.random() < share:
-                file.note_request(SIZE - 1000)
-            file.note_received(0, SIZE if is_whole else 1000)
-            file.close()
+                miss(client, file, 1000, SIZE)
+            close(client, file)
             whole_count, wrong_count = whole_count + is_whole, wrong_count + (is_guessed and not is_whole)
             assert 4 * wrong_count <= whole_count
     assert wrong_count
@@ -73,5 +82,5 @@ def test_wrong_guesses_waste_at_most_a_quarter_of_what_is_read_whole() -> None:
 
 def test_only_the_latest_kinds_are_kept(taught: WholeReads) -> None:
     for number in range(KINDS_MAX):
-        taught.open(1, f"/f.x{number}", SIZE)
+        read(taught, HEADER, f"/f.x{number}")
     assert not read(taught, ARCHIVE)

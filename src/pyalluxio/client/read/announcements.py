@@ -1,4 +1,4 @@
-"""A program says which files it will read, and `prefetching.py` has them fetched a window ahead of it.
+"""A program says which files it will read, and `scheduler.py` has them fetched a window ahead of it.
 
 The window of an `Announcement` moves as this client opens the files. That of a `PrefetchingSampler` moves as its items
 are taken, so the files may be read by other processes.
@@ -14,7 +14,7 @@ import sys
 import threading
 from collections import OrderedDict, deque
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterable, Iterator, Sized
-from itertools import chain, islice
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from pyalluxio.bounded_map import BoundedMap
@@ -64,7 +64,7 @@ class Announcement:
         read_type: str | None,
     ) -> None:
         check_order(paths, ahead)
-        self._prefetcher = prefetcher
+        self._scheduler = scheduler = prefetcher.scheduler
         self._parse = parse
         self._ahead = ahead
         self._read_type = None if read_type is None else one_of(read_type, READ_TYPES, "Read type")
@@ -77,11 +77,11 @@ class Announcement:
         self._has_room.set()
         self._early_opens = BoundedMap[str, None](EARLY_OPENS_MAX)  # the reader may be faster than the iterator
         self._is_exhausted = False
-        prefetcher.catch_up()
-        if len(prefetcher.followers) >= ANNOUNCEMENTS_MAX:
-            prefetcher.followers[0].end()
-        prefetcher.followers.append(self)
-        self._task = prefetcher.start(self._take_all(paths))
+        scheduler.catch_up()
+        if len(scheduler.followers) >= ANNOUNCEMENTS_MAX:
+            scheduler.followers[0].end()
+        scheduler.followers.append(self)
+        self._task = scheduler.tasks.start(self._take_all(paths), "announcement")
 
     def close(self) -> None:
         """Fetch no further files, and take no further paths. Any thread may call it."""
@@ -97,10 +97,11 @@ class Announcement:
 
     def end(self) -> None:
         """Do what `close` does, on the client's event loop."""
-        if self in self._prefetcher.followers:
-            self._prefetcher.followers.remove(self)
+        if self in self._scheduler.followers:
+            self._scheduler.followers.remove(self)
             self._task.cancel()
-            self._prefetcher.give_up(self._numbers)
+            for path in self._numbers:
+                self._scheduler.release(path)
             self._window.clear()
             self._numbers.clear()
 
@@ -136,7 +137,7 @@ class Announcement:
             skipped = self._window[oldest]
             self._leave_window(skipped)
             if skipped not in self._numbers:
-                self._prefetcher.give_up([skipped])
+                self._scheduler.release(skipped)
         if self._is_worth_moving(self._reached_count):
             self._has_room.set()
         if self._is_exhausted and not self._window:
@@ -158,7 +159,7 @@ class Announcement:
             if isinstance(paths, AsyncGenerator):
                 await paths.aclose()
         self._is_exhausted = True
-        self._prefetcher.catch_up()
+        self._scheduler.catch_up()
         if not self._window:
             self.end()
 
@@ -172,8 +173,8 @@ class Announcement:
             else:
                 self._window[number] = path
                 self._numbers.setdefault(path, deque()).append(number)
-                self._prefetcher.want(path, self._read_type)
-        self._prefetcher.catch_up()
+                self._scheduler.want(path, self._read_type)
+        self._scheduler.catch_up()
         if self._taken_count >= self._reached_count + self._ahead:
             self._has_room.clear()
             self._early_opens.clear()
@@ -193,31 +194,26 @@ def off_the_loop(paths: Iterable[T]) -> Iterable[T]:
 async def _from_thread(items: Iterator[T], room: Callable[[], int]) -> AsyncGenerator[T, None]:
     """Yield items, taken as there is `room` for them, by a thread that does not keep the program from ending."""
     loop, is_ended = asyncio.get_running_loop(), False
-    requests, results = threading.Semaphore(0), asyncio.Queue[list[T] | Exception]()
+    requests, results = threading.Semaphore(0), asyncio.Queue[T | Exception]()
 
     def serve() -> None:
-        while requests.acquire() and not is_ended:
-            result: list[T] | Exception
+        with contextlib.suppress(RuntimeError):  # the loop has ended
             try:
-                result = list(islice(items, 1))
+                while requests.acquire() and not is_ended:
+                    loop.call_soon_threadsafe(results.put_nowait, next(items))
             except Exception as error:
-                result = error
-            with contextlib.suppress(RuntimeError):  # the loop has ended
-                loop.call_soon_threadsafe(results.put_nowait, result)
-            if isinstance(result, Exception) or not result:
-                return
+                loop.call_soon_threadsafe(results.put_nowait, error)
 
     threading.Thread(target=serve, name="pyalluxio-prefetch", daemon=True).start()
     try:
         while True:
             requests.release(count := max(1, room()))
             for _ in range(count):
-                result = await results.get()
+                if isinstance(result := await results.get(), StopIteration):
+                    return
                 if isinstance(result, Exception):
                     raise result
-                if not result:
-                    return
-                yield result[0]
+                yield result
     finally:
         is_ended = True
         requests.release()
@@ -227,7 +223,7 @@ def move_window(
     prefetcher: Prefetcher, parse: Callable[[StrPath], str], entered: list[StrPath], left: list[StrPath]
 ) -> None:
     """Follow the window of a `PrefetchingSampler`, from any thread."""
-    prefetcher.move_window(list(valid_paths(entered, parse)), list(valid_paths(left, parse)))
+    prefetcher.scheduler.move_window(list(valid_paths(entered, parse)), list(valid_paths(left, parse)))
 
 
 class PrefetchingSampler(Generic[T]):

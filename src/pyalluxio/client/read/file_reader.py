@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import io
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -23,7 +23,6 @@ from pyalluxio.client.read.block_sources import NOTHING
 from pyalluxio.client.read.cached_blocks import CachedBlocks
 from pyalluxio.client.read.file_sources import FileReplaced, FileSources, has_other_content
 from pyalluxio.client.read.predictors.file_pattern import NEVER, Run
-from pyalluxio.client.read.predictors.parquet_footer import MAGIC
 from pyalluxio.client.read.read_ahead import ReadAhead, Stream
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import FileIncomplete, InvalidArgument, IsDirectory, NotFound, PermissionDenied
@@ -32,9 +31,8 @@ from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCK_BYT
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
-    from pyalluxio.client.file_info import FileInfo, WorkerAddress
-    from pyalluxio.client.read.predictors.whole_reads import SteppedRead
-    from pyalluxio.client.read.table_scans import Scan, TableScans
+    from pyalluxio.client.file_info import FileInfo
+    from pyalluxio.client.read.watched_file import WatchedFile
 
 __all__ = ["AsyncFileReader", "FileReplaced", "check_readable", "has_other_content"]
 
@@ -59,10 +57,15 @@ def _is_small_and_cached(status: FileInfo) -> bool:
 class AsyncFileReader:
     """An open file; used by one task at a time, except for `pread`."""
 
-    def __init__(self, context: Context, status: FileInfo, read_type: str, tables: TableScans | None = None) -> None:
+    def __init__(
+        self,
+        context: Context,
+        status: FileInfo,
+        read_type: str,
+        watch: Callable[[FileSources], WatchedFile | None] | None = None,
+    ) -> None:
         self._context = context
-        self._tables = tables  # until the end of the file has shown whether it is one
-        self._scan: Scan | None = None if tables is None else tables.guessed(status)
+        self._watch = watch  # returns the record of a version for the predictors, if it is worth one
         self._use_version(status, read_type)
         self._held_content: bytes | None = None
         self._has_used_loop = False
@@ -80,7 +83,8 @@ class AsyncFileReader:
         sources_of = FileSources if context.fallback is None else context.fallback.file_sources
         self._sources: FileSources = sources_of(context, status, read_type)
         self._cached = CachedBlocks(context, self._sources)
-        self._ahead = ReadAhead(context, self._sources)
+        self._watched = None if self._watch is None else self._watch(self._sources)
+        self._ahead = ReadAhead(context, self._sources, self._watched)
         self._in_sequence = Stream(self._ahead, Run(0))
 
     # --- the file interface -----------------------------------------------------------------------------------------
@@ -238,9 +242,8 @@ class AsyncFileReader:
         """Close the streams and files on the workers."""
         self._is_closed, self._held_content = True, None
         self._cached.close()
-        if self._scan is not None:
-            self._scan.close()
-        if self._has_used_loop or self._cached.was_overtaken or self._sources.steps is not None:
+        self._end_watch()
+        if self._has_used_loop or self._cached.was_overtaken:
             await self._to_loop()
             await self._release(self._ahead, self._in_sequence)
         else:
@@ -322,14 +325,6 @@ class AsyncFileReader:
         file = files.get(offset - start)
         return None if file is None or start + count > status.block_size_bytes else (file, start)
 
-    def expect_fetch(self, workers: Mapping[int, WorkerAddress], steps: SteppedRead | None) -> None:
-        """Prepare for a file that is not cached.
-
-        workers  that have been asked to fetch its blocks ahead, by block id
-        steps    gets its requests, and decides whether the first one fetches all of it
-        """
-        self._sources.fetching_workers, self._sources.steps = workers, steps
-
     def can_open_at(self, offset: int) -> bool:
         """Return whether the block that holds a byte is not open yet, and probably has a file on this host."""
         return self._content() is None and self._sources.can_open_at(offset)
@@ -410,6 +405,7 @@ class AsyncFileReader:
             self._position = position
             ahead, in_sequence = self._ahead, self._in_sequence
             self._cached.close()
+            self._end_watch()
             self._use_version(replaced.now, self._sources.read_type)
             self.allow_for(in_sequence.run.callers_ahead_bytes)
         await self._release(ahead, in_sequence)
@@ -454,12 +450,12 @@ class AsyncFileReader:
             ahead.run.reached = position + count
         else:
             self._cached.end_stream()
-            await self._begin_miss()
+            await self._to_loop()
             count = await ahead.fill(position, view, needed_bytes)
         if count > needed_bytes:
             self.note_read(position, count)
-        if self._tables is not None:
-            self._look_for_footer(self._tables, position, view[:count])
+        if (watched := self._watched) is not None:
+            watched.note_data(position, view[:count])
         self._position += count
         return count
 
@@ -501,29 +497,21 @@ class AsyncFileReader:
         while done < len(view) and (count := await self._cached.fill(offset + done, view[done:])):
             done += count
         if done < len(view):
-            await self._begin_miss()
+            await self._to_loop()
             callers_ahead_bytes = self._in_sequence.run.callers_ahead_bytes
             await self._ahead.fill(offset + done, view[done:], callers_ahead_bytes, is_part=is_part)
-        if self._tables is not None:
-            self._look_for_footer(self._tables, offset, view)
+        if (watched := self._watched) is not None:
+            watched.note_data(offset, view)
         return len(view)
 
-    # --- for `table_scans.py` ---------------------------------------------------------------------------------------
+    # --- for the predictors -----------------------------------------------------------------------------------------
 
     def note_read(self, offset: int, count: int) -> None:
         """Record that a range is needed; only a caller of `cached_blocks` has to do that itself."""
-        # The request for the footer may cover the last chunks, too.
-        if self._scan is not None and offset + count < self._sources.status.length:
-            self._scan.note_read(offset, offset + count)
+        if (watched := self._watched) is not None:
+            watched.note_read(offset, offset + count)
 
-    async def _begin_miss(self) -> None:
-        await self._to_loop()
-        if self._scan is not None:
-            self._ahead.may_fetch_cells = False  # the footer says more than the coverage
-            self._scan.note_miss()
-
-    def _look_for_footer(self, tables: TableScans, offset: int, data: memoryview) -> None:
-        if data and offset + len(data) == self._sources.status.length:
-            self._tables = None
-            if self._scan is None and data[-len(MAGIC) :] == MAGIC:
-                self._scan = tables.found(self._sources.status, data)
+    def _end_watch(self) -> None:
+        watched, self._watched = self._watched, None
+        if watched is not None:
+            watched.close()

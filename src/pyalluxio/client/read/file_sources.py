@@ -59,7 +59,6 @@ from pyalluxio.wire.blocks.small_blocks import (
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress, WorkerInfo
-    from pyalluxio.client.read.predictors.whole_reads import SteppedRead
 
 _RETRYABLE = TRANSIENT | RESTARTING
 # If the under storage lacks the file, the replica that is known here may be evicted while another worker has one.
@@ -111,7 +110,7 @@ def is_cold(source: BlockSource) -> TypeGuard[WorkerSource]:
 class FileSources(Sources):
     """The sources of one version of a file. `status` is replaced by newer ones of that version."""
 
-    steps: SteppedRead | None = None  # only of a small file; see `AsyncFileReader.expect_fetch`
+    fetches_whole = False  # the next request for the storage has its worker fetch all of the block; see `scheduler.py`
 
     def __init__(self, context: Context, status: FileInfo, read_type: str) -> None:
         super().__init__()
@@ -129,15 +128,12 @@ class FileSources(Sources):
         self._received_bytes: dict[int, int] = {}  # by block id: from the storage, through a worker on another host
         self._turn = 0  # among replicas; drawn when a block first has several
         self._has_listed_workers = False  # anew, for this file
-        # For `prefetching.py`; see `AsyncFileReader.expect_fetch`.
-        self.fetching_workers: Mapping[int, WorkerAddress] = {}
+        self.fetching_workers: Mapping[int, WorkerAddress] = {}  # that were asked to fetch blocks ahead, by block id
         self.is_closed = False
 
     async def close(self) -> None:
         """Close the block files; no further source is chosen."""
         self.is_closed = True
-        if self.steps is not None:
-            self.steps.close()
         await self.files.close()
 
     @property
@@ -209,9 +205,10 @@ class FileSources(Sources):
         if place.kind is SourceKind.FILE:
             return LocalFileSource(self.files, block, read.offset, place.address, watch)
         what = self._rest_of(read, block)
-        if self.steps is not None and place.kind is SourceKind.UFS and self.steps.note_request(what.length):
+        if self.fetches_whole and place.kind is SourceKind.UFS and what.length < block.length:
             what, self.fetching_workers = what._replace(fetches_whole=True), {block.block_id: place.address}
             watch = partial(watch, size_bytes_min=block.length)  # its first byte comes after all of them
+        self.fetches_whole = False
         return WorkerSource(context, place, what, self._deadline_s(place), watch)
 
     def _deadline_s(self, place: Source) -> float:
@@ -528,8 +525,6 @@ class FileSources(Sources):
         if not isinstance(source, WorkerSource):
             await source.close()
             return
-        if self.steps is not None:
-            self.steps.note_received(read.block.offset + source.what.offset, read.block.offset + read.offset)
         if not (source.is_streaming and read.is_positioned and self._context.in_background(source.close())):
             await source.close()
         if source.is_detour:

@@ -1,145 +1,72 @@
-"""Has workers fetch the small files that a program is about to read, by a guess or because it has announced them.
+"""Shows the predictors what a program reads, and passes their guesses to the scheduler.
 
-    guess, announcement ──> `want` ──> the file's status ──> a share of the budget ──> FetchAhead to its worker
+    reads (`watched_file.py`) ──> predictors (`predictors/interface.py`) ──> guesses ──> `scheduler.py`
 
-The content waits in that worker (`worker/rpc/fetched_ahead.py`), where other processes find it, too.
-
-Rule 1: a read opens its file as always. So the master checks the permission and the maximum age then, and a file that
-        was replaced meanwhile has other blocks, to which nothing that was fetched ahead applies.
-Rule 2: only a file that was read from start to end, and came from a distant storage, leads to a guess. Readers of
-        cached files pay for nothing, and readers of headers or columns cause no fetch.
-Rule 3: a file keeps its share of the budget until it is opened or given up. So wrong guesses stop further ones.
-Rule 4: nothing here fails. If a file cannot be fetched ahead, its read will say why.
-Rule 5: a program's own threads only queue what they do. They wake the event loop when that has something to send.
+Predictors do no I/O, so this module also gets what they need to know: pages of listings, and Parquet footers. Only
+files that have to come from a remote storage are watched, so readers of cached files pay for nothing.
 """
 
 from __future__ import annotations
 
 import asyncio
-import logging
-from bisect import bisect_left
-from collections import OrderedDict, deque
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+import threading
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, Protocol
+from functools import partial
+from typing import TYPE_CHECKING
+from weakref import WeakValueDictionary
 
+from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.client.read.predictors.column_pattern import FILES_MAX, Columns
+from pyalluxio.client.read.predictors.interface import File, Guess, GuessedFiles, GuessedRanges, Predictor
+from pyalluxio.client.read.predictors.parquet_footer import chunks_in, footer_bytes
 from pyalluxio.client.read.predictors.read_order import ReadOrder, WantedPage
-from pyalluxio.client.read.predictors.whole_reads import SteppedRead, WholeReads
+from pyalluxio.client.read.predictors.surroundings import predict_surroundings
+from pyalluxio.client.read.predictors.whole_reads import WholeReads
 from pyalluxio.client.read.routes import Routes
-from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.client.read.scheduler import Scheduler, WantedFile
+from pyalluxio.client.read.watched_file import TAIL_BYTES, WatchedFile
 from pyalluxio.forks import cached_property
-from pyalluxio.wire.blocks.small_blocks import (
-    AHEAD_BLOCK_BYTES_MAX,
-    AHEAD_HELD_S,
-    LOOKED_UP_BYTES_MAX,
-    SMALL_BLOCK_BYTES_MAX,
-)
+from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, LOOKED_UP_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
-    from pyalluxio.client.file_info import FileInfo, WorkerAddress
-    from pyalluxio.client.read.block_reader import ReadRange
+    from pyalluxio.client.file_info import FileInfo
     from pyalluxio.client.read.file_reader import AsyncFileReader
-    from pyalluxio.client.read.table_scans import TableScans
+    from pyalluxio.client.read.file_sources import FileSources
     from pyalluxio.conf import Configuration
 
-log = logging.getLogger(__name__)
-
-BUDGET = "alluxio.user.file.prefetch.size"
-GUESS_FILES_MAX = 32
-GUESSED_FILES_MAX = 2 * GUESS_FILES_MAX  # of all guesses together
-# A guessed file is given up if the program has opened so many others since.
-WRONG_AFTER_OPENS = 128
-# A guess has at most twice the files that were read in this time, so that a slow reader finds them still waiting.
-PACE_S = AHEAD_HELD_S / 4
-LOOKUPS_MAX = 32
 PAGE_FILES = 1000
-HANDED_OUT_MAX = 4096
-HINT_TIMEOUT_S = 10.0
+FOOTER_TIMEOUT_S = 30.0
 _IS_ONE_OF_MANY = ContextVar("is_one_of_many", default=False)
-EVENTS_MAX = 256
-
-
-class Follower(Protocol):
-    """An announcement that advances as files are opened."""
-
-    def is_due_at(self, path: str, open_count: int) -> bool: ...
-    def opened(self, path: str) -> None: ...
-    def end(self) -> None: ...
-
-
-class WantedFile:
-    """A file that will probably be read, from then until it is opened or given up."""
-
-    def __init__(self, path: str, read_type: str) -> None:
-        self.path = path
-        self.read_type = read_type
-        self.queued: asyncio.Task[None] | None = None  # its lookup, until that begins
-        self.cold_blocks: dict[WorkerAddress, list[ReadRange]] = {}
-        self.workers: dict[int, WorkerAddress] = {}  # that were asked to fetch its blocks, by block id
-        self.budget_bytes = 0
-        self.sent_at_s = 0.0
-        # Of a guess: when it was made, and on how little evidence it could be.
-        self.guessed_at_open = 0
-        self.evidence_min = 0
 
 
 class Prefetcher:
-    """What one client fetches ahead; belongs to its event loop, except where a method says otherwise."""
+    """The predictions of one client; belongs to its event loop, except where a method says otherwise."""
 
     def __init__(self, context: Context, configuration: Configuration) -> None:
         self._context = context
-        self._routes = Routes(context)
-        self._configuration = configuration
-        self._loop = asyncio.get_running_loop()
-        self._events: deque[tuple[Callable[[str], object], str]] = deque()  # each a handler and a path; see rule 5
-        self._is_waking = False
+        self.scheduler = Scheduler(context, configuration)
         self.order = ReadOrder()
-        self._whole_reads = WholeReads()
-        self.followers: list[Follower] = []
-        # The S3 endpoint needs the attributes of each object, which cost the master a request of their own.
-        self.wants_object_attributes = False
-        self._files: dict[str, WantedFile] = {}
-        self._guessed: OrderedDict[str, WantedFile] = OrderedDict()
-        self._handed_out: OrderedDict[str, WantedFile] = OrderedDict()
-        self._over_budget: OrderedDict[str, WantedFile] = OrderedDict()
-        self._sent: OrderedDict[str, WantedFile] = OrderedDict()
-        self._used_bytes = 0
-        self._open_count = 0
-        self._fetched_at_s: deque[float] = deque(maxlen=GUESS_FILES_MAX)
-        self._lookups = asyncio.Semaphore(LOOKUPS_MAX)
-        self._tasks: set[asyncio.Task[None]] = set()
-        self._is_sending_due = self._is_listing = False
-        self._unable: set[WorkerAddress] = set()  # official and older workers
-        self._is_closed = False
         self.cold_count = 0  # of files that were read from a distant storage
+        self._watched = WeakValueDictionary[File, WatchedFile]()  # that the predictors know
+        self._unopened = BoundedMap[str, WatchedFile | None](FILES_MAX)  # guessed tables; None without their footer
+        self._unopened_lock = threading.Lock()
+        self._is_listing = False
 
     @cached_property
-    def _budget_bytes(self) -> int:
-        return self._configuration.size_bytes(BUDGET)
-
-    @cached_property
-    def _tables(self) -> TableScans:
-        from pyalluxio.client.read.table_scans import TableScans
-
-        return TableScans(self._context, self, self._budget_bytes)
+    def _predictors(self) -> list[Predictor]:
+        if not self.scheduler.budget_bytes:
+            return [predict_surroundings]  # to users this is read-ahead, which the property does not turn off
+        columns = Columns(self.scheduler.budget_bytes, partial(self.order.guess, in_any_order=True))
+        return [predict_surroundings, WholeReads().predict, self.order.predict, columns.predict]
 
     async def close(self) -> None:
         """End all announcements and calls."""
-        self._is_closed = True
-        for follower in list(self.followers):
-            follower.end()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-
-    def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        """Run work until it ends or the client is closed."""
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-        return task
+        await self.scheduler.close()
+        for watched in list(self._watched.values()):
+            await watched.fetches.close()
 
     # --- what the program does ----------------------------------------------------------------------------------------
 
@@ -149,107 +76,95 @@ class Prefetcher:
 
     def opening(self, path: str, read_type: str) -> WantedFile | None:
         """Take note that an open begins, from any thread. Return the file if it was wanted; `reader` takes that."""
-        self._open_count += 1
         if _is_evidence(read_type):
             self.order.add_open(path)
-        if not (self._files or self._handed_out or self.followers or self._events):
-            return None
-        file = self._files.get(path) or self._handed_out.get(path)
-        self._events.append((self._opened, path))
-        self._wake(is_due=any(follower.is_due_at(path, len(self._events)) for follower in self.followers))
-        return file
+        return self.scheduler.opening(path)
 
-    def is_wanted(self, path: str) -> bool:
-        """Return whether `opening` would return a file."""
-        return path in self._files or path in self._handed_out
+    def looked_up(self, path: str, length: int, read_type: str) -> None:
+        """Take note that a file has come with its lookup in the bucket, so that it needed no reader."""
+        self.cold_count += 1
+        if _is_evidence(read_type):
+            file = File(path, length, is_evidence=True, is_closed=True, miss_count=1)
+            self.scheduler.catch_up()
+            self._predict(file, [range(length)])
 
-    def move_window(self, entered: list[str], left: list[str]) -> None:
-        """Follow a sampler, from any thread. The files that have `left` are being read, perhaps by other processes."""
-        self._events.extend([(self.want, path) for path in entered] + [(self._hand_out, path) for path in left])
-        self._wake(is_due=bool(entered))
-
-    def _wake(self, *, is_due: bool) -> None:
-        if (is_due or self._over_budget or len(self._events) >= EVENTS_MAX) and not self._is_waking:
-            self._is_waking = True
-            with suppress(RuntimeError):  # the loop has ended
-                self._loop.call_soon_threadsafe(self.catch_up)
-
-    def catch_up(self) -> None:
-        """Handle what the program has done meanwhile; every decision begins with this."""
-        self._is_waking = False
-        while self._events:
-            handle, path = self._events.popleft()
-            handle(path)
-
-    def _opened(self, path: str) -> None:
-        file = self._release(path) or self._handed_out.pop(path, None)
-        if file is not None and file.evidence_min and file.workers:
-            self.order.guessed_right()
-        for follower in list(self.followers):
-            follower.opened(path)
-
-    def reader(self, status: FileInfo, read_type: str, file: WantedFile | None) -> AsyncFileReader:
+    def reader(self, status: FileInfo, read_type: str, wanted: WantedFile | None) -> AsyncFileReader:
         """Return the reader of a file, which goes to the workers that have fetched it ahead; from any thread."""
         from pyalluxio.client.read.file_reader import AsyncFileReader
 
-        workers = file.workers if file is not None else {}
-        if workers:
+        if wanted is not None and wanted.workers:
             # Not the new replica's file: the worker would keep the bytes in memory, and count a second use.
-            blocks = (one._replace(locations=()) if one.block_id in workers else one for one in status.blocks)
+            blocks = (one._replace(locations=()) if one.block_id in wanted.workers else one for one in status.blocks)
             status = status._replace(blocks=tuple(blocks))
-        may_be_table = status.length > LOOKED_UP_BYTES_MAX and read_type != "NO_CACHE" and not workers
-        tables = self._tables if may_be_table and self.is_possible() else None
-        reader = AsyncFileReader(self._context, status, read_type, tables)
-        is_cold = bool(status.blocks) and not status.blocks[-1].locations
-        if is_cold:
-            is_distant = "://" in status.ufs_path.removeprefix("file://")  # a local folder is not worth a guess
-            self.cold_count += is_distant
-            is_announced = file is not None and not file.evidence_min
-            is_small = status.length <= AHEAD_BLOCK_BYTES_MAX
-            steps, has_steps = None, status.length > SMALL_BLOCK_BYTES_MAX and len(status.blocks) == 1 and not workers
-            if is_distant and is_small and not is_announced and _is_evidence(read_type) and self.is_possible():
-                kind = status.mount_id, status.path
-                steps = self._whole_reads.open(*kind, status.length) if has_steps else SteppedRead(status.length)
-                steps.on_fetched = self._file_was_fetched
-            reader.expect_fetch(workers, steps)
-        return reader
+        return AsyncFileReader(self._context, status, read_type, partial(self._watch, wanted))
 
-    def looked_up(self, read_type: str) -> None:
-        """Take note that the latest file has come with its lookup in the bucket, so that it needed no reader."""
-        self.cold_count += 1
-        if _is_evidence(read_type):
-            self._file_was_fetched()
+    def _watch(self, wanted: WantedFile | None, sources: FileSources) -> WatchedFile | None:
+        status = sources.status
+        if wanted is not None:
+            sources.fetching_workers = wanted.workers
+        watched = self._take_guessed(sources) if self._unopened else None
+        if sources.is_distant and not all(block.locations for block in status.blocks):
+            self.cold_count += 1
+            if sources.is_caching:
+                watched = watched or self._new_watch(sources, self._context.clock())
+                watched.sources = sources
+                is_small, is_announced = status.length <= AHEAD_BLOCK_BYTES_MAX, wanted and wanted.guess is None
+                watched.file.is_evidence = is_small and not is_announced and _is_evidence(sources.read_type)
+                watched.file.is_prefetched = bool(sources.fetching_workers)
+        return watched
 
-    def _file_was_fetched(self) -> None:
-        self._fetched_at_s.append(self._context.clock())
-        self._guess()
+    def _new_watch(self, sources: FileSources, opened_s: float) -> WatchedFile:
+        file = File(sources.status.path, sources.status.length, sources.status.mount_id, opened_s, sources.is_cached)
+        return WatchedFile(file, sources, self._on_miss, partial(self.scheduler.soon, self._on_change))
 
-    def _guess(self) -> None:
-        """Want the next files, if a reader that has just got a whole file from the under storage is predictable."""
-        self.catch_up()
-        now_s = self._context.clock()
-        self._give_up_old(now_s)
-        if not self.is_possible():
-            return
-        pace = len(self._fetched_at_s) - bisect_left(self._fetched_at_s, now_s - PACE_S)
-        following = self.next_files(min(GUESS_FILES_MAX, 2 * pace))
-        new = [path for path in following if path not in self._files]
-        if len(new) < len(following) // 4:
-            return  # several files share a call
-        for path in new[: GUESSED_FILES_MAX - len(self._guessed)]:
-            if self._context.defaults_at(path).read_type != "NO_CACHE" and (file := self.want(path, "CACHE")):
-                file.guessed_at_open, file.evidence_min = self._open_count, self.order.evidence_min
-                self._guessed[path] = file
+    # --- guesses ------------------------------------------------------------------------------------------------------
 
-    def next_files(self, count_max: int, *, in_any_order: bool = False) -> list[str]:
-        """Return what `ReadOrder.guess` does, and begin the listing that later guesses need."""
-        following = self.order.guess(count_max, in_any_order=in_any_order)
+    def _on_miss(self, watched: WatchedFile) -> None:
+        tail, watched.tail = watched.tail, b""
+        if tail and not watched.file.is_prefetched and self._is_worth_a_footer(watched.sources):
+            watched.file.chunks = []
+            self.scheduler.tasks.start(self._parse_footer(watched, tail), f"footer of {watched.file.path}")
+        self.scheduler.catch_up()
+        self._evaluate(watched)
+
+    def _on_change(self, watched: WatchedFile) -> None:
+        if watched.is_closed:
+            watched.fetches.cancel()
+        if watched.is_closed or watched.reads:
+            self._evaluate(watched)
+
+    def _evaluate(self, watched: WatchedFile) -> None:
+        if not watched.file.is_closed:
+            self._watched[watched.file] = watched
+            self._predict(watched.file, watched.take_reads())
+
+    def _predict(self, file: File, reads: list[range]) -> None:
+        for read in reads:
+            file.read.add(read.start, read.stop)
+        self.scheduler.give_up_old()  # the predictors learn from that
+        for predict in self._predictors:
+            for guess in predict(file, reads, self._context.clock()):
+                self._schedule(guess)
+
+    def _schedule(self, guess: Guess) -> None:
+        if isinstance(guess, GuessedRanges):
+            if (watched := self._watched.get(guess.file)) is not None:
+                self.scheduler.fetch(watched, guess.ranges)
+        elif self.scheduler.is_possible():
+            if isinstance(guess, GuessedFiles):
+                self.scheduler.want_guessed(guess)
+            else:
+                self._guess_tables(guess.paths)
+            self._list_next_page()
+
+    # --- listings -----------------------------------------------------------------------------------------------------
+
+    def _list_next_page(self) -> None:
         # Only a master that passes this flag on lists by pages. Others would load a directory of any size.
         may_list = not self._is_listing and any(worker.stores_attributes for worker in self._context.workers_known)
         if may_list and (page := self.order.wanted_page()) is not None:
             self._is_listing = True
-            self.start(self._list(page))
-        return following
+            self.scheduler.tasks.start(self._list(page), f"list {page.directory} for prefetching")
 
     async def _list(self, page: WantedPage) -> None:
         from pyalluxio.client import key_listing
@@ -265,143 +180,65 @@ class Prefetcher:
                 recursive=page.is_recursive,
                 attributes=("", ""),
             )
-        except AlluxioError as error:
-            log.debug("%s is not listed for prefetching: %s", directory, error)
-            return
         finally:
             self._is_listing = False
         paths = [directory + entry.position for entry in entries if not entry.position.endswith("/")]
         self.order.add_page(page, paths, None if next_after is None else directory + next_after)
-        self._guess()
+        self.scheduler.catch_up()
+        self._schedule(self.order.next_files(self._context.clock()))
 
-    def _give_up_old(self, now_s: float) -> None:
-        """Give up guesses that the reader has not followed, and files that their workers no longer hold."""
-        while self._guessed and self._open_count - _oldest(self._guessed).guessed_at_open >= WRONG_AFTER_OPENS:
-            self._give_up_unread(_oldest(self._guessed))
-        while self._sent and now_s - _oldest(self._sent).sent_at_s >= AHEAD_HELD_S:
-            self._give_up_unread(_oldest(self._sent))
+    # --- footers ------------------------------------------------------------------------------------------------------
 
-    def _give_up_unread(self, file: WantedFile) -> None:
-        if file.evidence_min and file.workers:
-            self.order.guessed_wrong(file.evidence_min)
-        self._release(file.path)
+    def _guess_tables(self, paths: list[str]) -> None:
+        with self._unopened_lock:
+            for path in filter(self.scheduler.may_guess, paths):
+                earlier = self._unopened.get(path)
+                if path not in self._unopened or (earlier and earlier.file.chunks):  # the predictor has forgotten it
+                    self._unopened[path] = None
+                    self.scheduler.tasks.start(self._open_table(path, self._context.clock()), f"footer of {path}")
 
-    # --- wanted files -------------------------------------------------------------------------------------------------
-
-    def want(self, path: str, read_type: str | None = None) -> WantedFile | None:
-        """Have a file fetched when the budget allows it; return None if that is not possible, or already under way."""
-        self._give_up_old(self._context.clock())
-        if path in self._files or not self.is_possible():
-            return None
-        file = self._files[path] = WantedFile(path, read_type or self._context.defaults_at(path).read_type)
-        file.queued = self.start(self._look_up(file))
-        return file
-
-    def is_possible(self) -> bool:
-        """Return whether prefetching is turned on, and some worker is able to."""
-        has_no_worker = self._unable and all(worker.address in self._unable for worker in self._context.workers_known)
-        return bool(self._budget_bytes) and not has_no_worker and not self._is_closed
-
-    def give_up(self, paths: Iterable[str]) -> None:
-        """Take note that files will not be read after all."""
-        for path in paths:
-            self._release(path)
-
-    def _hand_out(self, path: str) -> None:
-        file = self._release(path)
-        if file is not None and file.workers:
-            self._handed_out[path] = file
-            if len(self._handed_out) > HANDED_OUT_MAX:
-                self._handed_out.popitem(last=False)
-
-    def _release(self, path: str) -> WantedFile | None:
-        file = self._files.pop(path, None)
-        if file is not None:
-            self._guessed.pop(path, None)
-            self._over_budget.pop(path, None)
-            self._sent.pop(path, None)
-            self._used_bytes -= file.budget_bytes
-            if file.queued is not None:
-                file.queued.cancel()
-            if self._over_budget:
-                self._send_soon()
-        return file
-
-    async def _look_up(self, file: WantedFile) -> None:
-        async with self._lookups:
-            file.queued = None
-            self.catch_up()
-            if self._files.get(file.path) is not file:
-                return
-            try:
-                file.cold_blocks = await self._cold_blocks(file)
-            except AlluxioError as error:
-                log.debug("%s is not fetched ahead: %s", file.path, error)
-        if file.cold_blocks and self._files.get(file.path) is file:
-            self._over_budget[file.path] = file
-            self._send_soon()
-
-    async def _cold_blocks(self, file: WantedFile) -> dict[WorkerAddress, list[ReadRange]]:
-        """Return the requests that a read of a small file would send to workers that have to fetch its blocks."""
+    async def _open_table(self, path: str, guessed_s: float) -> None:
         from pyalluxio.client.read.file_sources import FileSources
 
-        context = self._context
-        # The lookup of a new file may bring its content, which waits only seconds for a share of the budget.
-        has_room = (
-            self._is_sending_due or not self._over_budget
-        ) and self._used_bytes + LOOKUPS_MAX * SMALL_BLOCK_BYTES_MAX < self._budget_bytes
-        version = await self._routes.stat_ahead(
-            file.path, may_fetch=has_room, with_attributes=self.wants_object_attributes, confirm_uncached=True
-        )
-        if version.is_cached:
-            return {}
-        status = version.status
-        is_small = status.length <= min(AHEAD_BLOCK_BYTES_MAX, self._budget_bytes)
-        if status.is_directory or not (status.is_completed and status.is_persisted and is_small):
-            return {}
-        return await FileSources(context, status, file.read_type).cold_requests([range(status.length)])
+        version = await Routes(self._context).stat_ahead(path, with_attributes=self.scheduler.wants_object_attributes)
+        sources = FileSources(self._context, version.status, "CACHE")
+        with self._unopened_lock:
+            if path not in self._unopened or not self._is_worth_a_footer(sources):
+                return
+            watched = self._unopened[path] = self._new_watch(sources, guessed_s)
+            watched.file.chunks = []
+        await self._parse_footer(watched, await self._read_end(sources.status, TAIL_BYTES))
 
-    async def status_of(self, path: str) -> FileInfo:
-        """Return the status of a file that will probably be opened, if this user may read it."""
-        return (await self._routes.stat_ahead(path, with_attributes=self.wants_object_attributes)).status
+    def _take_guessed(self, sources: FileSources) -> WatchedFile | None:
+        """Return the record of a guessed table that is being opened, if its reader can use that; from any thread."""
+        from pyalluxio.client.read.file_sources import has_other_content
 
-    def _send_soon(self) -> None:
-        """Send hints after this turn of the event loop, in which more statuses may arrive."""
-        if not self._is_sending_due:
-            self._is_sending_due = True
-            asyncio.get_running_loop().call_soon(self._send)
+        with self._unopened_lock:
+            watched = self._unopened.pop(sources.status.path, None)
+        needs_columns = sources.is_caching and not sources.fetching_workers
+        if watched is None or (needs_columns and not has_other_content(watched.sources.status, sources.status)):
+            return watched
+        watched.close()
+        return None
 
-    def _send(self) -> None:
-        self.catch_up()
-        now_s = self._context.clock()
-        self._give_up_old(now_s)
-        self._is_sending_due = False
-        by_worker: dict[WorkerAddress, list[ReadRange]] = {}
-        while self._over_budget and not self._is_closed:
-            file = _oldest(self._over_budget)
-            blocks = [(at, what) for at in file.cold_blocks.keys() - self._unable for what in file.cold_blocks[at]]
-            size_bytes = sum(what.length for _, what in blocks)
-            if self._used_bytes + size_bytes > self._budget_bytes:
-                break
-            del self._over_budget[file.path]
-            self._used_bytes += size_bytes
-            self._sent[file.path] = file
-            file.budget_bytes, file.sent_at_s, file.cold_blocks = size_bytes, now_s, {}
-            for worker, what in blocks:
-                file.workers[what.block_id] = worker
-                by_worker.setdefault(worker, []).append(what)
-        for worker, ranges in by_worker.items():
-            self.start(self._hint(worker, ranges))
+    def _is_worth_a_footer(self, sources: FileSources) -> bool:
+        status = sources.status
+        is_large = status.length > LOOKED_UP_BYTES_MAX and sources.is_distant and not status.is_direct
+        can_fetch = self.scheduler.is_possible() and self._context.reads_at_owners(status.path)
+        return is_large and can_fetch and any(map(sources.fetches_pages, status.blocks))
 
-    async def _hint(self, worker: WorkerAddress, ranges: list[ReadRange]) -> None:
-        from pyalluxio.client.read.block_reader import fetch_ahead
+    async def _parse_footer(self, watched: WatchedFile, tail: bytes) -> None:
+        if (size := footer_bytes(tail)) > len(tail):
+            tail = await self._read_end(watched.sources.status, size)
+        parse = partial(chunks_in, tail, watched.file.length)
+        watched.file.chunks = await asyncio.to_thread(parse) if size > TAIL_BYTES else parse()
+        self._evaluate(watched)
 
-        try:
-            await fetch_ahead(self._context.channel(worker), ranges, HINT_TIMEOUT_S)
-        except Unimplemented:
-            self._unable.add(worker)
-        except AlluxioError as error:
-            log.debug("The worker at %s does not fetch ahead: %s", worker, error)
+    async def _read_end(self, status: FileInfo, count: int) -> bytes:
+        from pyalluxio.client.read.file_reader import AsyncFileReader
+
+        async with asyncio.timeout(FOOTER_TIMEOUT_S), AsyncFileReader(self._context, status, "CACHE") as reader:
+            return await reader.pread(max(0, status.length - count), count)
 
 
 @contextmanager
@@ -418,7 +255,3 @@ def reading_many() -> Iterator[None]:
 def _is_evidence(read_type: str) -> bool:
     """Return whether an open may lead to guesses. A call for many files does not: it names all that it needs."""
     return read_type != "NO_CACHE" and not _IS_ONE_OF_MANY.get()
-
-
-def _oldest(files: OrderedDict[str, WantedFile]) -> WantedFile:
-    return next(iter(files.values()))

@@ -10,23 +10,18 @@ Rule 1: what a caller needs or announces is requested at once, however long, up 
 Rule 2: after a jump, nothing is requested ahead that was read before: a reader that fills a gap ends there.
 Rule 3: a positioned read that begins where an earlier one ends continues its run. Until a run earns read-ahead, its
         reads ask for their ranges alone: the storage answers them sooner side by side than in one request.
-Rule 4: the ranges that a `Coverage` predicts wait in the workers' cache, and take nothing of the budget.
 """
 
 from __future__ import annotations
 
 import asyncio
-import logging
 import math
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
-from itertools import islice
 from time import monotonic
 from typing import TYPE_CHECKING, Any, TypeVar
 from weakref import WeakValueDictionary
 
-from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.client.read.block_reader import fetch_ahead
 from pyalluxio.client.read.block_sources import WorkerSource
 from pyalluxio.client.read.failover import BlockRead
 from pyalluxio.client.read.file_sources import FileSources, is_cold
@@ -39,8 +34,7 @@ from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
-
-log = logging.getLogger(__name__)
+    from pyalluxio.client.read.watched_file import WatchedFile
 
 _T = TypeVar("_T")
 
@@ -51,7 +45,7 @@ REQUEST_BYTES_MIN = 512 << 10
 REQUESTS_MAX = 6  # of a run
 # The kernel's requests for a mounted file form many short runs, which get no stream.
 STREAM_AFTER_BYTES = 1 << 20
-RUNS_MAX = CELLS_MAX = 16  # of an open file
+RUNS_MAX = 16  # of an open file
 
 # By client and file id.
 _COVERAGES: WeakValueDictionary[tuple[Context, int], Coverage] = WeakValueDictionary()
@@ -65,26 +59,13 @@ def _end(read: BlockRead) -> int:
     return read.block.offset + read.end
 
 
-async def cache_ranges(context: Context, sources: FileSources, ranges: list[range]) -> bool:
-    """Wait until workers have cached some ranges of a file, or have declined; return False after an error."""
-    try:
-        for worker, parts in (await sources.cold_requests(ranges)).items():
-            await fetch_ahead(context.channel(worker), parts, sources.timeout_s, into_cache=True)
-    except AlluxioError as error:  # also from workers before version 0.3
-        log.debug("Nothing more of %s is fetched ahead: %s", sources.status.path, error)
-        return False
-    return True
-
-
 class ReadAhead:
     """The positioned reads of one version of an open file, and its coverage. Many tasks may read; close it."""
 
-    _cells: frozenset[asyncio.Future[None]] = frozenset()
-    may_fetch_cells = True
     _has_jumped = False
 
-    def __init__(self, context: Context, sources: FileSources) -> None:
-        self.context, self.sources = context, sources
+    def __init__(self, context: Context, sources: FileSources, watched: WatchedFile | None) -> None:
+        self.context, self.sources, self._watched = context, sources, watched
         self._streams: list[Stream] = []  # the latest last
 
     @cached_property
@@ -104,7 +85,7 @@ class ReadAhead:
         if not self._uses(stream, offset):
             if not (stream.users or stream.has_requests):
                 stream.run.reached = offset + len(view)
-            self.note_read(offset, offset + len(view))
+            self.note_miss(offset, offset + len(view), has_jumped=True)
             while done < len(view):
                 read = self.sources.read_at(offset + done, len(view) - done)
                 done += await read.read_into(view[done:])
@@ -155,26 +136,19 @@ class ReadAhead:
             return offset - run.start >= max(STREAM_AFTER_BYTES, earned_at)
         return max(offset - run.start, run.expected_to - offset) >= STREAM_AFTER_BYTES
 
-    def note_read(self, begin: int, end: int, *, may_fetch_around: bool = True) -> None:
-        """Record that a range is needed, and have workers fetch as much around it as the readers have earned."""
-        if (coverage := self.coverage) is None or begin >= end:
+    def note_miss(self, begin: int, end: int, *, has_jumped: bool) -> None:
+        """Record that a range is about to be requested."""
+        if begin >= end:
             return
-        coverage.note_read(id(self), begin, end)
-        sources, may_fetch = self.sources, may_fetch_around and self.may_fetch_cells
-        if may_fetch and sources.is_distant and sources.fetches_pages(sources.block_at(end - 1)):
-            self._cells = frozenset(task for task in self._cells if not task.done())
-            cells = islice(coverage.take_cells(end - 1, sources.is_cached), CELLS_MAX - len(self._cells))
-            self._cells |= {quiet_task(self._fetch_cell(ranges)) for ranges in cells}
-
-    async def _fetch_cell(self, ranges: list[range]) -> None:
-        if not await cache_ranges(self.context, self.sources, ranges):
-            self.may_fetch_cells = False
+        if self.coverage is not None:
+            self.coverage.note_read(id(self), begin, end)
+        if self._watched is not None:
+            self._watched.file.coverage = self.coverage
+            self._watched.note_miss(begin, end, has_jumped=has_jumped)
 
     async def close(self) -> None:
         """End all requests; a stream that is in use ends with its last read."""
-        streams, self._streams, self.coverage = self._streams, [], None
-        for task in self._cells:
-            task.cancel()
+        streams, self._streams, self.coverage, self._watched = self._streams, [], None, None
         for stream in streams:
             if not stream.users:
                 await stream.close()
@@ -319,7 +293,7 @@ class Stream:
         self._allowed_bytes = allowed if granted == wanted else granted
         if coverage is not None and granted and sources.fetches_pages(sources.block_at(needed_to)):
             coverage.note_ahead(needed_to, self._horizon)
-        self._file.note_read(begin, needed_to, may_fetch_around=run.has_jumped and run.limit == NEVER)
+        self._file.note_miss(begin, needed_to, has_jumped=run.has_jumped and run.limit == NEVER)
 
     async def _start(self, position: int) -> BlockRead:
         """Replace the current read by one from a position."""

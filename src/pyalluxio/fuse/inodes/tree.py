@@ -202,7 +202,7 @@ class Tree:
         is_new = confirm_absence or (known is None and asked_s - parent.changed_s < CHANGING_S)
         # Open the file too, if the kernel will probably do so next. Threads outside the pid namespace share id 0.
         may_open = not is_new and pid != 0 and self._may_open_early(known, asked_s)
-        opens = may_open and not self.fs.prefetcher.is_wanted(path) and self.early_opens.guess()
+        opens = may_open and not self.fs.prefetcher.scheduler.is_wanted(path) and self.early_opens.guess()
         lookup = self.fs.routes.stat(
             path,
             confirm_absence=confirm_absence,
@@ -312,12 +312,12 @@ class Tree:
             if hit.data:  # so it needs no reader, which would report these
                 fs.prefetcher.opening(path, read_type := fs.context.defaults_at(path).read_type)
                 if hit.is_fetched:
-                    fs.prefetcher.looked_up(read_type)
+                    fs.prefetcher.looked_up(path, len(hit.data), read_type)
         return hit
 
     async def _ask_to_open(self, node: Node, path: str) -> Hit | None:
         fs, asked_s = self.fs, monotonic()
-        if not (node.leased or node.was_read) or fs.prefetcher.is_wanted(path):
+        if not (node.leased or node.was_read) or fs.prefetcher.scheduler.is_wanted(path):
             return None  # it is probably not cached, or a worker waits with it
         if (hit := await fs.routes.open_if_cached(path, self.page_cache.bytes_to_bring(node))) is None:
             return None

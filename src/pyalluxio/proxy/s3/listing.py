@@ -69,7 +69,7 @@ async def _find(request: Request, after: str) -> Found:
     """Return a page, and remember its order: many clients go on to get its objects one after the other."""
     found = await keys.find(request, _query(request, after))
     prefetcher, folder = request.fs.prefetcher, f"{request.address.bucket_path}/{found.folder}"
-    prefetcher.wants_object_attributes = request.settings.reads_attributes
+    prefetcher.scheduler.wants_object_attributes = request.settings.reads_attributes
     prefetcher.order.paths_max = REMEMBERED_KEYS_MAX
     prefetcher.order.add_listing([folder + entry.position for entry in found.objects], is_continued=bool(after))
     return found

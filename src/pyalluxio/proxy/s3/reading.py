@@ -67,7 +67,7 @@ async def _find(request: Request, path: str, asked: AskedRange | None) -> Hit | 
         return await request.require_object(request.address, None)
     if version.data is not None and version.is_fetched:
         fs.prefetcher.opening(path, read_type := fs.context.defaults_at(path).read_type)
-        fs.prefetcher.looked_up(read_type)
+        fs.prefetcher.looked_up(path, version.length, read_type)
     elif version.data is not None:
         fs.prefetcher.order.add_open(path)  # the next objects may not be cached
     return version

@@ -1,4 +1,4 @@
-"""Predicts which chunks of its Parquet files a query will read. Pure: `table_scans.py` has them fetched.
+"""Predicts which chunks of its Parquet files a query will read.
 
 A query reads the same columns in every row group, but PyArrow asks a Python file for them one by one, and each would
 wait for the storage. The footers say which columns those ranges were, and where they are in the other row groups:
@@ -16,11 +16,17 @@ Rule 4: the first file that is closed settles the columns. A read of any other o
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.predictors.file_pattern import SHARE_AFTER_JUMP
+from pyalluxio.client.read.predictors.interface import File, Guess, GuessedRanges, GuessedTables
 from pyalluxio.client.read.predictors.parquet_footer import Chunk
 
+NEXT_FILES_MAX = 12  # of one guess
+FILES_MAX = 64  # open and guessed ones together
+QUERIES_MAX = 16
+FORGOTTEN_AFTER_S = 60.0  # a file or a query that is not used
 IN_ORDER_MIN = 2
 GROUPS_AHEAD_MAX = 16  # in one file
 # A worker fetches whole pages, so a smaller chunk may cost as much.
@@ -29,6 +35,8 @@ CHUNK_BYTES_MIN = 128 << 10
 
 class TableFile:
     """The chunks of one file, and which of them were read or predicted."""
+
+    used_s = 0.0
 
     def __init__(self, chunks: list[Chunk]) -> None:
         self._chunks = chunks
@@ -48,6 +56,8 @@ class TableFile:
 
 class Query:
     """What a client reads of the files with one schema."""
+
+    used_s = 0.0
 
     def __init__(self, ahead_bytes_max: int) -> None:
         self._ahead_bytes_max = ahead_bytes_max
@@ -112,6 +122,55 @@ class Query:
                 self._ahead_bytes += _cost(chunks)
                 file.predicted.update(chunks)
                 yield file, chunks
+
+
+class Columns:
+    """The queries of one client. `next_files` returns up to so many paths that will probably be opened next."""
+
+    def __init__(self, ahead_bytes_max: int, next_files: Callable[[int], list[str]]) -> None:
+        self._ahead_bytes_max = ahead_bytes_max
+        self._next_files = next_files
+        self._queries = BoundedMap[frozenset[bytes], Query](QUERIES_MAX)  # by schema
+        self._scans: dict[File, tuple[TableFile, Query]] = {}
+
+    def predict(self, file: File, reads: list[range], now_s: float) -> Iterator[Guess]:
+        """Yield the next chunks of a file's query, and its next files whenever it reaches one."""
+        if not file.chunks:
+            return
+        table, query = self._scans.get(file) or self._begin_scan(file, TableFile(file.chunks), now_s)
+        was_unread, table.used_s, query.used_s = not table.read, now_s, now_s
+        for read in reads:
+            if read.stop < file.length:  # the request for the footer may cover the last chunks, too
+                query.note_read(table, read.start, read.stop)
+        if was_unread and table.read and query.is_in_order:
+            known = {each.path for each in self._scans}
+            yield GuessedTables([path for path in self._next_files(NEXT_FILES_MAX) if path not in known])
+        if file.is_closed:
+            self._end_scan(file)
+        files = {each_table: each for each, (each_table, each_query) in self._scans.items() if each_query is query}
+        for each_table, chunks in query.predict(sorted(files, key=lambda each: files[each].opened_s)):
+            yield GuessedRanges(files[each_table], _joined(chunks))
+
+    def _begin_scan(self, file: File, table: TableFile, now_s: float) -> tuple[TableFile, Query]:
+        for old, (old_table, _) in sorted(self._scans.items(), key=lambda scan: scan[1][0].used_s):
+            if len(self._scans) >= FILES_MAX or now_s - old_table.used_s > FORGOTTEN_AFTER_S:
+                self._end_scan(old)
+        query = self._queries.use(table.schema)
+        if query is None or now_s - query.used_s > FORGOTTEN_AFTER_S:
+            query = self._queries[table.schema] = Query(self._ahead_bytes_max)
+        return self._scans.setdefault(file, (table, query))
+
+    def _end_scan(self, file: File) -> None:
+        table, query = self._scans.pop(file)
+        query.note_close(table)
+
+
+def _joined(chunks: list[Chunk]) -> list[range]:
+    ranges: list[range] = []
+    for chunk in chunks:
+        begin = ranges.pop().start if ranges and ranges[-1].stop == chunk.begin else chunk.begin
+        ranges.append(range(begin, chunk.end))
+    return ranges
 
 
 def _middle(chunk: Chunk) -> int:

@@ -1,4 +1,4 @@
-"""Predicts which ranges of a file will be read next. Pure: `read_ahead.py` requests them.
+"""How much read-ahead the readers of one file have earned. `read_ahead.py` sizes their requests by it.
 
 A `Run` is what a reader has read in order. It earns the read-ahead, for cached blocks as for others:
 
@@ -8,7 +8,7 @@ Rule 1: a reader that began at the start and has never jumped probably wants the
 
 A loader takes a model's tensors by layer, while the file has them by name. It jumps every few megabytes, so no run
 earns much, and yet it reads every byte. So the `Coverage` of a large file adds up all reads, and they earn in a similar
-way: the unread bytes around the reader are fetched, the nearest first.
+way: the unread bytes around the reader are fetched, the nearest first (`surroundings.py`).
 
 Rule 2: readers of a model's weights probably want the whole file, once they have read several places of it. Only its
         name tells: at first, shuffled tensors look just like the columns of a table, or like a sample.

@@ -1,4 +1,4 @@
-"""Guesses which files a program reads next, from the listings that it has made and the files that it has opened. Pure.
+"""Guesses which files a program reads next, from the listings that it has made and the files that it has opened.
 
 All listed files form one sequence, in the order of their arrival; so the pages of a listing, and the directories of a
 walk, follow each other. The same files sorted by name form a second one. An open is a position in each of them, and
@@ -13,6 +13,7 @@ Rule 2: a guess is at most twice as long as its evidence, and stays in the direc
 Rule 3: an open is only written down. It is evaluated when a guess is needed, which for cached files is never.
 Rule 4: a program may have the listing from elsewhere, such as a manifest or its parent process. If it opens files in
         the order of their names, the client lists one page there, and further ones only while they lead to guesses.
+Rule 5: only a small file that was read whole leads to a guess, so readers of headers or columns cause no fetch.
 """
 
 from __future__ import annotations
@@ -21,9 +22,16 @@ import math
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import islice, pairwise
 from typing import NamedTuple
+from weakref import WeakSet
 
+from pyalluxio.client.read.predictors.interface import File, Guess, GuessedFiles
+
+GUESS_FILES_MAX = 32
+# A guess has at most twice the files that were read in this time, since they wait in their workers for only a minute.
+PACE_S = 15.0
 PATHS_MAX = 100_000
 OPENS_MAX = 512
 TRAILS_MAX = 8
@@ -254,6 +262,8 @@ class ReadOrder:
         self._own = _OwnListing()
         self.evidence_min = EVIDENCE_MIN
         self._right_count = 0
+        self._whole_files = WeakSet[File]()
+        self._whole_at_s: deque[float] = deque(maxlen=GUESS_FILES_MAX)
 
     def __len__(self) -> int:
         return len(self._listed.paths)
@@ -297,6 +307,23 @@ class ReadOrder:
     def add_open(self, path: str) -> None:
         """Take note that the program opens a file."""
         self._new_opens.append(path)
+
+    def predict(self, file: File, reads: list[range], now_s: float) -> Iterator[Guess]:
+        """Yield the next files, once for each small file that is read whole from the storage."""
+        if (
+            file.is_evidence
+            and file.miss_count
+            and file.read.total_bytes >= file.length
+            and file not in self._whole_files
+        ):
+            self._whole_files.add(file)
+            self._whole_at_s.append(now_s)
+            yield self.next_files(now_s)
+
+    def next_files(self, now_s: float) -> GuessedFiles:
+        """Return as many of the next files as suit the reader's pace."""
+        pace = len(self._whole_at_s) - bisect_left(self._whole_at_s, now_s - PACE_S)
+        return GuessedFiles(self.guess(min(GUESS_FILES_MAX, 2 * pace)), partial(self.note_outcome, self.evidence_min))
 
     def guess(self, count_max: int, *, in_any_order: bool = False) -> list[str]:
         """Return the files that the reader of the latest one will probably open next, in that order.
@@ -356,12 +383,10 @@ class ReadOrder:
         for path in list(self._old_opens)[-EVIDENCE_MAX:]:
             self._visit_by_name(path)
 
-    def guessed_right(self) -> None:
-        """Take note that a file of a guess was opened."""
+    def note_outcome(self, evidence_min: int, was_opened: bool) -> None:
+        """Learn from a file that was fetched after a guess for which `evidence_min` opens were enough."""
         self._right_count += 1
-        if self._right_count >= RIGHT_TO_FORGIVE:
+        if not was_opened:
+            self.evidence_min, self._right_count = max(self.evidence_min, min(EVIDENCE_MAX, 2 * evidence_min)), 0
+        elif self._right_count >= RIGHT_TO_FORGIVE:
             self.evidence_min, self._right_count = max(EVIDENCE_MIN, self.evidence_min // 2), 0
-
-    def guessed_wrong(self, evidence_min: int) -> None:
-        """Take note that a file was fetched in vain, after a guess for which `evidence_min` opens were enough."""
-        self.evidence_min, self._right_count = max(self.evidence_min, min(EVIDENCE_MAX, 2 * evidence_min)), 0
