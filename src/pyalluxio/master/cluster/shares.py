@@ -74,10 +74,6 @@ class Shares:
     def is_on(self) -> bool:
         return self._ledger.is_on
 
-    def priority_of(self, user: str) -> str:
-        """Return "low", "normal" or "high"."""
-        return self._ledger.quotas.of_user(user).priority or "normal"
-
     def _capacity_bytes(self) -> int:
         return sum(self._blocks.registry.capacity_on_tiers().values())
 
