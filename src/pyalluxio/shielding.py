@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Collection
+from contextlib import suppress
 from typing import Any, TypeVar
 
 log = logging.getLogger(__name__)
@@ -47,6 +48,12 @@ async def wait_for(work: Awaitable[T], timeout_s: float | None) -> T:
     """Like `asyncio.wait_for`, which on Python 3.11 loses a cancellation that arrives as the work ends."""
     async with asyncio.timeout(timeout_s):
         return await work
+
+
+async def wait_for_event(event: asyncio.Event, timeout_s: float | None) -> None:
+    """Wait until an event is set or the time is over, which is not an error."""
+    with suppress(TimeoutError):
+        await wait_for(event.wait(), timeout_s)
 
 
 async def end_tasks(tasks: Collection[asyncio.Task[Any]]) -> None:

@@ -109,3 +109,12 @@ async def test_a_thread_is_awaited_however_often_its_caller_is_cancelled():
         may_end.set()
         await asyncio.wait([task])
     assert task.cancelled()
+
+
+async def test_a_wait_for_an_event_ends_with_the_event_or_the_time():
+    """A periodic task would fail at its first quiet interval, or sleep through its work."""
+    event = asyncio.Event()
+    await shielding.wait_for_event(event, 0)
+    asyncio.get_running_loop().call_soon(event.set)
+    await shielding.wait_for(shielding.wait_for_event(event, None), 60)
+    assert event.is_set()

@@ -20,6 +20,7 @@ from weakref import WeakKeyDictionary
 from pyalluxio.client.masters.locks import SessionLocks
 from pyalluxio.client.masters.renewals import Renewals
 from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire import holds
 from pyalluxio.wire.gen import session_pb2 as pb
 from pyalluxio.wire.methods import method
@@ -105,9 +106,7 @@ class Session:
 
     async def _run(self) -> None:
         while True:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._interval_s):
-                    await self._is_due.wait()
+            await wait_for_event(self._is_due, self._interval_s)
             if not (self._written or self._held or self.locks or self._is_due.is_set()):
                 return
             self._is_due.clear()

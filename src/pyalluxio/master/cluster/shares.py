@@ -12,7 +12,6 @@ import uuid
 from array import array
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from itertools import islice
 
 from pyalluxio import path as paths
@@ -29,6 +28,7 @@ from pyalluxio.master.state.mount_table import MountTable
 from pyalluxio.master.state.quotas import Holder, Kind, Quota, Quotas, stored_in
 from pyalluxio.master.state.tx import INODES, MOUNTS, PINNED, ReadTx, View
 from pyalluxio.obs.exposition import Samples
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen import quota_pb2 as pb
 
@@ -150,9 +150,7 @@ class Shares:
 
     async def until_counted(self) -> None:
         """Wait a few seconds for a count of the pins that is under way."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(COUNT_WAIT_S):
-                await self._is_counted.wait()
+        await wait_for_event(self._is_counted, COUNT_WAIT_S)
 
     # --- workers ----------------------------------------------------------------------------------------------------
 

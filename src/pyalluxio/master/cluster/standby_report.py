@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from pyalluxio.errors import AlluxioError, NoLeader
 from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import ConfigProperty, NetAddress
@@ -92,16 +93,9 @@ class StandbyReport:
                     await self._leave()
                 elif not await self._has_reported():
                     pause_s = min(RETRY_S, pause_s)
-                await self._pause(pause_s)
+                await wait_for_event(self._changed, pause_s)
         finally:
             await self._leave()
-
-    async def _pause(self, pause_s: float) -> None:
-        try:
-            async with asyncio.timeout(pause_s):
-                await self._changed.wait()
-        except TimeoutError:
-            return
 
     async def _has_reported(self) -> bool:
         """Report; return whether the leader accepted it."""

@@ -40,7 +40,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import checks, credentials
 from pyalluxio.master.ops.context import OpContext, ReadContext
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import shield, wait_for_event
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.sasl import ANONYMOUS, Identity
 
@@ -380,11 +380,7 @@ class Jobs:
         await self._is_known.wait()
         known = self._get(user, number)
         if known.is_running:
-            try:
-                async with asyncio.timeout(timeout_s):
-                    await known.has_ended.wait()
-            except TimeoutError:
-                pass
+            await wait_for_event(known.has_ended, timeout_s)
         return await self.job(user, number)
 
     def clear_totals(self) -> None:

@@ -13,7 +13,7 @@ import math
 import sys
 from collections import deque
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 
 from msgspec import Struct, field
 
@@ -37,6 +37,7 @@ from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state import features, inode_tree
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire import pace
 from pyalluxio.wire.leases import PATH_BYTES_MAX, REPORTED_MAX, upwards
 
@@ -266,9 +267,7 @@ class Supply:
                 if outbox.has_news:
                     self._recalls.wake(outbox.holder)
             await asyncio.sleep(ROUND_PAUSE_S * (pace.poll_factor(len(self.outboxes)) - 1))
-            with suppress(TimeoutError):
-                async with asyncio.timeout(UPKEEP_S):
-                    await self._has_work.wait()
+            await wait_for_event(self._has_work, UPKEEP_S)
 
     async def _upkeep(self) -> None:
         """Follow the list of workers, and end the leases of silent holders and of unused trees."""

@@ -22,6 +22,7 @@ from pyalluxio.master.ops.ttl_expire import Due
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.path import is_temporary
 from pyalluxio.retry import RetryPolicy
+from pyalluxio.shielding import wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -66,20 +67,13 @@ class GivenUpFiles:
                     look_at_s = now_s() + LOOK_INTERVAL_S
                 if not self._waiting:
                     self._has_some.clear()
-                    await self._wait_for_some()
+                    await wait_for_event(self._has_some, LOOK_INTERVAL_S)
                     failures = 0
                     continue
                 await asyncio.sleep(RETRIES.pause_s(failures + 1))  # the first attempt waits, too
                 is_failing = await self.delete()
                 failures = failures + 1 if is_failing else 0
         except NotLeader:
-            return
-
-    async def _wait_for_some(self) -> None:
-        try:
-            async with asyncio.timeout(LOOK_INTERVAL_S):
-                await self._has_some.wait()
-        except TimeoutError:
             return
 
     async def _give_time(self) -> None:

@@ -22,6 +22,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops.persist_done import cluster_id
 from pyalluxio.master.state.tx import INODES, TO_BE_PERSISTED
 from pyalluxio.retry import RetryPolicy
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.ufs import Ufs, UfsStatus
 from pyalluxio.ufs.limits import confirming
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, file_id_of, persist_path
@@ -58,11 +59,7 @@ class Leftovers:
         pause_s, failures = FIRST_AFTER_S, 0
         try:
             while True:
-                try:
-                    async with asyncio.timeout(pause_s):
-                        await look.wait()
-                except TimeoutError:
-                    pass
+                await wait_for_event(look, pause_s)
                 if look.is_set():
                     # After a change of the leader all workers report at the same time: one check for all.
                     await asyncio.sleep(FIRST_AFTER_S)

@@ -58,6 +58,7 @@ from pyalluxio.master.state.effects import FileGrew
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES, PUBLISHING, View
 from pyalluxio.master.state.tx import TO_BE_PERSISTED as WAITING
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.object_store import ObjectUfs
@@ -393,11 +394,7 @@ class Persistence:
     async def _own_task_ended(self) -> None:
         """Wait until the master may write its next file itself, at most until the next check."""
         self._has_room.clear()
-        try:
-            async with asyncio.timeout(CHECK_INTERVAL_S):
-                await self._has_room.wait()
-        except TimeoutError:
-            return
+        await wait_for_event(self._has_room, CHECK_INTERVAL_S)
 
     async def _expire(self, file_id: int) -> None:
         with self._master.view() as context:

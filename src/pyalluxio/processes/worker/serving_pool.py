@@ -25,7 +25,7 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local import handover, ready
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Settings
 from pyalluxio.retry import Retry, RetryPolicy
-from pyalluxio.shielding import wait_for
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.disk.disk import in_own_thread
@@ -133,8 +133,7 @@ class ServingPool:
                 )
                 return
             log.warning("%s. Another one starts in %.1f s", outcome, pause_s)
-            with suppress(TimeoutError):
-                await wait_for(self._stopping.wait(), pause_s)
+            await wait_for_event(self._stopping, pause_s)
 
     async def _run_one(self, settings: Settings) -> str:
         """Run a process, and return how it ended. By then its locks are released."""

@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Collection
-from contextlib import suppress
 
 from pyalluxio.obs.request_id import current_request, current_user
 from pyalluxio.retry import now_s
+from pyalluxio.shielding import wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -52,9 +52,7 @@ class PausedWriters:
         self._kept[given_up] = channel_ids
         try:
             while now_s() < ends_s and not given_up.is_set() and self._may_stay(channel_ids):
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(CHECK_S):
-                        await given_up.wait()
+                await wait_for_event(given_up, CHECK_S)
         finally:
             self._kept.pop(given_up, None)
 

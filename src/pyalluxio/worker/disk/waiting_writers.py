@@ -22,12 +22,12 @@ import logging
 import math
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from typing import TypeVar
 
 from pyalluxio.errors import OutOfSpace
 from pyalluxio.ids import InodeId
 from pyalluxio.obs.request_id import current_user
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.worker.disk.paused_writers import PausedWriters
 from pyalluxio.worker.store import BlockStore
 
@@ -105,9 +105,7 @@ class WaitingWriters:
                             raise
                     self._log_wait()
                     pause_s = ATTEMPT_INTERVAL_S
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(pause_s):
-                        await woken.wait()
+                await wait_for_event(woken, pause_s)
         finally:
             del self._turns[turn]
             self._wake_first()

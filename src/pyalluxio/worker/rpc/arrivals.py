@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -16,6 +15,7 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for
 from pyalluxio.retry import now_s
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire.blocks.read_frames import NO_CACHE
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import TICKETS_PER_CALL, Standing
@@ -100,9 +100,7 @@ class Arrivals:
         """Report until cancelled. One call is under way at a time, so that waiting readers share the next commit."""
         while await self._has_arrivals.wait():
             if not self._is_due.is_set():
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(GATHER_S):
-                        await self._is_due.wait()
+                await wait_for_event(self._is_due, GATHER_S)
             batch, self._arrived = self._arrived[:TICKETS_PER_CALL], self._arrived[TICKETS_PER_CALL:]
             if not self._arrived:
                 self._arrived_bytes = 0

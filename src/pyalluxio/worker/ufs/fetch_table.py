@@ -11,7 +11,7 @@ from pyalluxio.background import BackgroundTasks
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
-from pyalluxio.shielding import wait_for
+from pyalluxio.shielding import wait_for, wait_for_event
 from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.page_file import Pages
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -109,5 +109,4 @@ class FetchTable:
     async def until_loaded(self, block_id: BlockId) -> None:
         """Wait a few seconds for a block that is being loaded, instead of fetching it a second time."""
         if isinstance(load := self.running.get(block_id), Load):
-            with suppress(TimeoutError):
-                await wait_for(load.wait(), LOAD_WAIT_S)
+            await wait_for_event(load, LOAD_WAIT_S)

@@ -19,6 +19,7 @@ from pyalluxio.crc import joined
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId, file_id_of_block
 from pyalluxio.retry import now_s
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.ufs import CreateOptions, attributes
 from pyalluxio.ufs.objects.parted_writer import PART_BYTES
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
@@ -158,9 +159,7 @@ class EarlyUploads:
                     grown_s = now_s()
                     if end == file.block_bytes:
                         continue
-            with suppress(TimeoutError):
-                async with asyncio.timeout(min(max(PAUSE_S_MIN, (now_s() - grown_s) / 4), PAUSE_S_MAX)):
-                    await file.is_wanted.wait()
+            await wait_for_event(file.is_wanted, min(max(PAUSE_S_MIN, (now_s() - grown_s) / 4), PAUSE_S_MAX))
         return True
 
     async def _open(self, block_id: BlockId, opened: ExitStack) -> tuple[ReadFile | None, int]:

@@ -14,6 +14,7 @@ from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.jobs.scheduling.scheduler import Batch, Limits, Scheduler
 from pyalluxio.master.jobs.scheduling.task_queue import Candidate, Refusal, Work
+from pyalluxio.shielding import wait_for_event
 
 log = logging.getLogger(__name__)
 
@@ -94,11 +95,7 @@ class Dispatcher:
         """Wait until there may be something to do, at most for a second."""
         due_ms = self._scheduler.due_in_ms(self._now_ms())
         timeout_s = LOOK_INTERVAL_S if due_ms is None else min(LOOK_INTERVAL_S, due_ms / 1000)
-        try:
-            async with asyncio.timeout(timeout_s):
-                await self._has_changes.wait()
-        except TimeoutError:
-            return
+        await wait_for_event(self._has_changes, timeout_s)
 
     def send_due(self) -> None:
         """Send the workers what they are to do next."""

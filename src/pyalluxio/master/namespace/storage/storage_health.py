@@ -11,12 +11,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from typing import TypeVar
 
 from pyalluxio.errors import REFUSALS, AlluxioError, StorageUnavailable, UfsError, UfsFileDoesNotExist
 from pyalluxio.retry import RetryPolicy, now_s
-from pyalluxio.shielding import wait_for
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.ufs.interface import UnsortedListing
 from pyalluxio.ufs.patience import MaybeThrottled, Throttled, briefly
 
@@ -130,8 +129,7 @@ class StorageHealth:
                 if left_s < _TIMER_STEP_S or not error.may_pass:
                     raise
             if self.is_away:
-                with suppress(TimeoutError):
-                    await wait_for(self._is_back.wait(), left_s)
+                await wait_for_event(self._is_back, left_s)
             else:
                 await asyncio.sleep(min(left_s, _RETRIES.pause_s(failures)))
 
