@@ -56,6 +56,15 @@ async def wait_for_event(event: asyncio.Event, timeout_s: float | None) -> None:
         await wait_for(event.wait(), timeout_s)
 
 
+async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
+    """Cancel tasks once, and wait however long they clean up. Their errors are dropped, and None is skipped."""
+    started = [task for task in tasks if task is not None]
+    for task in started:
+        task.cancel()
+    if started:
+        await asyncio.gather(*started, return_exceptions=True)
+
+
 async def end_tasks(tasks: Collection[asyncio.Task[Any]]) -> None:
     """Cancel the background tasks of a server that stops, until they have ended; their errors are dropped.
 

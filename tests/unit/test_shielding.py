@@ -118,3 +118,19 @@ async def test_a_wait_for_an_event_ends_with_the_event_or_the_time():
     asyncio.get_running_loop().call_soon(event.set)
     await shielding.wait_for(shielding.wait_for_event(event, None), 60)
     assert event.is_set()
+
+
+async def test_cancelled_tasks_have_cleaned_up_before_their_owner_goes_on():
+    """The owner would close a file that a task still uses, or lose its own error for that of the cleanup."""
+
+    async def work():
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.sleep(0)
+            raise OSError("The cleanup failed.")
+
+    task = asyncio.create_task(work())
+    await asyncio.sleep(0)
+    await shielding.cancel_and_wait(None, task)
+    assert isinstance(task.exception(), OSError)

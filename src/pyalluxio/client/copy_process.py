@@ -19,6 +19,7 @@ from typing import Any
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, Status, Unavailable, from_status
 from pyalluxio.obs import log as log_settings
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.gen import copy_pb2 as pb
 from pyalluxio.wire.links.link_frames import Framing
 
@@ -188,10 +189,7 @@ async def serve() -> None:
             task.add_done_callback(lambda _, number=order.number: running.pop(number))  # type: ignore[misc]
         elif (task := running.get(order.number)) is not None:  # type: ignore[assignment]
             task.cancel()
-    unfinished = list(running.values())
-    for task in unfinished:
-        task.cancel()
-    await asyncio.gather(*unfinished, return_exceptions=True)
+    await cancel_and_wait(*running.values())
     await copies.close()
 
 

@@ -10,6 +10,7 @@ from typing import Any
 from pyalluxio.client.copy.batch_copy import Batch, Order, Wanted
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.conf import Configuration
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.gen import copy_pb2 as pb
 
 # Files of all requests together, each with some buffers of 4 MB.
@@ -57,8 +58,7 @@ class Copies:
                         ],
                     )
             finally:
-                copying.cancel()
-                await asyncio.gather(copying, return_exceptions=True)
+                await cancel_and_wait(copying)
 
     @contextlib.asynccontextmanager
     async def _files_of(self, user: str) -> AsyncIterator[AsyncFileSystem]:

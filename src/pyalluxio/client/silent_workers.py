@@ -28,7 +28,7 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, Unavailable
 from pyalluxio.hedging.policy import REPLICA_AFTER_S, SAMPLES_MAX, STORAGE_AFTER_S, Hedges, stuck_after_s
 from pyalluxio.hedging.waits import Wait, Watchdog
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import cancel_and_wait, shield
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.client.worker_probe import answers_probe
 
@@ -222,9 +222,7 @@ class SilentWorkers:
     async def close(self) -> None:
         """End the questions that are under way."""
         questions = [worker.question for worker in self._workers.values() if worker.question is not None]
-        for question in questions:
-            question.cancel()
-        await asyncio.gather(*questions, return_exceptions=True)
+        await cancel_and_wait(*questions)
         for worker in self._workers.values():
             self._forget(worker)
         self._watchdog.close()

@@ -23,6 +23,7 @@ from pyalluxio.client.copy.copying import Copier
 from pyalluxio.client.copy.file_copy import Advance
 from pyalluxio.client.read.prefetching import reading_many
 from pyalluxio.errors import InvalidArgument, InvalidPath, IsDirectory, NotDirectory, NotFound, PermissionDenied
+from pyalluxio.shielding import cancel_and_wait
 
 if TYPE_CHECKING:
     from pyalluxio.client.path_calls import PathCalls, StrPath
@@ -212,9 +213,7 @@ async def read_many(
             yield page
             read_ahead(max(1, parallel))
     finally:
-        for task in reading:
-            task.cancel()
-        await asyncio.gather(*reading, return_exceptions=True)
+        await cancel_and_wait(*reading)
 
 
 def _has_succeeded(task: asyncio.Task[bytes]) -> bool:

@@ -25,6 +25,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import DeadlineExceeded, FailedPrecondition
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local.local_process import START_TIMEOUT_S, STOP_TIMEOUT_S
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.blocks.checksums import crc32c
 from pyalluxio.worker.metrics import BYTES_READ_PER_UFS
 
@@ -205,9 +206,7 @@ async def _timed(readers: Sequence[Reader], reads: Pass, at_once: int, sums: dic
             await asyncio.gather(*tasks)
         return time.perf_counter() - began_s
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)
 
 
 @contextlib.asynccontextmanager

@@ -21,6 +21,7 @@ from pyalluxio.cli.cluster.process import installed_process, report
 from pyalluxio.cli.confirmation import confirm
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import AlluxioError, FailedPrecondition
+from pyalluxio.shielding import cancel_and_wait
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -102,9 +103,7 @@ async def crash_repeatedly(
             for client in clients:
                 wrong += await client.wrong(fs)
     finally:
-        for task in working:
-            task.cancel()
-        await asyncio.gather(*working, return_exceptions=True)
+        await cancel_and_wait(*working)
     return rounds, wrong
 
 

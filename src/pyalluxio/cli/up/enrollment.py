@@ -26,6 +26,7 @@ from pyalluxio.processes.setup import authority
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.host_certificate import MASTER_NAME
 from pyalluxio.processes.share.join_token import JoinToken, pin_of
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import join_pb2 as pb
@@ -53,9 +54,7 @@ async def find(token: JoinToken) -> Contact:
             except Unavailable as error:
                 failures.append(str(error))
     finally:
-        for each in attempts:
-            each.cancel()
-        await asyncio.gather(*attempts, return_exceptions=True)
+        await cancel_and_wait(*attempts)
     raise Unavailable(
         f"No master of this token was found: {'; '.join(failures)}. Check the firewall, name a running master with "
         "--via, or get a new token there with `alluxio invite`."

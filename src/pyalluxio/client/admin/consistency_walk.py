@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.client import options
 from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound, Unavailable
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import fscommon_pb2
 
@@ -91,9 +92,7 @@ class ConsistencyWalk:
                         self.failures.append(Unavailable(f"{found.path} was not checked: {error}"))
         finally:
             tasks = [task for level in levels for task in level.ahead.values()]
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_and_wait(*tasks)
 
     async def _check(self, path: str) -> list[_Entry]:
         """Compare a path and its children; return what differs, and the directories, sorted."""

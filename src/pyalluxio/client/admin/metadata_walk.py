@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.client import options
 from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied, Unavailable, raise_all
+from pyalluxio.shielding import cancel_and_wait
 
 if TYPE_CHECKING:
     from pyalluxio.client.masters.master_client import MasterClient
@@ -86,9 +87,7 @@ class MetadataWalk:
                 for task in done:
                     task.result()
         finally:
-            for task in running:
-                task.cancel()
-            await asyncio.gather(*running, return_exceptions=True)
+            await cancel_and_wait(*running)
             self._pending.clear()
         failures, self._failures = self._failures, []
         if self.failed > len(failures):

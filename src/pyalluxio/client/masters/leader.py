@@ -24,7 +24,7 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, masters_in
 from pyalluxio.errors import AlluxioError, NoLeader, NotLeader, Status, TlsRefused, Unavailable, Unreachable
 from pyalluxio.retry import JITTER
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import cancel_and_wait, shield
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -280,9 +280,7 @@ class LeaderFinder:
         """Cancel the requests whose answers are no longer needed."""
         tasks = list(self._asked.values())
         self._asked.clear()
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)
         if self._rest is not None:
             await self._rest()
 

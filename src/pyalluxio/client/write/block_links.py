@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, InvalidArgument, NotFound, Unimplemented
 from pyalluxio.schemes import is_bucket
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.gen import block_link_pb2
@@ -128,9 +129,7 @@ async def _for_each(
     try:
         await asyncio.gather(*tasks)
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)
 
 
 async def _link(context: Context, block_id: int, source: BlockInfo, copies: int, timeout_s: float) -> None:

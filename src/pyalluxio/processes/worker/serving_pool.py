@@ -25,7 +25,7 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local import handover, ready
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Settings
 from pyalluxio.retry import Retry, RetryPolicy
-from pyalluxio.shielding import wait_for_event
+from pyalluxio.shielding import cancel_and_wait, wait_for_event
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.disk.disk import in_own_thread
@@ -109,9 +109,7 @@ class ServingPool:
             process.terminate()
         if self._tasks:
             await asyncio.wait(self._tasks, timeout=STOP_GRACE_S + END_S)
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_and_wait(*self._tasks)
 
     async def _keep_one(self, number: int) -> None:
         retry = Retry(RESTART)

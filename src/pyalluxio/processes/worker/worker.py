@@ -41,7 +41,7 @@ from pyalluxio.processes.worker.serving_pool import ServingPool
 from pyalluxio.processes.worker.superusers import superusers_of_worker
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Port, Settings
 from pyalluxio.retry import RETRYABLE, Retry, RetryPolicy, is_retryable
-from pyalluxio.shielding import end_tasks
+from pyalluxio.shielding import cancel_and_wait, end_tasks
 from pyalluxio.web import worker_app
 from pyalluxio.web.auth.access import Guard
 from pyalluxio.web.server import WebServer, bind
@@ -109,8 +109,7 @@ async def _main(conf: Configuration) -> int:
         await serving
         raise AssertionError("a worker serves until it is stopped")
     log.info("Stopping")
-    serving.cancel()
-    await asyncio.gather(serving, return_exceptions=True)
+    await cancel_and_wait(serving)
     log.info("Stopped")
     return 0
 

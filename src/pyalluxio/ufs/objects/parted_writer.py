@@ -14,6 +14,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass
 
 from pyalluxio.errors import InvalidArgument
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.ufs.interface import UfsWriter
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
@@ -174,7 +175,5 @@ class PartedWriter(UfsWriter):
             if tasks:  # a part that arrives after the end of its upload would stay, and be billed
                 await asyncio.wait(tasks, timeout=ABORT_WAIT_S)
         finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_and_wait(*tasks)
             self._tags, self._beginning = [], None

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ResourceExhausted
 from pyalluxio.master.metastore.paced_writes import Pace
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import cancel_and_wait, shield
 from pyalluxio.web.auth.visitor import VISITOR
 from pyalluxio.wire.auth.users import text_of
 
@@ -167,9 +167,6 @@ class Contents:
 
     async def close(self) -> None:
         self._pace.stop()
-        loads = list(self._loads.values())
-        for task in loads:
-            task.cancel()
-        await asyncio.gather(*loads, return_exceptions=True)
+        await cancel_and_wait(*self._loads.values())
         if self._files is not None:
             await self._files.close()

@@ -13,6 +13,7 @@ from msgspec import Struct, field
 
 from pyalluxio.client.admin.problems import Problem, reported
 from pyalluxio.client.admin.quorum import VISITOR, QuorumAdministration, QuorumView, address_of
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.client.channel import ChannelOptions
 
 REFRESH_S = 5.0
@@ -84,9 +85,7 @@ class OtherMasters:
             self._administration = None
 
     async def close(self) -> None:
-        if self._asking is not None:
-            self._asking.cancel()
-            await asyncio.gather(self._asking, return_exceptions=True)
+        await cancel_and_wait(self._asking)
         await self._leave()
 
 

@@ -7,6 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 from pyalluxio.errors import AlluxioError
+from pyalluxio.shielding import cancel_and_wait
 
 log = logging.getLogger(__name__)
 
@@ -46,6 +47,4 @@ class StorageSpaces:
             return None
 
     async def close(self) -> None:
-        if self._asking is not None:
-            self._asking.cancel()
-            await asyncio.gather(self._asking, return_exceptions=True)
+        await cancel_and_wait(self._asking)

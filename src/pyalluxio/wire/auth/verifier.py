@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, ConfigurationError, Unauthenticated, Unavailable, from_status
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import cancel_and_wait, shield
 from pyalluxio.wire.auth.credentials import Credential, check_form, hash_of, is_token, utc
 from pyalluxio.wire.auth.sasl import CERTIFICATE, JWT, TOKEN, Identity
 
@@ -91,9 +91,7 @@ class Verifier:
         """Stop asking."""
         tasks: list[asyncio.Task[Any]] = [task for lane in self._lanes.values() for task in lane.questions.values()]
         tasks += [self._checks] if self._checks else []
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)
         if self._on_close is not None:
             await self._on_close()
 

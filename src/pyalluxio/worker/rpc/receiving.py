@@ -24,6 +24,7 @@ from typing import Any, Protocol, runtime_checkable
 from google.protobuf.message import DecodeError
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, RemoteProtocolError
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.passed_parts import KnownSums
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
@@ -130,9 +131,7 @@ class _CarriedBlock:
         """Discard the block, unless it is committed."""
         self._target, writing, self._writing = None, self._writing, None
         try:
-            if writing is not None:
-                writing.cancel()
-                await asyncio.gather(writing, return_exceptions=True)  # a thread may be using the file
+            await cancel_and_wait(writing)  # a thread may be using the file
         finally:
             await self._stack.aclose()
 

@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.errors import AlluxioError
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.ufs import Condition, CreateOptions, Ufs, UfsWriter
 from pyalluxio.ufs.attributes import of_xattr
 from pyalluxio.ufs.digest import Digest, digest_of
@@ -153,9 +154,7 @@ class LocalTransfer(Transfer):
                 await asyncio.sleep(0)  # so that the disk reads the next piece while this one is summed
                 await self.write(data)
         finally:
-            if reading is not None:
-                reading.cancel()
-                await asyncio.gather(reading, return_exceptions=True)  # the caller closes the file
+            await cancel_and_wait(reading)  # the caller closes the file
 
     async def append_foreign(self, block: BlockPlaces) -> None:
         from pyalluxio.client.read.server_reads import ServerReads  # late: most serving processes never need a client

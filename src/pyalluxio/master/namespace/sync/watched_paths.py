@@ -22,6 +22,7 @@ from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, W
 from pyalluxio.master.namespace.sync.sync_portion import SyncPortion
 from pyalluxio.master.namespace.sync.ufs_sync import FirstSync, Metadata
 from pyalluxio.master.ops import sync_points
+from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.ufs.interface import PAGE_ENTRIES, Ufs
 from pyalluxio.ufs.local.folder_events import FolderEvents
 from pyalluxio.ufs.local.host_mounts import file_system_type
@@ -71,9 +72,7 @@ class WatchedPaths:
         except NotLeader:
             return
         finally:
-            for task in followed.values():
-                task.cancel()
-            await asyncio.gather(*followed.values(), return_exceptions=True)
+            await cancel_and_wait(*followed.values())
 
     async def _follow(self, path: str) -> None:
         """Keep one path in sync; failures are logged and retried."""
