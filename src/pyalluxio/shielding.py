@@ -44,6 +44,23 @@ def shield(work: Awaitable[T]) -> asyncio.Future[T]:
     return waiter
 
 
+def quiet_task(work: Awaitable[T]) -> asyncio.Future[T]:
+    """Start work; its error reaches those who await the task, and is dropped if there are none.
+
+    When every caller was cancelled, as by a timeout, no one retrieves a task's error. asyncio would then print it with
+    its traceback, often when the program ends, although nothing is wrong with the program.
+    """
+    task = asyncio.ensure_future(work)
+    task.add_done_callback(retrieve_error)
+    return task
+
+
+def retrieve_error(ended: asyncio.Future[Any]) -> None:
+    """Keep asyncio from reporting the error of a future as overlooked."""
+    if not ended.cancelled():
+        ended.exception()
+
+
 async def wait_for(work: Awaitable[T], timeout_s: float | None) -> T:
     """Like `asyncio.wait_for`, which on Python 3.11 loses a cancellation that arrives as the work ends."""
     async with asyncio.timeout(timeout_s):

@@ -24,11 +24,10 @@ from collections.abc import Awaitable, Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, Unavailable
 from pyalluxio.hedging.policy import REPLICA_AFTER_S, SAMPLES_MAX, STORAGE_AFTER_S, Hedges, stuck_after_s
 from pyalluxio.hedging.waits import Wait, Watchdog
-from pyalluxio.shielding import cancel_and_wait, shield
+from pyalluxio.shielding import cancel_and_wait, quiet_task, shield
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.client.worker_probe import answers_probe
 

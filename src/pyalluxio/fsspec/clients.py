@@ -19,11 +19,10 @@ from fsspec import asyn
 from pyalluxio import conf
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.append.files import flush_unclosed
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError
 from pyalluxio.portable import at_fork
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import quiet_task, shield
 from pyalluxio.wire.client import channel, grpc_after_fork
 
 CLOSE_TIMEOUT_S = 5.0

@@ -20,11 +20,10 @@ import random
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, masters_in
 from pyalluxio.errors import AlluxioError, NoLeader, NotLeader, Status, TlsRefused, Unavailable, Unreachable
 from pyalluxio.retry import JITTER
-from pyalluxio.shielding import cancel_and_wait, shield
+from pyalluxio.shielding import cancel_and_wait, quiet_task, shield
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -19,7 +19,6 @@ from pyalluxio.client import file_info as info
 from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreachable
 from pyalluxio.client.masters.outage import Outage, Search
 from pyalluxio.client.masters.worker_list import WorkerList
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import (
     AlluxioError,
     ConnectionDropped,
@@ -34,6 +33,7 @@ from pyalluxio.forks import cached_property
 from pyalluxio.path import has_prefix
 from pyalluxio.retry import JITTER, Retry, RetryPolicy, now_s
 from pyalluxio.schemes import is_bucket
+from pyalluxio.shielding import quiet_task
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb

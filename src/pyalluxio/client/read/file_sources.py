@@ -20,7 +20,6 @@ from pyalluxio.client.local_copies import allows_another_copy, request_copy
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.options import get_status
 from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.block_reader import ReadRange, UfsBlock
 from pyalluxio.client.read.block_sources import (
     CLOSE,
@@ -50,6 +49,7 @@ from pyalluxio.errors import (
 from pyalluxio.hedging.policy import size_class
 from pyalluxio.retry import RESTARTING, TRANSIENT, Retry
 from pyalluxio.schemes import is_bucket
+from pyalluxio.shielding import quiet_task
 from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.blocks.small_blocks import (
     LOOKED_UP_BYTES_MAX,

@@ -18,13 +18,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio import path as paths
 from pyalluxio.client import options as request_options
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.block_writer import WriteLimits, ufs_file_command
 from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.placement import PATIENCE_S, Placement
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, ResourceExhausted, Unavailable
 from pyalluxio.ids import ROOT_INODE_ID, first_block_id
 from pyalluxio.schemes import is_bucket
+from pyalluxio.shielding import quiet_task
 from pyalluxio.wire.blocks.small_blocks import LENGTH_AS_STORED
 
 if TYPE_CHECKING:

@@ -17,7 +17,6 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from pyalluxio.client import options as request_options
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.block_writer import greet, put_block, put_file
 from pyalluxio.errors import (
     AlluxioError,
@@ -31,7 +30,7 @@ from pyalluxio.errors import (
     UnlistedBlock,
 )
 from pyalluxio.ids import first_block_id
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import quiet_task, shield
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockRequest
 
 if TYPE_CHECKING:

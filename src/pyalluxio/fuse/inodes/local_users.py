@@ -21,7 +21,7 @@ from typing import NamedTuple
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import Unauthenticated
 from pyalluxio.fuse.kernel.refusals import Refused
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import retrieve_error, shield
 
 # Clients stay until the mount ends, since open files and drafts keep using them.
 USERS_MAX = 256
@@ -63,7 +63,7 @@ class LocalUsers:
             if len(self._users) >= USERS_MAX:
                 raise Refused(errno.EUSERS, f"This mount serves {USERS_MAX} users, its limit. Mount it once more.")
             user = self._users[name] = asyncio.create_task(self._logged_in(name))
-            user.add_done_callback(lambda _: user.cancelled() or user.exception())  # its callers may be gone
+            user.add_done_callback(retrieve_error)  # its callers may be gone
         return user.result() if user.done() else await shield(user)
 
     async def _logged_in(self, name: str) -> ClusterUser:

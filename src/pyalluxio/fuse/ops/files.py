@@ -26,7 +26,6 @@ from typing import NamedTuple
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirectory, NotFound
@@ -51,7 +50,7 @@ from pyalluxio.fuse.write import admission, rotation
 from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget
 from pyalluxio.fuse.write.draft import Draft
 from pyalluxio.fuse.write.staging import Staging
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import quiet_task, shield
 
 log = logging.getLogger(__name__)
 

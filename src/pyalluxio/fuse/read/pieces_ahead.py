@@ -15,11 +15,11 @@ import asyncio
 from time import monotonic
 
 from pyalluxio.bounded_map import BoundedMap
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.read.unread import UNREAD
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.read.cached_reads import CachedReads
+from pyalluxio.shielding import quiet_task
 
 PIECE_BYTES = TRANSFER_BYTES_MAX
 AHEAD_MAX = 3

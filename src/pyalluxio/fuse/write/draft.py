@@ -17,7 +17,6 @@ import time
 from collections.abc import Awaitable, Callable
 from copy import copy
 
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, NotFound
@@ -34,6 +33,7 @@ from pyalluxio.fuse.write.appender import Appender
 from pyalluxio.fuse.write.content import Budget, Local, Streamed
 from pyalluxio.fuse.write.tail import Tail
 from pyalluxio.fuse.write.working_copy import WorkingCopy
+from pyalluxio.shielding import quiet_task
 
 log = logging.getLogger(__name__)
 

@@ -23,7 +23,7 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.path import is_temporary
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import retrieve_error, shield
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.interface import (
     ABSENT,
@@ -69,7 +69,7 @@ class LocalWriter(UfsWriter):
             # While the next bytes arrive, so that the final fsync has little left to do.
             own = await open_in_thread(os.close, os.dup, self._descriptor)
             self._unsynced_bytes, self._syncing = 0, asyncio.create_task(in_thread(_sync_and_close, own))
-            self._syncing.add_done_callback(lambda done: done.cancelled() or done.exception())  # after `abort`
+            self._syncing.add_done_callback(retrieve_error)  # after `abort`
 
     async def copy_start(self, length_bytes: int, content_hash: str, path: str) -> int:
         copied_bytes = 0

@@ -27,7 +27,7 @@ from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, AlreadyExists, UfsAccessDenied, UfsError, UfsFileDoesNotExist
 from pyalluxio.retry import Retry, RetryPolicy
-from pyalluxio.shielding import shield
+from pyalluxio.shielding import retrieve_error, shield
 from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, warn_of_gap
 from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, follows_lost_reply
@@ -259,7 +259,7 @@ class ConditionalWrites:
             # The probe continues if its caller is cancelled, so that it can delete its object.
             self._prober = asyncio.create_task(self._learn(operation, header, beside))
             self._prober.add_done_callback(lambda _: self._probing.release())
-            self._prober.add_done_callback(lambda task: task.cancelled() or task.exception())
+            self._prober.add_done_callback(retrieve_error)
             await shield(self._prober)
         return self._support[operation, header]
 

@@ -23,8 +23,8 @@ from contextlib import AbstractAsyncContextManager, suppress
 from typing import Any, Final, NamedTuple, Protocol
 
 from pyalluxio.background import BackgroundTasks
-from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError
+from pyalluxio.shielding import quiet_task
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.attributes import as_xattr
 from pyalluxio.ufs.objects.object_store import ObjectUfs

@@ -39,7 +39,7 @@ from pyalluxio.errors import (
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.obs.request_id import count_for, current_user
 from pyalluxio.schemes import is_bucket
-from pyalluxio.shielding import shield, wait_for
+from pyalluxio.shielding import retrieve_error, shield, wait_for
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -343,7 +343,7 @@ class CacheRequests:
         done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._wanted[block_id, is_spare] = done
         done.add_done_callback(lambda _: self._wanted.pop((block_id, is_spare), None))
-        done.add_done_callback(_retrieve)
+        done.add_done_callback(retrieve_error)  # `_work` logs it
         return done
 
     async def _work(self) -> None:
@@ -512,9 +512,3 @@ class CacheRequests:
 
 def _stored(block: Any) -> StoredBlock:
     return StoredBlock(block.block_id, block.mountId, block.ufs_path, block.offset_in_file, block.length)
-
-
-def _retrieve(done: asyncio.Future[None]) -> None:
-    """Take note of a failure, which `_work` has logged, so that asyncio does not report it as overlooked."""
-    if not done.cancelled():
-        done.exception()
