@@ -29,10 +29,10 @@ from pyalluxio.master.ops.ufs_steps import NO_RESULTS, UfsResults
 from pyalluxio.master.persist.bucket_uploads import abort_completion
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES, PUBLICATIONS
+from pyalluxio.parallel import in_parallel
 from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.digest import digest_of, start_of
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.passed_parts import StillListed
 

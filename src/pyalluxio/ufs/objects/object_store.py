@@ -43,6 +43,7 @@ from pyalluxio.errors import (
     Unimplemented,
     reworded,
 )
+from pyalluxio.parallel import in_parallel
 from pyalluxio.path import is_temporary
 from pyalluxio.ufs import attributes
 from pyalluxio.ufs.interface import (
@@ -67,7 +68,6 @@ from pyalluxio.ufs.interface import (
 from pyalluxio.ufs.key_order import in_key_order
 from pyalluxio.ufs.limits import Limiter
 from pyalluxio.ufs.objects.bucket_listings import BucketListings, OtherOrder
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.key_tree import (
     CONTROL,
     TreeOfKeys,

@@ -13,10 +13,10 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from msgspec import Struct
 
 from pyalluxio.errors import Unimplemented
+from pyalluxio.parallel import in_parallel
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsReader, UfsWriter
 from pyalluxio.ufs.limits import UNLIMITED, Limiter
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.passed_parts import PassedParts
 
 DELETES_AT_ONCE = 16

@@ -26,13 +26,13 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
     UfsRefused,
 )
+from pyalluxio.parallel import in_parallel
 from pyalluxio.retry import now_s
 from pyalluxio.shielding import shield
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, warn_of_gap
 from pyalluxio.ufs.objects import hedged_requests, metadata_names
 from pyalluxio.ufs.objects.error_tables import Cause
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.lost_replies import failure_after
 from pyalluxio.ufs.objects.md5_check import Md5Check
 from pyalluxio.ufs.objects.object_errors import Place, Verdict, error_of, follows_lost_reply, judged, listed, translated

@@ -23,10 +23,10 @@ from msgspec.structs import replace
 
 from pyalluxio.crc import joined
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
+from pyalluxio.parallel import in_parallel
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, ConditionFailed, Original
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import Stored

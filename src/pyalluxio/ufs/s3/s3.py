@@ -30,12 +30,12 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.fairness.threads import FairThreads
+from pyalluxio.parallel import in_parallel
 from pyalluxio.shielding import shield
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest, digest_from
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects import hedged_requests
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.leftovers import Leftovers
 from pyalluxio.ufs.objects.object_errors import (
     ErrorReply,

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from pyalluxio import system_calls
 from pyalluxio.errors import UfsFileChanged
 from pyalluxio.ids import BlockId
-from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.parallel import in_parallel
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import Extent, ReadFile, failed
 from pyalluxio.worker.disk.disk import Disk

@@ -28,10 +28,10 @@ from pyalluxio.master.jobs.scheduling.dispatcher import address_of
 from pyalluxio.master.jobs.walk import leads_again
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.parallel import in_parallel
 from pyalluxio.retry import is_retryable
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.interface import UfsChecksums
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.md5_check import OBJECT_BYTES_MAX
 
 log = logging.getLogger(__name__)

@@ -40,9 +40,9 @@ from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.parallel import in_parallel
 from pyalluxio.ufs.interface import PAGE_ENTRIES, Entries, TreePage, Ufs, UnsortedListing
 from pyalluxio.ufs.key_order import among_children
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 
 log = logging.getLogger(__name__)
 

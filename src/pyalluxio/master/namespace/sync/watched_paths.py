@@ -22,6 +22,7 @@ from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, W
 from pyalluxio.master.namespace.sync.sync_portion import SyncPortion
 from pyalluxio.master.namespace.sync.ufs_sync import FirstSync, Metadata
 from pyalluxio.master.ops import sync_points
+from pyalluxio.parallel import in_parallel
 from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.ufs.interface import PAGE_ENTRIES, Ufs
 from pyalluxio.ufs.local.folder_events import FolderEvents
@@ -30,7 +31,6 @@ from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.local.shared_folder import OWN_DISKS
 from pyalluxio.ufs.local.thread_pool import in_thread
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 
 log = logging.getLogger(__name__)
 
