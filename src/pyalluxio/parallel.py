@@ -1,9 +1,10 @@
-"""Runs several requests at once, and always waits for all of them."""
+"""Runs several steps at once. The functions differ in what happens to the other steps when one fails."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from itertools import chain, islice
 from typing import TypeVar
 
 _T = TypeVar("_T")
@@ -32,3 +33,26 @@ async def in_parallel(steps: Sequence[Callable[[], Awaitable[_T]]], at_once: int
     if failures:
         raise failures[0]
     return [results[position] for position in range(len(steps))]
+
+
+async def for_each(items: Iterable[_T], action: Callable[[_T], Awaitable[object]], at_once: int) -> None:
+    """Await an action for each item, `at_once` at a time. There may be millions, since a few tasks share one iterator.
+
+    As with `asyncio.gather`, a failure is raised immediately, and does not stop the other tasks.
+    """
+    rest = iter(items)
+    first = list(islice(rest, at_once))
+    waiting = chain(first, rest)
+
+    async def work() -> None:
+        for item in waiting:
+            await action(item)
+
+    await asyncio.gather(*(work() for _ in first))
+
+
+async def finish_all(steps: Iterable[Awaitable[None]]) -> None:
+    """Await all steps at the same time; the first error is raised after all have ended."""
+    for result in await asyncio.gather(*steps, return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, NotFound
+from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -123,19 +124,17 @@ async def ask_each(
     from pyalluxio.wire.client.channel import Channel
 
     answers = Answers([], [])
-    places = asyncio.Semaphore(SIDE_BY_SIDE_MAX)
 
     async def ask(process: Running) -> None:
-        async with places:
-            channel = Channel(process.address, channel_options(conf))
-            try:
-                answers.given.append((process, await question(process, channel)))
-            except AlluxioError as error:
-                answers.refused.append((process, error))
-            finally:
-                await channel.close()
+        channel = Channel(process.address, channel_options(conf))
+        try:
+            answers.given.append((process, await question(process, channel)))
+        except AlluxioError as error:
+            answers.refused.append((process, error))
+        finally:
+            await channel.close()
 
-    await asyncio.gather(*map(ask, processes))
+    await for_each(processes, ask, SIDE_BY_SIDE_MAX)
     for rows in answers:
         rows.sort(key=lambda row: processes.index(row[0]))
     return answers

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
 import sys
@@ -16,6 +15,7 @@ from pyalluxio.cli.forms import TEXT, form_options, listing, printable
 from pyalluxio.cli.fs.progress_line import progress_line
 from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
 from pyalluxio.errors import AlluxioError, raise_all
+from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -91,24 +91,22 @@ async def _repair(walk: ConsistencyWalk, found: PathList, threads: int, *, print
     """Repair paths, `threads` at a time; return the failures."""
     failures: list[AlluxioError] = []
     failed = 0
-    waiting = iter(found)
 
-    async def worker() -> None:
+    async def repair(path: str) -> None:
         nonlocal failed
-        for path in waiting:
-            if prints:
-                _echo(f"repairing path: {path}")
-            try:
-                await walk.repair(path)
-            except AlluxioError as error:
-                failed += 1
-                if len(failures) < FAILURES_MAX:
-                    failures.append(error)
-                continue
-            if prints:
-                _echo(f"{path} repaired")
+        if prints:
+            _echo(f"repairing path: {path}")
+        try:
+            await walk.repair(path)
+        except AlluxioError as error:
+            failed += 1
+            if len(failures) < FAILURES_MAX:
+                failures.append(error)
+            return
+        if prints:
+            _echo(f"{path} repaired")
 
-    await asyncio.gather(*(worker() for _ in range(min(threads, found.count))))
+    await for_each(found, repair, threads)
     if failed > len(failures):
         failures.append(AlluxioError(f"{failed - len(failures)} more paths were not repaired."))
     return failures

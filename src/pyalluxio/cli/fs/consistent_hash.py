@@ -6,7 +6,6 @@ that has a copy, so that is the preferred one; the check files and their compari
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import json
 import time
@@ -18,6 +17,7 @@ import click
 from pyalluxio.cli.forms import form_options, show
 from pyalluxio.cli.fs.support import arity, fs_command, paths_argument, run
 from pyalluxio.errors import AlreadyExists, InvalidArgument, NotFound
+from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -99,16 +99,14 @@ async def _all(paths: Iterable[str], action: Callable[[str], Awaitable[object]],
     from pyalluxio.cli.fs.progress_line import progress_line
 
     waiting, count = list(paths), 0
-    rest = iter(waiting)
 
-    async def worker() -> None:
+    async def act_and_count(path: str) -> None:
         nonlocal count
-        for path in rest:
-            await action(path)
-            count += 1
+        await action(path)
+        count += 1
 
     async with progress_line(lambda: f"{count}/{len(waiting)} files {done}"):
-        await asyncio.gather(*(worker() for _ in range(min(PARALLEL, len(waiting)))))
+        await for_each(waiting, act_and_count, PARALLEL)
 
 
 def location_of(file: FileInfo, nearness: Locality) -> dict[str, Any]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import TYPE_CHECKING
 
 import click
@@ -11,6 +10,7 @@ from pyalluxio.cli.forms import TEXT, form_options, show
 from pyalluxio.cli.fs.support import arity, expand, fs_command, paths_argument, run
 from pyalluxio.cli.progress_bar import Amount, counted, progress_bar
 from pyalluxio.errors import AlluxioError, PermissionDenied, raise_all
+from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -57,7 +57,6 @@ def command(
                     missing += [(file, 0) for file in await _vanished(fs, path, failures)]
         if form == TEXT:
             click.echo(f"Found {len(missing)} files to persist.")
-        waiting = iter(missing)
         persisted: list[str] = []
         done_bytes = 0
 
@@ -74,14 +73,10 @@ def command(
             if form == TEXT:
                 click.echo(f"({len(persisted)}/{len(missing)}) Successfully persisted file: {path}")
 
-        async def in_turn() -> None:
-            for each in waiting:
-                await one(*each)
-
         total_bytes = sum(length for _, length in missing)
         with progress_bar("Persisting") as show_progress:
             show_progress(Amount(0, total_bytes, counted(0, len(missing), 0)))
-            await asyncio.gather(*(in_turn() for _ in range(parallelism)))
+            await for_each(missing, lambda file: one(*file), parallelism)
         if form != TEXT:
             show(form, {"fileCount": len(missing), "paths": persisted, "errors": list(map(str, failures))}, list)
         raise_all(failures)

@@ -13,6 +13,7 @@ from pyalluxio.cli.fs.progress_line import progress_line
 from pyalluxio.cli.jobs.output import failure_of, outcome_content, outcome_lines
 from pyalluxio.cli.progress_bar import Amount, counted, progress_bar
 from pyalluxio.errors import AlluxioError, Unknown, raise_all
+from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.client.admin.jobs import Jobs, Outcome, Progress
@@ -83,17 +84,15 @@ async def finished_each(jobs: Jobs, configs: Mapping[str, JobConfig], *, form: s
 
     Raises:   the failures of all, each path with its files.
     """
-    places = asyncio.Semaphore(SIDE_BY_SIDE_MAX)
     failures: list[AlluxioError] = []
     outcomes: list[Outcome] = []
 
     async def one(path: str, config: JobConfig) -> None:
-        async with places:
-            try:
-                outcome = await jobs.ended(await jobs.submit(config))
-            except AlluxioError as error:
-                failures.append(Unknown(f"{printable(path)}: {error}"))
-                return
+        try:
+            outcome = await jobs.ended(await jobs.submit(config))
+        except AlluxioError as error:
+            failures.append(Unknown(f"{printable(path)}: {error}"))
+            return
         outcomes.append(outcome)
         failure = failure_of(outcome, path)
         if failure is not None:
@@ -102,7 +101,7 @@ async def finished_each(jobs: Jobs, configs: Mapping[str, JobConfig], *, form: s
             click.echo(printable(f"{path}: {outcome.file_count:,} files {outcome.verb}"))
 
     async with progress_line(lambda: f"{len(outcomes) + len(failures):,} of {len(configs):,} paths"):
-        await asyncio.gather(*(one(path, config) for path, config in configs.items()))
+        await for_each(configs.items(), lambda job: one(*job), SIDE_BY_SIDE_MAX)
     if form != TEXT:
         show(form, [outcome_content(outcome) for outcome in outcomes], list)
     raise_all(failures)

@@ -25,6 +25,7 @@ from pyalluxio.client.copy.file_copy import (
 )
 from pyalluxio.client.copy.local_names import LOCAL_SCHEME, local_path, refused
 from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied, raise_all
+from pyalluxio.parallel import for_each
 from pyalluxio.portable import cpu_count
 from pyalluxio.ufs.attributes import of_copy
 
@@ -71,24 +72,22 @@ class Copier:
 
     async def copy(self, items: Items, failures: Sequence[AlluxioError] = ()) -> None:
         """Copy files, `parallel` at a time; failures, earlier ones too, are raised together after the rest is done."""
-        waiting = iter(items)
         failures = list(failures)
         large = asyncio.Semaphore(self.parallel or 2 * cpu_count())
 
-        async def worker(advance: Advance) -> None:
-            for item in waiting:
-                try:
-                    async with large if item.length > SMALL_BYTES else contextlib.nullcontext():
-                        await self._one(item, advance)
-                except AlluxioError as error:
-                    failures.append(error)
-                except OSError as error:
-                    failures.append(refused(error, item.source))
-                else:
-                    self.report(f"Copied {item.source} to {item.target}")
+        async def copy_or_note_failure(item: Item, advance: Advance) -> None:
+            try:
+                async with large if item.length > SMALL_BYTES else contextlib.nullcontext():
+                    await self._one(item, advance)
+            except AlluxioError as error:
+                failures.append(error)
+            except OSError as error:
+                failures.append(refused(error, item.source))
+            else:
+                self.report(f"Copied {item.source} to {item.target}")
 
         with self.progress(items) as advance:
-            await asyncio.gather(*(worker(advance) for _ in range(min(self.at_once, len(items)))))
+            await for_each(items, lambda item: copy_or_note_failure(item, advance), self.at_once)
         raise_all(failures)
 
     async def _one(self, item: Item, advance: Advance) -> None:

@@ -8,7 +8,6 @@ Files are deleted one by one and directories only when they are empty, so whatev
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import math
 from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -31,6 +30,7 @@ from pyalluxio.errors import (
     from_status,
     raise_all,
 )
+from pyalluxio.parallel import for_each
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.aliases import StoredPath, refuse_move_to_alias
 
@@ -269,15 +269,13 @@ class Mover(Copier):
 
     async def _delete_sources(self) -> list[AlluxioError]:
         """Delete the sources of all copies; return why some were kept."""
-        waiting = iter(self._copied)
         failures: list[AlluxioError] = []
 
-        async def delete_some() -> None:
-            for moved in waiting:
-                try:
-                    await delete_source(self.fs, moved)
-                except AlluxioError as error:
-                    failures.append(error)
+        async def delete(moved: Item) -> None:
+            try:
+                await delete_source(self.fs, moved)
+            except AlluxioError as error:
+                failures.append(error)
 
-        await asyncio.gather(*(delete_some() for _ in range(min(self.at_once, len(self._copied)))))
+        await for_each(self._copied, delete, self.at_once)
         return failures

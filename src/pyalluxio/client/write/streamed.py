@@ -13,7 +13,6 @@ file is sent as a stream, and the worker puts it into the under storage.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Awaitable, Sequence
 from functools import partial
@@ -22,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 from pyalluxio.client.write.block_writer import BlockWriter, LocalBlockWriter, RemoteWriter, Space, block_command
 from pyalluxio.errors import AlluxioError, ResourceExhausted, Unavailable, Unimplemented
 from pyalluxio.ids import first_block_id
+from pyalluxio.parallel import finish_all
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress
@@ -344,6 +344,4 @@ async def _all(steps: Sequence[Awaitable[None]]) -> None:
         for step in steps:
             await step
         return
-    for result in await asyncio.gather(*steps, return_exceptions=True):
-        if isinstance(result, BaseException):
-            raise result
+    await finish_all(steps)

@@ -26,6 +26,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_sources import has_other_content
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, NotFound, OutOfRange, PermissionDenied
 from pyalluxio.fuse.inodes.attributes import SYMLINK
+from pyalluxio.parallel import for_each
 from pyalluxio.ufs import attributes
 
 _HEAD_BYTES = 43
@@ -117,14 +118,12 @@ class Links:
         statuses = list(page)
         waiting = [index for index, status in enumerate(page) if is_unclear(status)]
 
-        async def clear() -> None:
-            while waiting:
-                index = waiting.pop()
-                with contextlib.suppress(AlluxioError):
-                    statuses[index] = await self.cleared(statuses[index])
+        async def clear(index: int) -> None:
+            with contextlib.suppress(AlluxioError):
+                statuses[index] = await self.cleared(statuses[index])
 
         if waiting:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(PAGE_WAIT_S):
-                    await asyncio.gather(*(clear() for _ in range(min(READ_AT_ONCE, len(waiting)))))
+                    await for_each(reversed(waiting), clear, READ_AT_ONCE)
         return statuses

@@ -58,6 +58,7 @@ from pyalluxio.master.state.effects import FileGrew
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES, PUBLISHING, View
 from pyalluxio.master.state.tx import TO_BE_PERSISTED as WAITING
+from pyalluxio.parallel import finish_all
 from pyalluxio.shielding import wait_for_event
 from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes
 from pyalluxio.ufs.digest import Digest
@@ -561,11 +562,11 @@ class Persistence:
             for file_id in published:
                 self._leave(file_id)
                 self._ended(file_id, group[file_id])
-            await _all(map(publish, group.keys() - published))
+            await finish_all(map(publish, group.keys() - published))
 
         groups = publish_together.groups_of(self._master, file_ids)
         singles = [file_id for file_id in file_ids if not any(file_id in group for group in groups)]
-        await _all([*map(publish_group, groups), *map(publish, singles)])
+        await finish_all([*map(publish_group, groups), *map(publish, singles)])
 
     def finish_publications(self) -> None:
         """Complete publications that an earlier leader began. To be called before clients are served.
@@ -797,13 +798,6 @@ class Persistence:
                     await ufs.delete_file(persist_path(mount.ufs_uri, own, file_id))
                 except AlluxioError as error:
                     log.warning("Could not look for leftovers of file %d in %s: %s", file_id, mount.ufs_uri, error)
-
-
-async def _all(works: Iterable[Coroutine[Any, Any, None]]) -> None:
-    """Await all at the same time; the first error is raised after all have ended."""
-    for result in await asyncio.gather(*works, return_exceptions=True):
-        if isinstance(result, BaseException):
-            raise result
 
 
 def _plan_publishing(context: ReadContext, file_id: int) -> tuple[UfsStep, ...]:

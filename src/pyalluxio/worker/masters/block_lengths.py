@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
+from pyalluxio.parallel import finish_all
 from pyalluxio.retry import is_retryable
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.methods import method
@@ -85,12 +86,7 @@ class LengthCheck:
                     raise
 
         # All tasks end before an error is raised, so that none is still running during the next call.
-        ended = await asyncio.gather(
-            *(work() for _ in range(min(ASKED_AT_ONCE, len(doubtful)))), return_exceptions=True
-        )
-        for error in ended:
-            if error is not None:
-                raise error
+        await finish_all(work() for _ in range(min(ASKED_AT_ONCE, len(doubtful))))
 
     async def _clear_doubts(self) -> None:
         """Find the doubtful blocks that are whole, many in each call: a load may have written a million of them."""

@@ -14,6 +14,7 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, ConfigurationError, NotFound
 from pyalluxio.ids import BlockId, InodeId, file_id_of_block
+from pyalluxio.parallel import for_each
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.store import CommittedBlock, Location
@@ -95,12 +96,6 @@ async def _spare(
     for block_id in block_ids:
         of_files.setdefault(file_id_of_block(block_id), []).append(block_id)
     spare: set[BlockId] = set()
-    files = iter(of_files.items())
-
-    async def ask_on() -> None:
-        # All tasks share one iterator: a task for each of a million files would be too many.
-        for file_id, ours in files:
-            await ask(file_id, ours)
 
     async def ask(file_id: InodeId, ours: list[BlockId]) -> None:
         try:
@@ -122,5 +117,5 @@ async def _spare(
                 spare.add(block_id)
                 break
 
-    await asyncio.gather(*(ask_on() for _ in range(ASKED_AT_ONCE)))
+    await for_each(of_files.items(), lambda file: ask(*file), ASKED_AT_ONCE)
     return spare

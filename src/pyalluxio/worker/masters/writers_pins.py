@@ -23,6 +23,7 @@ from typing import Any, NamedTuple
 
 from pyalluxio.errors import NotFound
 from pyalluxio.ids import InodeId
+from pyalluxio.parallel import finish_all
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink
 
@@ -206,8 +207,5 @@ class WritersPins:
                 persisting.add(file_id)
 
         for start in range(0, len(file_ids), ASKED_SINGLY):
-            failures = await asyncio.gather(*map(judge, file_ids[start : start + ASKED_SINGLY]), return_exceptions=True)
-            for failure in failures:
-                if isinstance(failure, BaseException):
-                    raise failure
+            await finish_all(map(judge, file_ids[start : start + ASKED_SINGLY]))
         return Judgement(evictable, unfinished, bool(persisting))
