@@ -166,6 +166,15 @@ def parent(path: str) -> str:
     return head or ROOT
 
 
+def upwards(path: str, top: str = ROOT) -> list[str]:
+    """Return a path and the directories above it, `top` last."""
+    chain = [path]
+    while len(path) > len(top):
+        path = path[: path.rfind("/")] or ROOT
+        chain.append(path)
+    return chain
+
+
 def name(path: str) -> str:
     """Return the last component, empty for the root."""
     return path.rpartition("/")[2]

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from pyalluxio.path import is_plain
+from pyalluxio.path import is_plain, upwards
 
 SERVICE: Final = "pyalluxio.lease.LeaseService"
 # Tables outlive an upgrade. Raise this if the statuses that the last release has handed out would be wrong now.
@@ -63,15 +63,6 @@ class Standing(NamedTuple):
 def folder_of(scope: str) -> str | None:
     """Return the folder of a scope that has only its direct content; None for that of a whole tree."""
     return scope[:-1] if len(scope) > 1 and scope[-1] == "/" else None
-
-
-def upwards(path: str) -> list[str]:
-    """Return a path and the folders above it, the root last."""
-    chain = [path]
-    while len(path) > 1:
-        path = path[: path.rfind("/")] or "/"
-        chain.append(path)
-    return chain
 
 
 def scopes_of(path: str) -> list[str]:

@@ -29,7 +29,7 @@ from typing import Any
 from pyalluxio.errors import Busy, DeadlineExceeded
 from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
-from pyalluxio.path import ROOT
+from pyalluxio.path import upwards
 from pyalluxio.shielding import shield
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 
@@ -78,7 +78,7 @@ class _Index:
         self.locks[lock] = None
         for path in lock.paths:
             self._at.setdefault(path, {})[lock] = None
-            for above in _above(path):
+            for above in upwards(path)[1:]:
                 self._below.setdefault(above, {})[lock] = None
 
     def remove(self, lock: PathLock) -> None:
@@ -87,7 +87,7 @@ class _Index:
         del self.locks[lock]
         for path in lock.paths:
             _drop(self._at, path, lock)
-            for above in _above(path):
+            for above in upwards(path)[1:]:
                 _drop(self._below, above, lock)
 
     def covering(self, path: str) -> Iterator[dict[PathLock, None]]:
@@ -95,7 +95,7 @@ class _Index:
         at = self._at
         if path in at:
             yield at[path]
-        for above in _above(path):
+        for above in upwards(path)[1:]:
             if above in at:
                 yield at[above]
 
@@ -108,12 +108,6 @@ class _Index:
         """Yield all groups of locks that conflict with one on `path`."""
         yield from self.covering(path)
         yield from self.below(path)
-
-
-def _above(path: str) -> Iterator[str]:
-    while path != ROOT:
-        path = path.rpartition("/")[0] or ROOT
-        yield path
 
 
 def _drop(groups: dict[str, dict[PathLock, None]], path: str, lock: PathLock) -> None:

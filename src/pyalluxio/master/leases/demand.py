@@ -14,7 +14,7 @@ from msgspec import Struct, field
 
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
-from pyalluxio.wire.leases import upwards
+from pyalluxio.path import upwards
 
 MISSES_MIN = 4
 ROOT_MISSES_MIN = 16

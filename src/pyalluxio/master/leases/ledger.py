@@ -30,7 +30,8 @@ from msgspec import Struct, field
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.master.leases.parking import PARKED_S, RECORDS, Lease, Parking
-from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, RETURNED_WITHIN_S, Renewal, scopes_of, upwards
+from pyalluxio.path import upwards
+from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, RETURNED_WITHIN_S, Renewal, scopes_of
 
 GRACE_S = 1.0  # for the acknowledgement of an idle holder, whose lease has run out already
 SILENT_S = 3 * IDLE_WAIT_S

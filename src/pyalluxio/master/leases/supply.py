@@ -37,9 +37,10 @@ from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state import features, inode_tree
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.path import upwards
 from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire import pace
-from pyalluxio.wire.leases import PATH_BYTES_MAX, REPORTED_MAX, upwards
+from pyalluxio.wire.leases import PATH_BYTES_MAX, REPORTED_MAX
 
 log = logging.getLogger(__name__)
 

@@ -177,7 +177,7 @@ class BusyTrees:
             return tree
         if now_s - confirmed_s < age_s * EXPIRING_SHARE or self._add(path, 1, now_s, age_s) > 1:
             return None
-        return self._count_expiring(_above(path, top), now_s, age_s)
+        return self._count_expiring(paths.upwards(path, top)[1:], now_s, age_s)
 
     def tree_of(self, path: str, top: str) -> Tree | None:
         """Return the busy tree that contains a path."""
@@ -243,12 +243,3 @@ class BusyTrees:
             demand = self._demands[path] = _Demand(now_s + age_s)
         demand.count = max(0, demand.count + count)
         return demand.count
-
-
-def _above(path: str, top: str) -> list[str]:
-    """Return the directories above a path, from its parent up to `top`."""
-    directories = []
-    while len(path) > len(top):
-        path = paths.parent(path)
-        directories.append(path)
-    return directories

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
 from enum import IntEnum
 
 from pyalluxio import path as paths
@@ -33,7 +32,7 @@ class Marks:
 
     def add(self, path: str, at_s: float) -> None:
         self.newest_s = max(self.newest_s, at_s)
-        for height, at in enumerate(upwards(path, paths.ROOT)):
+        for height, at in enumerate(paths.upwards(path)):
             times_s = self._times_s.get(at) or [NEVER_S] * len(Descendants)
             depth = min(height, Descendants.ALL)
             times_s[depth] = max(times_s[depth], at_s)
@@ -48,7 +47,7 @@ class Marks:
         if not marks:
             return NEVER_S
         latest_s = max(marks[path][: descendants + 1]) if path in marks else NEVER_S
-        for at in upwards(path, paths.ROOT):
+        for at in paths.upwards(path):
             if at in marks:
                 latest_s = max(latest_s, marks[at][Descendants.NONE])
         return latest_s
@@ -56,11 +55,3 @@ class Marks:
     def remove_below(self, path: str) -> None:
         for at in [at for at in self._times_s if paths.has_prefix(at, path)]:
             del self._times_s[at]
-
-
-def upwards(path: str, top: str) -> Iterator[str]:
-    """Yield a path and the directories above it, up to `top`."""
-    yield path
-    while len(path) > len(top):
-        path = path[: path.rfind("/")] or paths.ROOT
-        yield path

@@ -33,7 +33,7 @@ from msgspec import Struct
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.master.namespace.freshness.path_times import NEVER_S as NEVER_S
-from pyalluxio.master.namespace.freshness.path_times import Descendants, Marks, upwards
+from pyalluxio.master.namespace.freshness.path_times import Descendants, Marks
 from pyalluxio.master.ops.listed_page import ListedPage
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.ufs.key_order import END as END
@@ -335,7 +335,7 @@ class SyncTimes:
         """Yield the listings that can contain the content of a directory: spans, its position in them, and key."""
         if not recursive and (spans := self._spans.get((directory, False))):
             yield spans, "", (directory, False)
-        for at in upwards(directory, top):
+        for at in paths.upwards(directory, top):
             if spans := self._spans.get((at, True)):
                 yield spans, "" if at == directory else f"{paths.relative(directory, at)}/", (at, True)
 
