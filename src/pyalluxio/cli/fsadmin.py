@@ -208,12 +208,9 @@ async def _clear(
         return None
 
     async def clear_worker(address: str) -> None:
-        channel = Channel(address, channel_options(invocation.configuration()))
-        try:
+        async with Channel(address, channel_options(invocation.configuration())) as channel:
             rpc = method("alluxio.grpc.block.BlockWorker", "ClearMetrics")
             await channel.unary(rpc, block_worker_pb2.ClearMetricsRequest(), CLEAR_TIMEOUT_S)
-        finally:
-            await channel.close()
 
     work = []
     if with_workers:

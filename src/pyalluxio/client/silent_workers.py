@@ -320,11 +320,8 @@ class SilentWorkers:
 
     async def _answers(self, address: WorkerAddress) -> bool:
         """Probe a worker over a connection of its own."""
-        channel = Channel(address.target, self._options)
-        try:
+        async with Channel(address.target, self._options) as channel:
             return await answers_probe(channel, ANSWERS_WITHIN_S)
-        finally:
-            await channel.close()
 
     def _ask_again(self, worker: _Worker) -> None:
         is_listed = any(listed.address == worker.address for listed in self._context.workers_known)

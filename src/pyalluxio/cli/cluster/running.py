@@ -126,13 +126,11 @@ async def ask_each(
     answers = Answers([], [])
 
     async def ask(process: Running) -> None:
-        channel = Channel(process.address, channel_options(conf))
-        try:
-            answers.given.append((process, await question(process, channel)))
-        except AlluxioError as error:
-            answers.refused.append((process, error))
-        finally:
-            await channel.close()
+        async with Channel(process.address, channel_options(conf)) as channel:
+            try:
+                answers.given.append((process, await question(process, channel)))
+            except AlluxioError as error:
+                answers.refused.append((process, error))
 
     await for_each(processes, ask, SIDE_BY_SIDE_MAX)
     for rows in answers:

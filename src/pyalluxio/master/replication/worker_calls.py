@@ -63,11 +63,8 @@ class WorkerCalls:
         await self._loads.close()
 
     async def _call(self, target: Any, name: str, request: Any, timeout_s: float) -> None:
-        channel = Channel(_address(target), self._options)
-        try:
+        async with Channel(_address(target), self._options) as channel:
             await channel.unary(method("alluxio.grpc.block.BlockWorker", name), request, timeout_s)
-        finally:
-            await channel.close()
 
 
 def _address(target: Any) -> str:

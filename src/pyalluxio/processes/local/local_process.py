@@ -298,10 +298,7 @@ def _why_proxy_unhealthy(address: str, timeout_s: float, tls: Tls | None) -> str
 
 
 async def _ask(service: str, address: str, timeout_s: float, tls: Tls | None) -> None:
-    channel = Channel(address, ChannelOptions(tls=tls))
-    try:
+    async with Channel(address, ChannelOptions(tls=tls)) as channel:
         rpc = method(VERSION_SERVICE, "getServiceVersion")
         request = version_pb2.GetServiceVersionPRequest(serviceType=service, allowedOnStandbyMasters=True)
         await channel.unary(rpc, request, timeout_s, authenticated=False)
-    finally:
-        await channel.close()

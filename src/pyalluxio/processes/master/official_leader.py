@@ -49,14 +49,12 @@ class OfficialLeader:
         # A host may get the other program; its address stays the same.
         if leader != self._asked or time.monotonic() - self._asked_s > REMEMBERED_S:
             request = pb.GetServiceVersionPRequest(serviceType=pb.META_MASTER_CLIENT_SERVICE, tellsOfCluster=True)
-            channel = Channel(leader, self._options)
-            try:
-                asked = method(version_service.SERVICE, "getServiceVersion")
-                answer = await channel.unary(asked, request, ANSWER_TIMEOUT_S)
-            except AlluxioError:
-                return False  # it does not lead now
-            finally:
-                await channel.close()
+            async with Channel(leader, self._options) as channel:
+                try:
+                    asked = method(version_service.SERVICE, "getServiceVersion")
+                    answer = await channel.unary(asked, request, ANSWER_TIMEOUT_S)
+                except AlluxioError:
+                    return False  # it does not lead now
             self._asked, self._is_official, self._asked_s = leader, not answer.clusterId, time.monotonic()
         return self._is_official
 

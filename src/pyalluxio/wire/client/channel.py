@@ -471,6 +471,12 @@ class Channel:
                 break
         return await self.stream(rpc)
 
+    async def __aenter__(self) -> Channel:
+        return self
+
+    async def __aexit__(self, *error: object) -> None:
+        await self.close()
+
     async def close(self, *, waits: bool = False) -> None:
         """Half-close the authentication stream, so that the server forgets the channel, and disconnect.
 
