@@ -60,7 +60,7 @@ class Machine:
         Cost:  one look-up of the own name, usually in /etc/hosts; no look-up of addresses, which may take seconds.
         """
         name = socket.gethostname()
-        if not _resolve(name):
+        if not resolve(name):
             return self.ip_address
         with_domain = _canonical_name(name)
         return with_domain if with_domain.startswith(name + ".") else name
@@ -109,11 +109,11 @@ class Machine:
     @cached_property
     def local_addresses(self) -> frozenset[str]:
         """The IP addresses that the machine's own name resolves to, and loopback."""
-        return frozenset({"127.0.0.1", "::1", self.ip_address, *_resolve(socket.gethostname())})
+        return frozenset({"127.0.0.1", "::1", self.ip_address, *resolve(socket.gethostname())})
 
     def is_local(self, host: str) -> bool:
         """Return whether a host name or address is this machine, according to the resolver and the kernel."""
-        return any(address in self.local_addresses or _is_bindable(address) for address in _resolve(host))
+        return any(address in self.local_addresses or _is_bindable(address) for address in resolve(host))
 
     def is_itself(self, host: str) -> bool:
         """Return whether a command for `host` runs on this machine, without ssh.
@@ -125,12 +125,12 @@ class Machine:
             return True
         return any(
             address in self.local_addresses or (not address.startswith("127.") and _is_bindable(address))
-            for address in _resolve(host)
+            for address in resolve(host)
         )
 
     def same_host(self, one: str, other: str) -> bool:
         """Return whether two names have the same address."""
-        return one.lower() == other.lower() or not _resolve(one).isdisjoint(_resolve(other))
+        return one.lower() == other.lower() or not resolve(one).isdisjoint(resolve(other))
 
     @cached_property
     def memory_folder(self) -> str | None:
@@ -159,7 +159,8 @@ def _canonical_name(host: str) -> str:
         return ""
 
 
-def _resolve(host: str) -> frozenset[str]:
+def resolve(host: str) -> frozenset[str]:
+    """Return the addresses of a host; none if it is unknown. May block for seconds."""
     try:
         return frozenset(str(info[4][0]) for info in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM))
     except OSError:

@@ -227,7 +227,6 @@ class Master:
         self._commits = 0
         self.start_time_ms = clock.now_ms()
         self._on_fatal = on_fatal
-        self._node = node
         self._address_of = address_of
         self._store = store
         locks = PathLocks()

@@ -50,7 +50,7 @@ def open_bucket(uri: str, options: Mapping[str, str], conf: Configuration | None
         log.warning("%s: %s", uri, warning)
     objects.hedged.is_enabled = seen.boolean("alluxio.underfs.object.store.hedging.enabled")
     keeps_parents = seen.boolean("alluxio.underfs.object.store.breadcrumbs.enabled")
-    return ObjectUfs(uri, objects, keeps_parents=keeps_parents, is_hedged=objects.hedged.is_enabled)
+    return ObjectUfs(uri, objects, keeps_parents=keeps_parents)
 
 
 def missing_credentials(uri: str, options: Mapping[str, str], conf: Configuration) -> str:

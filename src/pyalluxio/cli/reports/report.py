@@ -6,9 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from pyalluxio.cli.reports import report_configuration
+from pyalluxio.cli.reports.report_workers import in_tier_order
 from pyalluxio.obs.official_words import size, span, time_text
-
-_TIERS = ("MEM", "SSD", "HDD")
 
 
 def summary(master: Any, blocks: Any, configurations: Any) -> dict[str, Any]:
@@ -51,10 +50,7 @@ def master_row(master: Any) -> dict[str, Any]:
 
 
 def _tiers(bytes_by_tier: Mapping[str, int]) -> dict[str, str]:
-    def rank(tier: str) -> tuple[int, str]:
-        return (_TIERS.index(tier) if tier in _TIERS else len(_TIERS), tier)
-
-    return {tier: size(bytes_by_tier[tier]) for tier in sorted(bytes_by_tier, key=rank)}
+    return {tier: size(count_bytes) for tier, count_bytes in in_tier_order(bytes_by_tier).items()}
 
 
 def summary_as_text(report: Mapping[str, Any]) -> list[str]:

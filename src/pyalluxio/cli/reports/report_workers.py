@@ -41,15 +41,15 @@ def _row(worker: Any) -> dict[str, Any]:
         "lastHeartbeatSeconds": worker.lastContactSec,
         "vCpus": worker.numVCpu,
         "capacityBytes": worker.capacityBytes,
-        "capacityBytesOnTiers": _ordered(worker.capacityBytesOnTiers),
+        "capacityBytesOnTiers": in_tier_order(worker.capacityBytesOnTiers),
         "usedBytes": worker.usedBytes,
-        "usedBytesOnTiers": _ordered(worker.usedBytesOnTiers),
+        "usedBytesOnTiers": in_tier_order(worker.usedBytesOnTiers),
         "version": worker.buildVersion.version,
         "revision": worker.buildVersion.revision,
     }
 
 
-def _ordered(bytes_by_tier: Mapping[str, int]) -> dict[str, int]:
+def in_tier_order(bytes_by_tier: Mapping[str, int]) -> dict[str, int]:
     def rank(tier: str) -> tuple[int, str]:
         return (TIERS.index(tier) if tier in TIERS else len(TIERS), tier)
 
@@ -61,7 +61,7 @@ def _sum(maps: Iterable[Mapping[str, int]]) -> dict[str, int]:
     for tiers in maps:
         for tier, count_bytes in tiers.items():
             total[tier] = total.get(tier, 0) + count_bytes
-    return _ordered(total)
+    return in_tier_order(total)
 
 
 def _percentage(used_bytes: int, capacity_bytes: int) -> int:

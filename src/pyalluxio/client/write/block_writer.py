@@ -256,7 +256,6 @@ def ufs_file_command(
     owner: str,
     group: str,
     mode: int,
-    acl: Any = None,
     file_id: int | None = None,
     xattr: Mapping[str, bytes] | None = None,
 ) -> Any:
@@ -265,8 +264,6 @@ def ufs_file_command(
     options = command.create_ufs_file_options
     options.ufs_path, options.mount_id = ufs_path, mount_id
     options.owner, options.group, options.mode = owner, group, mode
-    if acl is not None:
-        options.acl.CopyFrom(acl)
     if file_id is not None:
         options.file_id = file_id
     if xattr:

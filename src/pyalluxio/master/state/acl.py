@@ -152,7 +152,6 @@ def inherited(default: Acl, owner: str, group: str, mode: int) -> Acl:
 
 # --- changes -------------------------------------------------------------------------------------------------------
 
-_BASE = (AclEntryType.OWNER, AclEntryType.OWNING_GROUP, AclEntryType.OTHER)
 _SHIFTS = {AclEntryType.OWNER: 6, AclEntryType.OWNING_GROUP: 3, AclEntryType.OTHER: 0}
 _MASKED = (AclEntryType.NAMED_USER, AclEntryType.NAMED_GROUP, AclEntryType.OWNING_GROUP)
 

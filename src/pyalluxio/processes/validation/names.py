@@ -2,23 +2,15 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 
 from pyalluxio.conf.addresses import is_ip_address
+from pyalluxio.conf.host import resolve
 
 LOOK_UPS_MAX = 32
 
 Resolve = Callable[[str], frozenset[str]]
-
-
-def resolve(name: str) -> frozenset[str]:
-    """Return the addresses of a host; none if it is unknown. May block for seconds."""
-    try:
-        return frozenset(str(found[4][0]) for found in socket.getaddrinfo(name, None, type=socket.SOCK_STREAM))
-    except OSError:
-        return frozenset()
 
 
 def look_up(names: Iterable[str], resolve: Resolve = resolve) -> dict[str, frozenset[str]]:

@@ -101,13 +101,11 @@ class ObjectUfs(Ufs):
     """One bucket, or the part below one path, as a tree.
 
     keeps_parents  a directory that lost its last file gets a marker
-    is_hedged      late requests may be repeated
     """
 
     is_object_store = True
 
-    def __init__(self, root: str, objects: Objects, *, keeps_parents: bool = True, is_hedged: bool = True) -> None:
-        self.is_hedged = is_hedged
+    def __init__(self, root: str, objects: Objects, *, keeps_parents: bool = True) -> None:
         self.type_name = objects.type_name
         self.has_current_pages = objects.in_order("") is not None
         self._objects = objects

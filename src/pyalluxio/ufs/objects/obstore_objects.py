@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
@@ -42,8 +41,6 @@ from pyalluxio.ufs.objects.sender import Sender, rechecking
 from pyalluxio.ufs.objects.tokens import Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, is_path
 from pyalluxio.ufs.patience import Patience, briefly, is_brief
-
-log = logging.getLogger(__name__)
 
 READ_BYTES = 1 << 20
 RESUMED_BYTES = 64 << 10  # at a time after a failure, since obstore loses the piece that it was collecting

@@ -82,7 +82,6 @@ class CopyRun:
 
     def __init__(self, parts: CopyParts, record: JobEntry, last: JobProgressEntry, failures: Sequence[Failure]) -> None:
         self._parts = parts
-        self._record = record
         self._skips_the_count = record.skips_the_count
         self.work = FileJob(
             record.job_id,

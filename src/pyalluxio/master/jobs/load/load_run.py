@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Protocol
@@ -38,8 +37,6 @@ from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import READ
 from pyalluxio.master.state.tx import BLOCKS
-
-log = logging.getLogger(__name__)
 
 FREED_WITHIN_S = 5.0
 BEING_FREED = Refusal("it was freed, and its worker has not removed the old copy yet", is_retryable=True)
