@@ -57,15 +57,9 @@ class PathConfiguration(Protocol):
 class CurrentConfiguration:
     """The configuration of this master, which an administrator may change while it runs."""
 
-    def __init__(
-        self,
-        conf: Configuration,
-        now_ms: Callable[[], int],
-        on_change: Callable[[Configuration], None] = lambda conf: None,
-    ) -> None:
+    def __init__(self, conf: Configuration, now_ms: Callable[[], int]) -> None:
         self.conf = conf
         self._now_ms = now_ms
-        self._on_change = on_change
         self.changed_ms = now_ms()
 
     def update(self, properties: Mapping[str, str]) -> dict[str, bool]:
@@ -82,7 +76,6 @@ class CurrentConfiguration:
                 accepted[name] = True
         if any(accepted.values()):
             self.changed_ms = self._now_ms()
-            self._on_change(self.conf)
         return accepted
 
 

@@ -173,9 +173,7 @@ def handlers(parts: Parts) -> list[Handler]:
         master.publications,
         master.sessions,
     )
-    jobs = JobMasterClientService(
-        master.persistence, master.jobs, parts.status, blocks.registry.worker, clock.now_ms, files.may_know
-    )
+    jobs = JobMasterClientService(master.persistence, master.jobs, parts.status, blocks.registry.worker, files.may_know)
     of_blocks = BlockMasterClientService(
         blocks, files.check_superuser, partial(files.check_file, bits=READ) if is_secure else None, master.cluster_id
     )

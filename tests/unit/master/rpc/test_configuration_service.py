@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from pyalluxio.conf import MASK, Configuration
+from pyalluxio.conf import MASK
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.journal.entries import PathPropertiesEntry, RemovePathPropertiesEntry
 from pyalluxio.master.ops import path_properties
@@ -34,9 +34,8 @@ class FakePaths:
 class Fixture:
     def __init__(self, properties: dict[str, str] | None = None) -> None:
         self.ms = 1000
-        self.changes: list[Configuration] = []
         conf = conf_of(properties or {}, role="master")
-        self.current = CurrentConfiguration(conf, lambda: self.ms, self.changes.append)
+        self.current = CurrentConfiguration(conf, lambda: self.ms)
         self.paths = FakePaths()
         self.service = MetaMasterConfigurationService(self.current, self.paths)
 
@@ -143,7 +142,7 @@ async def test_only_changeable_properties_are_updated_and_only_when_allowed() ->
     assert dict(answer.status) == {name: True, "no.such.key": False}
     assert (await fixture.values())[name] == "NO_CACHE"
     assert (await fixture.hashes())[0] != before
-    assert [conf.text(name) for conf in fixture.changes] == ["NO_CACHE"]
+    assert fixture.current.conf.text(name) == "NO_CACHE"
     answer = await fixture.service.get_configuration(pb.GetConfigurationPOptions(), CALL)  # type: ignore[assignment]
     assert answer.clusterConfigLastUpdateTime == 5000  # type: ignore[attr-defined]
     bad = pb.UpdateConfigurationPRequest(properties={name: "SIDEWAYS"})

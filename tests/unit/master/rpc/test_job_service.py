@@ -62,7 +62,6 @@ def service_of(cluster: Harness, jobs: ListedJobs | None = None) -> JobMasterCli
         jobs or master.jobs,
         lambda: status,
         master.block_master.registry.worker,
-        master.clock.now_ms,
     )
 
 

@@ -39,7 +39,6 @@ class JobMasterClientService:
         jobs: JobMaster,
         status: Callable[[], MasterStatus],
         worker: Callable[[int], Worker | None],
-        now_ms: Callable[[], int],
         may_know: Callable[[str, str], bool] = lambda user, path: True,
     ) -> None:
         """may_know  whether a user may be shown a path"""
@@ -48,7 +47,6 @@ class JobMasterClientService:
         self._jobs = jobs
         self._status = status
         self._worker = worker
-        self._now_ms = now_ms
 
     # --- commands
 
