@@ -101,7 +101,7 @@ class Fixture:
         )
         self.blocks.gained_leadership()
         self.clock.ms += self.blocks.options.worker_connect_wait_ms
-        self.client = BlockMasterClientService(self.blocks)
+        self.client = BlockMasterClientService(self.blocks, check_superuser=lambda user: None)
         self.worker = BlockMasterWorkerService(self.blocks, self.metrics)
 
     async def _confirm(self) -> None:

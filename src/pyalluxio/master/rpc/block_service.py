@@ -91,7 +91,7 @@ class BlockMasterClientService:
     def __init__(
         self,
         blocks: BlockMaster,
-        check_superuser: Callable[[str], None] = lambda user: None,
+        check_superuser: Callable[[str], None],
         check_reader: Callable[[str, int], object] | None = None,
         cluster_id: Callable[[], str] = lambda: "",
     ) -> None:

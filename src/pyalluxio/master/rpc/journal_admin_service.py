@@ -68,7 +68,7 @@ class JournalMasterClientService:
         web_port: int = 0,
         leader_rpc_address: Callable[[], str] = str,
         admit: Callable[[str, str], None] | None = None,
-        check_superuser: Callable[[str], None] = lambda user: None,
+        check_superuser: Callable[[str], None],
         feature_level: Callable[[], int] = int,
         feature_level_outlook: Callable[[], str] = str,
         problems: Callable[[str | None], Awaitable[Sequence[Problem]]] | None = None,

@@ -28,7 +28,7 @@ class MetricsMasterClientService:
         clear: Callable[[], None],
         cache_use: Callable[[CacheUseRequest, Call], Awaitable[CacheUse]],
         now_ms: Callable[[], int],
-        sees_all: Callable[[str], bool] = lambda user: True,
+        sees_all: Callable[[str], bool],
     ) -> None:
         """
         read    returns all numbers of this master

@@ -62,6 +62,7 @@ def service_of(cluster: Harness, jobs: ListedJobs | None = None) -> JobMasterCli
         jobs or master.jobs,
         lambda: status,
         master.block_master.registry.worker,
+        may_know=lambda user, path: True,
     )
 
 

@@ -134,7 +134,12 @@ async def test_counters_of_clients_and_workers_are_summed() -> None:
         return Numbers(gauges, counters, {"Master.TotalRpcs": calls}, texts={"Cluster.LeaderId": "h1_19200"})
 
     service = MetricsMasterClientService(
-        metrics, read, clear=lambda: metrics.clear(master.clock.ms), cache_use=None, now_ms=lambda: master.clock.ms
+        metrics,
+        read,
+        clear=lambda: metrics.clear(master.clock.ms),
+        cache_use=None,
+        now_ms=lambda: master.clock.ms,
+        sees_all=lambda user: True,
     )
     await master.registered()
     request = metric_master_pb2.MetricsHeartbeatPRequest()

@@ -39,7 +39,7 @@ class JobMasterClientService:
         jobs: JobMaster,
         status: Callable[[], MasterStatus],
         worker: Callable[[int], Worker | None],
-        may_know: Callable[[str, str], bool] = lambda user, path: True,
+        may_know: Callable[[str, str], bool],
     ) -> None:
         """may_know  whether a user may be shown a path"""
         self._may_know = may_know
