@@ -29,6 +29,14 @@ FORBIDDEN = {
 NAMES_FORBIDDEN = re.compile(r"^(utils|helpers?|managers?|base|impl|misc|common)\.py$")
 CLAIMING_CALLS = re.compile(r"^pytest\.(raises|warns|fail)$|\.assert_\w+$")
 CLAIMING_METHODS = re.compile(r"_?(check|require|until|wait|agree)")
+# For each job that has one way: what to use, how the other ways look, and how many of those have a reason to stay.
+OTHER_WAYS = {
+    "a required argument of the constructor": (r"^ +self\.[a-z]\w*: Callable\b.* = ", 6),
+    "BackgroundTasks": (r"add_done_callback\([\w.]+\.(?:discard|remove)\)", 2),  # both hold futures of threads
+    "BoundedMap": (r"\.popitem\((?:last=)?False\)|(?:\.pop\(|del [\w.]+\[)next\(iter\(", 14),
+    "a class of errors": (r" in str\((?:error|failure|problem)\)", 0),
+    "client/read/routes.py": (r"\bhits\.look_up\(", 1),
+}
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -91,6 +99,14 @@ def test_files_hold_one_idea() -> None:
     lengths = {label(file): len(file.read_text().splitlines()) for file in source_files()}
     too_long = {name: length for name, length in lengths.items() if length > LINES_MAX}
     assert not too_long
+
+
+@pytest.mark.parametrize("way", OTHER_WAYS)
+def test_each_job_is_done_in_one_way(way: str) -> None:
+    """Every hand-made copy of a mechanism has to be understood, and corrected, by itself."""
+    pattern, count_max = OTHER_WAYS[way]
+    places = [label(file) for file in program_files() for _ in re.findall(pattern, file.read_text(), re.MULTILINE)]
+    assert len(places) <= count_max, f"Use {way}: {places}"
 
 
 def test_every_module_says_what_it_is() -> None:
