@@ -207,6 +207,7 @@ class ObstoreObjects(Objects):
             return None
         reader = ObjectReader(self, stored(result.meta), result.stream(piece_bytes), offset, length)
         reader.attributes, reader.paid_until = attributes, offset + paid_bytes
+        reader.has_ranges = not isinstance(result, PackedReply)
         return reader
 
     async def fetch(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
@@ -221,7 +222,7 @@ class ObstoreObjects(Objects):
     async def _content_or_start(self, reader: ObjectReader, length_max: int) -> tuple[bytes | None, bytes]:
         async with reader:
             if reader.file_bytes > length_max:
-                return None, await reader.read(length_max)
+                return None, await reader.read(length_max) if reader.has_ranges else b""
             reader.is_compared = self._md5_check.applies_to(reader.found)
             return await reader.read(reader.file_bytes), b""
 
@@ -363,6 +364,7 @@ class ObjectReader(UfsReader):
         self.attributes: Mapping[str, str] | None = None  # as obstore returns them
         self.is_compared = False  # with its MD5, at the first read
         self._was_compared = False
+        self.has_ranges = True  # False: a request for the rest may bring the whole object again
         self._is_brief = is_brief.get()
         self.paid_until = offset  # the position up to which the mount's bandwidth is paid
         self._stream = stream

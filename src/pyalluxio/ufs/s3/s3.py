@@ -409,7 +409,7 @@ class S3Objects(ObstoreObjects):
         return reader, reply.attributes(self.type_name) if reply and reply.found == reader.found else None
 
     async def _get_start(self, key: str, length_max: int) -> tuple[Stored, bytes, Any]:
-        """Return an object, its first `length_max` bytes, and botocore's reply."""
+        """Return an object, its first `length_max` bytes unless the range was ignored, and botocore's reply."""
 
         def get(connection: Connection) -> tuple[Stored, bytes, Any]:
             reply = connection.client.get_object(Bucket=self._bucket, Key=key, Range=f"bytes=0-{length_max - 1}")
@@ -417,7 +417,7 @@ class S3Objects(ObstoreObjects):
                 if stored_length(headers_of(reply)) is None:
                     raise _MaybeUnpacked(f"{key} was not sent as it is stored. Read it again.")
                 found = headed_object(key, reply)
-                return found, body.read(None if reply["ContentLength"] <= length_max else length_max), reply
+                return found, body.read() if reply["ContentLength"] <= length_max else b"", reply
 
         def attempt() -> Awaitable[tuple[Stored, bytes, Any]]:
             return self._with_connection(lambda connection: in_thread(self._threads, lambda: get(connection)))

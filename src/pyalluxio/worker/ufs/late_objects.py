@@ -11,7 +11,6 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from pyalluxio.shielding import shield
 from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
 from pyalluxio.ufs.objects.objects import Stored
@@ -34,7 +33,8 @@ class LateObject(NamedTuple):
 
 class _Held:
     def __init__(self) -> None:
-        self.result: asyncio.Future[LateObject] = asyncio.get_running_loop().create_future()
+        self.has_arrived = asyncio.Event()
+        self.late = LateObject()
         self.read_until = 0
 
 
@@ -62,29 +62,37 @@ class LateObjects:
     def _keep(
         self, place: ObjectPlace, held: _Held, late: LateObject, count_unread: Callable[[int], None] | None
     ) -> None:
-        def forget() -> None:
-            self._held_bytes -= len(late.content)
-            if self._objects.get(place) is held:
-                del self._objects[place]
-            if count_unread is not None and held.read_until < len(late.content):
-                count_unread(len(late.content) - held.read_until)
+        def expire() -> None:
+            if count_unread is not None and (unread_bytes := len(held.late.content) - held.read_until) > 0:
+                count_unread(unread_bytes)
+            self._forget(place, held)
 
-        held.result.set_result(late)
+        held.late = late
+        held.has_arrived.set()
         self._held_bytes += len(late.content)
         is_held = late.content and self._held_bytes <= HELD_BYTES_MAX
-        asyncio.get_running_loop().call_later(HELD_S if is_held else 0, forget)
+        asyncio.get_running_loop().call_later(HELD_S if is_held else 0, expire)
+
+    def _forget(self, place: ObjectPlace, held: _Held) -> None:
+        self._held_bytes -= len(held.late.content)
+        held.late = LateObject()
+        if self._objects.get(place) is held:
+            del self._objects[place]
 
     async def open(self, ufs: ObjectUfs, place: ObjectPlace, offset: int, length: int) -> UfsReader | None:
         """Wait for an object, and return a reader of a range; None if all of that has to be requested."""
         if (held := self._objects.get(place)) is None:
             return None
-        late = await shield(held.result)
+        await held.has_arrived.wait()
+        late = held.late
         if 0 < len(late.content) == late.length_bytes:
             return _MemoryReader(late, offset)
         # A part of an object was not compared with its MD5. It is used once, so that a repair gets new bytes.
         if not held.read_until <= offset < len(late.content):
             return None
         held.read_until = offset + length
+        if held.read_until >= len(late.content):
+            self._forget(place, held)
         found = Stored(key_of(place[1]), late.length_bytes, None, late.content_hash, late.is_hash_opaque)
         with briefly():
             return await ufs.open_continued(found, late.content, offset, length)
