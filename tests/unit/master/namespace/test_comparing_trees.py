@@ -58,6 +58,7 @@ class NearMaster(MasterClient):
 def client(cluster: Harness, user: str = OWNER) -> AsyncFileSystem:
     master = NearMaster(cluster, user)
     context = SimpleNamespace(master=master, lookups=master, defaults_at=lambda path: Defaults(), clock=time.monotonic)
+    context.loop = asyncio.get_running_loop()
     return AsyncFileSystem(context, None)  # type: ignore[arg-type]
 
 
