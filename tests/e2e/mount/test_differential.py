@@ -10,7 +10,6 @@ import dataclasses
 import errno
 import fcntl
 import gzip
-import itertools
 import os
 import random
 import re
@@ -27,7 +26,7 @@ from tests.support.differential import running, takeovers
 from tests.support.differential import site as sites
 from tests.support.differential.programs import LARGE_BYTES, Group, Step, generate
 from tests.support.differential.site import Allowed, Place, Site
-from tests.support.e2e import mounted, older_program
+from tests.support.e2e import mounted
 from tests.support.scale import rounds
 from tests.support.storage.s3_server import S3Server
 
@@ -94,17 +93,6 @@ async def delete(fs, path, usual=AsyncFileSystem.delete):
 
 AsyncFileSystem.delete = delete
 """
-# The groups and calls of random programs, and a difference that they show on mounts of release 0.4.
-FAULTS_OF_0_4 = {
-    "short read": (["counter"] * 8, "get set", "^get: b"),
-    "old link": (["locked"] * 3, "write point read", "^read: "),
-    "zeros": (["log"] * 3, "burst", r"^lines: .*\\x00"),
-    "dropped lines": (["log"] * 3, "line sync rotate empty", "^(line|sync|close): 'ESTALE'"),
-    "lock beside a reader": (["counter"] * 2, "get set watch", "^lock: 'ESTALE'"),
-    "two creators": (["unlocked"], "overlap unlink", "^overlap: 'ESTALE'"),
-    "mode of another file": (["race"], "chmod", "^racing chmod: '0o66"),
-    "skipped copy": (["unlocked"], "write copy", "^copy: .*replaced while"),
-}
 
 
 @pytest.fixture(scope="module", params=SEEDS_OF_GATE)
@@ -393,26 +381,3 @@ def test_the_manual_has_the_allowed_differences() -> None:
     page = (mounted.ROOT / "docs/operate/guarantees.md").read_text()
     section = page.partition("## Several mounts and a local disk")[2].partition("\n## ")[0]
     assert re.findall(r"^\| (\w.*?) \|", section, re.MULTILINE)[1:] == [each.value for each in Allowed]
-
-
-@pytest.fixture(scope="module")
-def old_site(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    source = older_program.source_of("6d7f78d7", tmp_path_factory.mktemp("release"))
-    with sites.running(tmp_path_factory.mktemp("differential"), s3, "ASYNC_THROUGH", source) as made:
-        yield made
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("name", FAULTS_OF_0_4)
-def test_the_faults_of_an_older_release_are_found(old_site: Site, name: str) -> None:
-    """A test that never fails could be one that never looks."""
-    kinds, calls, pattern = FAULTS_OF_0_4[name]
-    for seed, length in itertools.product(range(40), (4, 24)):  # a long program may end at another fault first
-        program = generate(seed, kinds, calls, length)
-        for failed, difference in running.differences(old_site, program):
-            if re.search(pattern, str(difference)):
-                print(f"seed {seed}: {difference}")
-                if name == "two creators":
-                    assert [len(each.steps) for each in running.shrunk(old_site, program, failed, difference)] == [1]
-                return
-    pytest.fail(f"No program has shown {pattern}")

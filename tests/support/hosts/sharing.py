@@ -1,0 +1,48 @@
+"""The commands and ports of docs/operate/sharing.md, and a bucket to try them on."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.support.hosts import pages
+from tests.support.hosts.users import Site
+from tests.support.storage import seaweedfs_server
+from tests.support.storage.s3_server import S3Server
+
+PAGE = (Path(__file__).parents[3] / "docs/operate/sharing.md").read_text()
+START, REPLACE = ([*pages.typed(block)] for block in pages.blocks(PAGE) if block.mark == "console")
+PORTS = [int(port) for cell in re.findall(r"^\| ([\d, ]+) \|", PAGE, re.MULTILINE) for port in cell.split(",")]
+FOLDER = ".local/state/pyalluxio/up"
+FILES = {f"images/{number}": bytes([number]) * (3_000_000 if number == 0 else 50_000) for number in range(12)}
+UPLOAD = """
+import botocore.session
+s3 = botocore.session.Session().create_client("s3", "us-east-1", endpoint_url="http://127.0.0.1:39999")
+key = dict(Bucket="lake", Key={key!r})
+key["UploadId"] = s3.create_multipart_upload(**key)["UploadId"]
+parts = [dict(PartNumber=n, ETag=s3.upload_part(PartNumber=n, Body=b"p" * (5 << 20), **key)["ETag"]) for n in (1, 2)]
+s3.complete_multipart_upload(MultipartUpload=dict(Parts=parts), **key)
+"""
+
+
+@contextmanager
+def lake_server(folder: Path) -> Iterator[S3Server]:
+    """Run a SeaweedFS with the bucket that the page names."""
+    with seaweedfs_server.seaweedfs_server(folder) as server:
+        server.client.create_bucket(Bucket="lake")
+        for key, content in (FILES | {"private/plan": b"secret"}).items():
+            server.put("lake", key, content)
+        yield server
+
+
+def token_in(text: str, role: str) -> str:
+    return str(re.findall(rf"alxj_{role}_[\w-]+", text)[0])
+
+
+def type_lines(site: Site, lines: list[pages.Typed], printed: str) -> list[str]:
+    def filled(line: str) -> str:
+        return re.sub(r"(\w+)_TOKEN", lambda match: token_in(printed, match[1].lower()), line)
+
+    return [site.run(line.host, filled(line.command)) for line in lines]
