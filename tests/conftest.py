@@ -22,6 +22,7 @@ from tests.peer import hdfs as hdfs_peer
 from tests.peer import official
 from tests.peer.hdfs import HdfsServer, hdfs_server
 from tests.support import own_logging, ports, turns
+from tests.support.e2e.launching import LAUNCHER
 from tests.support.hosts import network
 from tests.support.scale import IS_FULL
 from tests.support.storage import azure_server, ceph_server, gcs_server, seaweedfs_server
@@ -72,7 +73,8 @@ def seaweedfs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
         yield server
 
 
-def pytest_configure() -> None:
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "unforked: its servers start by the real command, not from a fork server")
     # In CI hypothesis takes a profile of its own, which is as patient and has the same examples each time.
     if not os.environ.get("CI"):
         # A machine that is busy for a moment proves nothing about what is tested.
@@ -83,14 +85,20 @@ def pytest_configure() -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def pytest_unconfigure() -> None:
+    LAUNCHER.close()
+
+
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Return how many processes share the tests: none more for a single file or a few tests.
 
-    End-to-end tests wait for their clusters half of the time, so there are two processes for each core.
+    End-to-end tests wait for their clusters half of the time, so there are two processes for each core. With
+    forked servers they wait for a larger share, which leaves room for one more.
     """
     if config.option.keyword or config.option.lf or _names_files(config):
         return 0
-    return min(2 * len(os.sched_getaffinity(0)), ports.SHARES)
+    cores = len(os.sched_getaffinity(0))
+    return min(2 * cores + (0 if IS_FULL else 1), ports.SHARES)
 
 
 def pytest_xdist_setupnodes(config: pytest.Config) -> None:
@@ -109,8 +117,10 @@ def pytest_xdist_setupnodes(config: pytest.Config) -> None:
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, object, object]:
+    markers = {marker.name for marker in item.iter_markers()}
+    may_fork = not IS_FULL and not markers & {"full", "unforked"}
     # Around the timeout of the test, which begins when it has its turn.
-    with turns.turn(alone=item.get_closest_marker("alone") is not None), own_logging.restored():
+    with turns.turn(alone="alone" in markers), own_logging.restored(), LAUNCHER.forking(may_fork):
         result = yield
     if nextitem is not None and nextitem.path != item.path:
         # Libraries and caches that a file leaves behind stay until the end. A collection that visited them would

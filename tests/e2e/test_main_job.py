@@ -12,7 +12,7 @@ from tests.support.e2e import mounted
 from tests.support.e2e.main_job import PROGRAMS, Cache, cache_of_a_bucket
 from tests.support.storage.s3_server import S3Server
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.unforked]
 
 
 @pytest.fixture(scope="module")

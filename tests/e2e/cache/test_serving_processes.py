@@ -48,7 +48,7 @@ from tests.support.ports import free_port
 from tests.support.scale import sample
 from tests.support.waiting import until, until_answered, wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.unforked]  # it measures memory
 
 MB = 1 << 20
 CONTENT = random.Random(1).randbytes(MB) * 48

@@ -24,7 +24,7 @@ from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster, ServerProcess, master_process
 from tests.support.scale import sample
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.unforked]  # it looks at command lines, and at starts that fail
 
 TIMEOUT_S = 60.0
 MESSAGE_BYTES_MAX = 1 << 20

@@ -39,6 +39,7 @@ from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE
 
 pytestmark = [
     pytest.mark.e2e,
+    pytest.mark.unforked,  # it limits and measures memory
     pytest.mark.skipif(shutil.which("prlimit") is None, reason="needs prlimit of util-linux"),
 ]
 

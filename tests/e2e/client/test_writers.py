@@ -26,6 +26,8 @@ BLOCK = 64 << 10
 SMALL_CHUNKS = {"user_streaming_writer_chunk_size_bytes": "16KB"}
 OVERLAPS = 10
 
+pytestmark = pytest.mark.unforked  # a worker without free descriptors cannot import what it still lacks
+
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:

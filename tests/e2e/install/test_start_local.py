@@ -29,7 +29,7 @@ from tests.support.e2e.local_cluster import (
 )
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.unforked]
 
 ROOT = Path(__file__).resolve().parents[3]
 # 127.0.0.1 as the kernel's tables write it, plain and mapped into IPv6.

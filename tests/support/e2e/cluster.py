@@ -7,7 +7,6 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import urllib.request
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -18,6 +17,7 @@ from pyalluxio.cli.bench.trial import REMOTE_CLIENT
 from pyalluxio.client import FileSystem
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.processes.local import handover, ready
+from tests.support.e2e.launching import LAUNCHER, Forked
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
@@ -35,16 +35,7 @@ def alluxio(
     *words: str | Path, overrides: Mapping[str, str] | None = None, variables: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[str]:
     """Run the program as a user does; `overrides` reach it as properties, not as words of its command line."""
-    return subprocess.run(
-        [sys.executable, "-P", "-m", "pyalluxio", *map(str, words)],
-        env={**environment(overrides or {}), **(variables or {})},
-        cwd="/",
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        timeout=COMMAND_TIMEOUT_S,
-        check=False,
-    )
+    return LAUNCHER.run([*map(str, words)], {**environment(overrides or {}), **(variables or {})}, COMMAND_TIMEOUT_S)
 
 
 def environment(overrides: Mapping[str, str]) -> dict[str, str]:
@@ -63,7 +54,7 @@ class ServerProcess:
     role: str
     home: Path
     properties: dict[str, str]
-    process: subprocess.Popen[bytes] | None = None
+    process: Forked | subprocess.Popen[bytes] | None = None
     source: Path | None = None
 
     @property
@@ -89,15 +80,7 @@ class ServerProcess:
         environ = environment({**(once or {}), **properties}) | {ready.READY_FILE_VARIABLE: str(self._ready_file)}
         if self.source is not None:
             environ["PYTHONPATH"] = str(self.source)
-        with self.output.open("ab") as output:
-            self.process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "pyalluxio", "process", "run", self.role],
-                env=environ,
-                cwd=self.home,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-            )
+        self.process = LAUNCHER.start(["process", "run", self.role], environ, self.home, self.output)
 
     def start(self) -> dict[str, Any]:
         """Start the process; return what it announced once it serves."""

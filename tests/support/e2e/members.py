@@ -122,14 +122,21 @@ def digest(master: ServerProcess) -> str:
         store.close()
 
 
+def _is_paused(pid: int) -> bool:
+    """Return whether a signal has stopped all threads of a process."""
+    try:
+        return all("State:\tT" in (task / "status").read_text() for task in Path(f"/proc/{pid}/task").iterdir())
+    except (FileNotFoundError, ProcessLookupError):  # a thread has just ended
+        return False
+
+
 def _pause_at_one_index(masters: Sequence[ServerProcess]) -> bool:
     """Pause masters if they have applied the same: a leader may add an entry of its own at any time."""
     if len({applied_index(master) for master in masters}) != 1:
         return False
     for master in masters:
         os.kill(master.pid, signal.SIGSTOP)
-    stopped = os.WSTOPPED | os.WNOHANG | os.WNOWAIT
-    wait_until(lambda: all(os.waitid(os.P_PID, master.pid, stopped) for master in masters), 30, "paused masters")
+    wait_until(lambda: all(_is_paused(master.pid) for master in masters), 30, "paused masters")
     if len({applied_index(master, is_paused=True) for master in masters}) == 1:
         return True
     for master in masters:
