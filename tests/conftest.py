@@ -18,6 +18,7 @@ from collections.abc import Generator, Iterator, Mapping
 import hypothesis
 import pytest
 
+from tests.background import IS_IN_BACKGROUND
 from tests.peer import hdfs as hdfs_peer
 from tests.peer import official
 from tests.peer.hdfs import HdfsServer, hdfs_server
@@ -93,11 +94,13 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Return how many processes share the tests: none more for a single file or a few tests.
 
     End-to-end tests wait for their clusters half of the time, so there are two processes for each core. With
-    forked servers they wait for a larger share, which leaves room for one more.
+    forked servers they wait for a larger share, which leaves room for one more. Simulations never wait.
     """
     if config.option.keyword or config.option.lf or _names_files(config):
         return 0
     cores = len(os.sched_getaffinity(0))
+    if IS_IN_BACKGROUND:
+        return cores
     return min(2 * cores + (0 if IS_FULL else 1), ports.SHARES)
 
 
@@ -105,7 +108,7 @@ def pytest_xdist_setupnodes(config: pytest.Config) -> None:
     """Compile the test files of a new clone once; each process would do it for itself, and takes ten seconds for it."""
     folders = [config.invocation_params.dir / word for word in config.args]
     files = sorted({file for folder in folders for file in folder.rglob("test_*.py")})
-    if sys.dont_write_bytecode or not files or (files[0].parent / "__pycache__").exists():
+    if sys.dont_write_bytecode or IS_IN_BACKGROUND or not files or (files[0].parent / "__pycache__").exists():
         return
     command = [sys.executable, "-m", "pytest", "-n", "0", "--collect-only", "-q"]
     cores = len(os.sched_getaffinity(0))

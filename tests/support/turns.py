@@ -13,6 +13,8 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from tests.background import IS_IN_BACKGROUND
+
 DOOR = Path(__file__)
 ROOM = Path(__file__).with_name("__init__.py")
 # A run that a test has started has that test's turn. At the door it would wait for a test that waits for its parent.
@@ -21,8 +23,8 @@ IS_NESTED = "PYTEST_CURRENT_TEST" in os.environ
 
 @contextlib.contextmanager
 def turn(*, alone: bool) -> Iterator[None]:
-    """Hold the room for one test."""
-    if IS_NESTED:
+    """Hold the room for one test. A test in the background disturbs no other, and would hold it for minutes."""
+    if IS_NESTED or IS_IN_BACKGROUND:
         yield
         return
     with _lock(ROOM) as room:

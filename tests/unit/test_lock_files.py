@@ -85,12 +85,12 @@ def test_a_library_without_a_wheel_is_named(
     assert re.search(r"native has no wheel for Python 3.*\n.* Install a C compiler", capsys.readouterr().err)
 
 
-@pytest.mark.parametrize(("lint", "tests"), [(0, 0), (1, 0), (0, 1)])
-def test_the_gate_fails_if_lint_or_a_test_does(tmp_path: Path, lint: int, tests: int) -> None:
-    """Lint runs in the background, where its exit code is easily lost."""
+@pytest.mark.parametrize(("lint", "tests", "simulations"), [(0, 0, 0), (1, 0, 0), (0, 1, 0), (0, 0, 1)])
+def test_the_gate_fails_if_lint_or_a_test_does(tmp_path: Path, lint: int, tests: int, simulations: int) -> None:
+    """Lint and the simulations run in the background, where an exit code is easily lost."""
     scripts = {f"tests/peer/{file.name}": "" for file in ROOT.glob("tests/peer/fetch*.sh")} | {
         ".ci/run": (ROOT / ".ci/run").read_text(),
-        "bin/test": f'[ "$1" = --version ] || exit {tests}',
+        "bin/test": f'echo "$*"; case $* in --version) ;; *--ignore*) exit {tests} ;; *) exit {simulations} ;; esac',
         "bin/make": f'echo "report of $1"; [ "$1" != lint ] || exit {lint}',
         "bin/apt-get": "",
     }
@@ -98,11 +98,13 @@ def test_the_gate_fails_if_lint_or_a_test_does(tmp_path: Path, lint: int, tests:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)
+    (tmp_path / "tests/background.py").symlink_to(ROOT / "tests/background.py")
     variables = {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
     done = subprocess.run(
         [tmp_path / ".ci/run"], env=variables, capture_output=True, text=True, timeout=600, check=False
     )
-    assert (done.returncode, "report of lint" in done.stdout) == (lint or tests, bool(lint)), done.stderr
+    assert (done.returncode, "report of lint" in done.stdout) == (lint | tests | simulations, bool(lint)), done.stderr
+    assert re.findall(r"--ignore=(\S+)", done.stdout) == re.findall(r" (tests/\w+)", done.stdout) != []
 
 
 def test_lint_has_all_checks() -> None:
