@@ -50,7 +50,8 @@ def rows(printed: str) -> dict[str, list[float]]:
     return {name: [float(cell.split()[0].replace(",", "")) for cell in cells] for name, *cells in lines}
 
 
-@pytest.mark.parametrize("load", ["writes", pytest.param("reads", marks=pytest.mark.full)])
+@pytest.mark.full
+@pytest.mark.parametrize("load", ["writes", "reads"])
 def test_the_cost_of_a_pass_is_split_by_process(tmp_path: Path, load: str) -> None:
     """The benchmark itself fails unless the bucket, the reader and the cache have the right bytes."""
     sizes = "--set files=4 --set large_mb=17 --set passes=1"

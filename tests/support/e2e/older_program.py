@@ -26,10 +26,21 @@ def source_of(commit: str, folder: Path, *further: str) -> Path:
         pytest.skip(f"commit {commit} is not in this clone, which `git fetch --unshallow` changes: {found.stderr!r}")
     with tarfile.open(fileobj=io.BytesIO(found.stdout)) as archive:
         archives.unpack(archive, folder)
+    _share_bytecode(folder / "src", ROOT / "build/bytecode" / commit)
     # Release 0.2 needs this name, which conda's Python lacks; with 0 its reads may only wait a little longer.
     if not (folder / "src/pyalluxio/system_calls.py").exists():
         (folder / "src/sitecustomize.py").write_text('import os\nvars(os).setdefault("RWF_NOWAIT", 0)\n')
     return folder / "src"
+
+
+def _share_bytecode(source: Path, shared: Path) -> None:
+    """Let all copies of a commit use the same compiled modules; compiling those of a cluster takes several seconds."""
+    for package in {file.parent for file in source.glob("pyalluxio/**/*.py")}:
+        link = package / "__pycache__"
+        target = shared / link.relative_to(source)
+        target.mkdir(parents=True, exist_ok=True)
+        if not link.exists():
+            link.symlink_to(target)
 
 
 # The commits of the releases, with their highest feature levels.
