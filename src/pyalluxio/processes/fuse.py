@@ -101,14 +101,17 @@ async def _run(
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
         memory = SharedMemory(supervised.memory)
         fs.context.session.continue_as(memory.secret, client_name(folder))
-        if descriptor is None:
-            descriptor = device.mount(source, folder, options)
-        kernel = KernelChannel(descriptor, memory)
-        tree = Tree(fs, root, options, kernel, partial(_send_copy, channel), source, own_user)
-        tree.device = device_id
-        requests = Requests(tree, memory, local_users if options.impersonate else None)
-        taken = memory.take_over()
-        last_reply = await requests.continuation.restore((each.request for each in taken), copies)
+        with contextlib.ExitStack() as on_failure:
+            if descriptor is None:
+                descriptor = device.mount(source, folder, options)
+                on_failure.callback(device.unmount, folder, lazily=True)
+            kernel = KernelChannel(descriptor, memory)
+            tree = Tree(fs, root, options, kernel, partial(_send_copy, channel), source, own_user)
+            tree.device = device_id
+            requests = Requests(tree, memory, local_users if options.impersonate else None)
+            taken = memory.take_over()
+            last_reply = await requests.continuation.restore((each.request for each in taken), copies)
+            on_failure.pop_all()
         for kept in copies.values():
             os.close(kept)
         connection = Connection(kernel, requests, memory, options.max_readahead, wants_passthrough=options.passthrough)
