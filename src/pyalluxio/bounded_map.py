@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import TypeVar
+from typing import NoReturn, TypeVar
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -29,6 +29,12 @@ class BoundedMap(OrderedDict[K, V]):
         self.move_to_end(key)
         while len(self) > self.limit:
             self._evict()
+
+    def copy(self, *_: object) -> NoReturn:
+        """Refuse the inherited ways of copying, which would pass the entries as the `limit`."""
+        raise TypeError("A BoundedMap cannot be copied; use dict() for its entries.")
+
+    __or__ = __ror__ = __reduce__ = copy
 
     def use(self, key: K) -> V | None:
         """Return the value of a key and make it the newest, or return None if it is missing."""

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import copy
+
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -43,3 +46,9 @@ def test_expired_entries_go_up_to_the_first_that_stays():
     assert (evicted, list(deadlines)) == (["a", "b"], ["c", "d"])
     deadlines.evict_while(lambda _: True)
     assert not deadlines
+
+
+@pytest.mark.parametrize("copied", [copy.copy, BoundedMap.copy, lambda it: it | {}, lambda it: {} | it])
+def test_a_copy_is_refused_instead_of_being_empty(copied):
+    with pytest.raises(TypeError, match="use dict"):
+        copied(BoundedMap(1))
