@@ -91,13 +91,13 @@ def test_columns_of_the_next_row_groups(site: Site, sent_bytes: Callable[[], int
 
 
 def test_a_new_predictor(site: Site, sent_bytes: Callable[[], int], monkeypatch: pytest.MonkeyPatch) -> None:
-    """One that follows the recipe in `interface.py` would need changes in the reader or the scheduler, too."""
+    """One that follows the recipe in `interface.py` would need other changes, too, or its faults would fail reads."""
 
     def predict_index(file: File, reads: list[range], now_s: float) -> Iterator[Guess]:
         if any(read.start == 0 for read in reads):
-            yield GuessedRanges(file, [range(file.length - MB, file.length)])
+            yield GuessedRanges(file, [range(file.length - MB, 100 * file.length)])
 
-    monkeypatch.setattr(Prefetcher, "_predictors", property(lambda _: [predict_index]))
+    monkeypatch.setattr(Prefetcher, "_predictors", property(lambda _: [lambda *_: 1 / 0, predict_index]))
     film = seeded_content(2, 3 * MB)
     with python(site).open("film.mp4") as file:
         assert file.pread(0, 100) == film[:100]

@@ -9,6 +9,7 @@ files that have to come from a remote storage are watched, so readers of cached 
 from __future__ import annotations
 
 import asyncio
+import logging
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -37,6 +38,8 @@ if TYPE_CHECKING:
     from pyalluxio.client.read.file_sources import FileSources
     from pyalluxio.conf import Configuration
 
+log = logging.getLogger(__name__)
+
 PAGE_FILES = 1000
 FOOTER_TIMEOUT_S = 30.0
 _IS_ONE_OF_MANY = ContextVar("is_one_of_many", default=False)
@@ -57,10 +60,11 @@ class Prefetcher:
 
     @cached_property
     def _predictors(self) -> list[Predictor]:
-        if not self.scheduler.budget_bytes:
-            return [predict_surroundings]  # to users this is read-ahead, which the property does not turn off
-        columns = Columns(self.scheduler.budget_bytes, partial(self.order.guess, in_any_order=True))
-        return [predict_surroundings, WholeReads().predict, self.order.predict, columns.predict]
+        predictors: list[Predictor] = [predict_surroundings]  # to users this is read-ahead, and needs no budget
+        if self.scheduler.budget_bytes:
+            columns = Columns(self.scheduler.budget_bytes, partial(self.order.guess, in_any_order=True))
+            predictors += [WholeReads().predict, self.order.predict, columns.predict]
+        return predictors
 
     async def close(self) -> None:
         """End all announcements and calls."""
@@ -142,9 +146,13 @@ class Prefetcher:
         for read in reads:
             file.read.add(read.start, read.stop)
         self.scheduler.give_up_old()  # the predictors learn from that
-        for predict in self._predictors:
-            for guess in predict(file, reads, self._context.clock()):
-                self._schedule(guess)
+        for predict in list(self._predictors):
+            try:
+                for guess in predict(file, reads, self._context.clock()):
+                    self._schedule(guess)
+            except Exception:  # this runs within a read, which needs no guess
+                log.exception("A predictor has failed at %s, so this client goes on without it.", file.path)
+                self._predictors[:] = [other for other in self._predictors if other is not predict]
 
     def _schedule(self, guess: Guess) -> None:
         if isinstance(guess, GuessedRanges):

@@ -279,6 +279,7 @@ class Scheduler:
     def fetch(self, watched: WatchedFile, ranges: list[range]) -> None:
         """Have ranges of a file fetched, unless it is closed before."""
         status = watched.sources.status
+        ranges = [inside for each in ranges if (inside := range(max(0, each.start), min(each.stop, status.length)))]
         if ranges == [range(status.length)] and status.length <= AHEAD_BLOCK_BYTES_MAX:
             # The reader's request carries this hint for a block, since it could overtake a separate call.
             watched.sources.fetches_whole = len(status.blocks) == 1

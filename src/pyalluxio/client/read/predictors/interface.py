@@ -7,8 +7,9 @@ recognises one way of reading, and knows nothing of the others. This one would f
         if file.path.endswith(".mp4") and any(read.start == 0 for read in reads):
             yield GuessedRanges(file, [range(max(0, file.length - (1 << 20)), file.length)])
 
-Add it to `Prefetcher._predictors` in `prefetching.py`. It is then called before each miss of a file in a remote
-storage, and after that file is closed; for a Parquet file also after hits. A wrong guess can only waste a fetch, but
+Add it to the end of `Prefetcher._predictors` in `prefetching.py`. It is then called before each miss of a file in a
+remote storage, so not for a local folder or the demo; for a Parquet file also after hits. It is called once more after
+the file is closed, which for a wholly read file waits until the next miss. A wrong guess can only waste a fetch, but
 the predictor has to limit that waste itself, usually to a share of what the program has read.
 """
 
@@ -43,7 +44,7 @@ class File:
 
 
 class GuessedRanges(NamedTuple):
-    """Parts of a file, which are fetched together."""
+    """Parts of a file, which are fetched together. A guess of all of a small file counts only if that is one block."""
 
     file: File
     ranges: list[range]
