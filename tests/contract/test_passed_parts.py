@@ -25,7 +25,15 @@ from pyalluxio.ufs import ABSENT, ConditionFailed
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.objects.passed_parts import BucketUpload, KnownSums, PartWriter, PassedParts, StillListed, StoredPart
+from pyalluxio.ufs.objects.passed_parts import (
+    BucketUpload,
+    KnownSums,
+    PartWriter,
+    PassedParts,
+    StillCompleting,
+    StoredPart,
+)
+from pyalluxio.ufs.patience import briefly
 from pyalluxio.ufs.s3.multipart import crc_in_base64
 from pyalluxio.ufs.s3.passed_parts import takes_all_parts
 from pyalluxio.ufs.s3.services import service_at
@@ -132,9 +140,12 @@ async def test_an_abort_counts_once_the_upload_is_no_longer_listed(s3: S3Server,
     async with opened(f"s3://{bucket}", behind(s3, odd)) as service:
         first, second = [await service.begin("k", NO_ATTRIBUTES, is_gapless=False) for _ in range(2)]
         odd.answer(lambda each: each.method == "DELETE", Answer(204), times=1)
-        with pytest.raises(StillListed):
+        with pytest.raises(StillCompleting):
             await service.abort(first)
         for _ in ("open", "ended"):
+            await service.abort(first)
+        odd.answer(lambda each: "uploads" in each.query, s3_error(409, "OperationAborted"), times=1)
+        with pytest.raises(StillCompleting, match="cannot be verified"), briefly():
             await service.abort(first)
         odd.answer(lambda each: "uploads" in each.query, s3_error(403, "AccessDenied"))
         await service.abort(second)

@@ -18,6 +18,7 @@ PASSES_PARTS = "s3_upload_passed"  # the leader has begun an upload in the bucke
 RECEIPT = "s3_part_receipt"  # of the file of a part that the bucket has
 UPLOAD_ID = "s3_uploads_mulitpartupload_id"  # of the finished object, as the proxy of 2.9 spells it
 BOOKKEEPING = ".alluxio_s3_api_metadata"  # the name of the directory above all uploads, as in 2.9
+MISSING_KEY_ID = -1  # the file id in the deletion of a key that has no file
 
 
 def is_written(xattr: Mapping[str, bytes] | None) -> bool:

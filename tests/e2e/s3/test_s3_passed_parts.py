@@ -314,19 +314,69 @@ def test_a_completion_risks_no_conflict_unless_a_policy_demands_it(site: Site, n
         site.check_object(data)
 
 
-@pytest.mark.parametrize("is_repeated", [False, True])
-def test_a_failed_completion_can_be_repeated_but_replaces_no_newer_object(site: Site, is_repeated: bool) -> None:
-    """The folder of its key is deleted after the failure and created again, which must not end the upload."""
-    named = upload(site.s3, site.bucket, "d/k", {100: PARTS[3]})
+def failed_upload(site: Site, part_number: int = 100) -> dict[str, Any]:
+    """Return an upload to d/k whose completion a gateway holds back. Only a part with a low number is cached."""
+    named = upload(site.s3, site.bucket, "d/k", {part_number: PARTS[3]})
     site.odd.answer(of_upload("POST"), s3_error(400, "HeldByGateway"), times=1)
     with pytest.raises(ClientError, match="HeldByGateway"):
         site.s3.complete_multipart_upload(**named)
+    return named
+
+
+def deliver_completion(site: Site) -> None:
+    site.odd.forwarded(site.odd.seen(of_upload("POST"))[0])
+
+
+def deny_aborts(site: Site) -> None:
+    site.odd.answer(lambda each: of_upload("DELETE")(each) and site.bucket in each.path, s3_error(403, "AccessDenied"))
+
+
+@pytest.mark.parametrize("is_repeated", [False, True])
+def test_a_failed_completion_can_be_repeated_but_replaces_no_newer_object(site: Site, is_repeated: bool) -> None:
+    """The folder of its key is deleted after the failure and created again, which must not end the upload."""
+    named = failed_upload(site)
     if is_repeated:
         site.s3.complete_multipart_upload(**named)
         assert content(site.service.client, site.bucket, "d/k") == PARTS[3]
     site.s3.put_object(Bucket=site.bucket, Key="d/k", Body=b"newer")
-    site.odd.forwarded(site.odd.seen(of_upload("POST"))[0])
+    deliver_completion(site)
     assert content(site.service.client, site.bucket, "d/k") == b"newer"
+
+
+def test_the_repetition_of_an_aborted_upload_does_not_abort_its_rival(site: Site) -> None:
+    first, second = failed_upload(site), failed_upload(site)
+    with refused("InvalidPart", "begin a new upload"):
+        site.s3.complete_multipart_upload(**first)
+    site.s3.complete_multipart_upload(**second)
+    assert content(site.service.client, site.bucket, "d/k") == PARTS[3]
+
+
+@pytest.mark.parametrize("part_number", [1, 100])
+def test_a_late_completion_does_not_create_a_deleted_key(site: Site, part_number: int) -> None:
+    failed_upload(site, part_number)
+    site.s3.delete_object(Bucket=site.bucket, Key="d/k")
+    deliver_completion(site)
+    assert "d/k" not in site.service.keys(site.bucket)
+
+
+def test_cached_parts_need_no_permission_to_abort(site: Site) -> None:
+    """The condition stops a running completion. It holds again after the deletion, but the part is replaced by then."""
+    deny_aborts(site)
+    failed_upload(site, part_number=1)
+    assert "if-none-match" in site.odd.seen(of_upload("POST"))[0].headers
+    site.s3.put_object(Bucket=site.bucket, Key="d/k", Body=b"newer")
+    site.s3.delete_object(Bucket=site.bucket, Key="d/k")
+    deliver_completion(site)
+    assert "d/k" not in site.service.keys(site.bucket)
+
+
+def test_refused_parts_do_not_block_their_key(site: Site) -> None:
+    deny_aborts(site)
+    site.odd.answer(of_upload("POST"), s3_error(400, "InvalidPart"), times=2)
+    with refused("InvalidPart", "begin a new upload"):
+        site.s3.complete_multipart_upload(**upload(site.s3, site.bucket, "k", {100: PARTS[3]}))
+    site.s3.complete_multipart_upload(**upload(site.s3, site.bucket, "k", {1: b"cached"}))
+    assert content(site.service.client, site.bucket, "k") == b"cached"
 
 
 @pytest.mark.parametrize("case", ["new", "replaced", "only new", "directory not stored"])

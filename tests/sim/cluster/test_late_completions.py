@@ -18,27 +18,30 @@ from pyalluxio.client.write import passed_parts
 from pyalluxio.errors import AlluxioError, NotFound, UfsAccessDenied, UfsError, Unimplemented
 from pyalluxio.master.namespace import operations
 from pyalluxio.master.ops.publication_state import Publication
+from pyalluxio.master.persist import reconciler
 from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3 import completing, uploads
+from pyalluxio.proxy.s3 import completing, deleting, uploads
 from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.part_files import NewPart
 from pyalluxio.proxy.s3.uploads import PARTS_MAX, SameWorker, Uploads
 from pyalluxio.ufs import Condition, UfsWriter
-from pyalluxio.ufs.objects.passed_parts import Assembly, BucketUpload, StillListed, StoredPart
+from pyalluxio.ufs.objects import object_store
+from pyalluxio.ufs.objects.passed_parts import Assembly, BucketUpload, StillCompleting, StoredPart
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 from tests.sim.checker import Violation, check
 from tests.sim.cluster import cluster as simulated
 from tests.sim.cluster.bucket import SimObjects
-from tests.sim.cluster.history import Content
+from tests.sim.cluster.history import ABSENT, Content
 from tests.sim.cluster.scripted import KEY, PATH, Scripted
 from tests.sim.cluster.system import Change, changed
-from tests.sim.cluster.workload import Client
+from tests.sim.cluster.workload import Client, key_of
 from tests.support.scale import IS_FULL
 
-ADDRESS, USER, MD5 = Address("b", "1"), "ann", "0" * 32
+USER, MD5 = "ann", "0" * 32
 BEYOND_LOOKS_S = sum(PAUSES_S) + 15
-NEXT_STEPS = ("repetition", "other upload", "CACHE_THROUGH", "ASYNC_THROUGH", "rename", "deletion")
+NEXT_STEPS = ("repetition", "other upload", "CACHE_THROUGH", "ASYNC_THROUGH", "rename", "deletion", "two repetitions")
+ABORT_ERRORS = (UfsAccessDenied, UfsError, StillCompleting)
 
 
 class Parts:
@@ -47,6 +50,7 @@ class Parts:
     def __init__(self, cluster: Scripted) -> None:
         self.open: dict[str, bytes] = {}
         self._completed: dict[str, bytes] = {}
+        self._with_replaced_part: set[str] = set()
         self.late: list[Callable[[], object]] = []
         self.on_late: Callable[[], object] | None = None  # while it is set, completions fail and arrive later
         self.meets_other_write = False
@@ -54,9 +58,14 @@ class Parts:
         self._cluster, self._bucket = cluster, cluster.bucket
 
     async def begin(self, key: str, *_: object, is_gapless: bool) -> BucketUpload:
-        return BucketUpload(key, f"begun at {self._cluster.now_s}")
+        self.open[upload_id := f"begun at {self._cluster.now_s}"] = b""
+        return BucketUpload(key, upload_id)
 
     async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, *_: object) -> str:
+        if upload.id not in self.open:
+            raise Unimplemented("The bucket has ended the upload.")
+        if self.open[upload.id] and number == PARTS_MAX:
+            self._with_replaced_part.add(upload.id)
         self.open[upload.id] = bytes(content.rewound().read())
         return MD5
 
@@ -85,14 +94,17 @@ class Parts:
             return str(found.stored.content_hash)  # `S3Objects.complete_upload` recognizes its own object
         if upload.id not in self.open:
             raise Unimplemented("The bucket has ended the upload.")
+        if upload.id in self._with_replaced_part:
+            raise Unimplemented("The part has another ETag.")
         content_hash = self._bucket.store(upload.key, self.open[upload.id], condition=condition)
         self._completed[upload.id] = self.open.pop(upload.id)
         return content_hash
 
     async def abort(self, upload: BucketUpload) -> None:
+        if self.abort_error in (None, StillCompleting):
+            await self._bucket.request(lambda: self.open.pop(upload.id, None))
         if self.abort_error is not None:
             raise self.abort_error("The upload stays.")
-        await self._bucket.request(lambda: self.open.pop(upload.id, None))
 
     def deliver(self) -> None:
         while self.late:
@@ -101,19 +113,22 @@ class Parts:
 
 
 class Endpoint:
-    """The proxy's code for uploads to PATH, without HTTP."""
+    """The proxy's code for uploads to one key, by default PATH, without HTTP."""
 
     def __init__(self, cluster: Scripted, admin: Client) -> None:
         self.cluster, self.admin, self.parts = cluster, admin, Parts(cluster)
-        self.store = Uploads(admin.fs)
+        self.store, self.address = Uploads(admin.fs), Address("b", "1")
 
     async def begin(self) -> tuple[str, bytes]:
         fs, data = self.admin.fs, self.cluster.new_version(1000)
         with changed((uploads, "secrets", SimpleNamespace(token_hex=lambda length: "00" * length))):
-            upload_id = await self.store.begin(ADDRESS, USER, {}, -1, int(self.cluster.now_s * 1000))
-        upload, above = await self.store.get(upload_id, ADDRESS, USER), await fs.get_status("/b")
+            upload_id = await self.store.begin(self.address, USER, {}, -1, int(self.cluster.now_s * 1000))
+        upload, above = (
+            await self.store.get(upload_id, self.address, USER),
+            await fs.get_status(self.address.bucket_path),
+        )
         place = above.mount_id, f"{above.ufs_path}/1"
-        await passed_parts.begin(fs.context, PATH, upload.folder_id, *place, SameWorker(upload_id))
+        await passed_parts.begin(fs.context, self.address.path, upload.folder_id, *place, SameWorker(upload_id))
 
         async def content(write: passed_parts.Write) -> passed_parts.Sums:
             await write(data)
@@ -123,15 +138,19 @@ class Endpoint:
         await NewPart(PARTS_MAX, len(data), content, is_repeatable=True).pass_on(self.store, upload)
         return upload_id, data
 
-    async def complete(self, upload_id: str, data: bytes) -> bytes:
-        request: Any = SimpleNamespace(fs=self.admin.fs, address=ADDRESS, user=USER, status=self._status)
+    def _request(self) -> Any:
+        request = SimpleNamespace(fs=self.admin.fs, address=self.address, user=USER, status=self._status)
         request.exchange = SimpleNamespace(headers={})
-        request.settings = SimpleNamespace(write_type="CACHE_THROUGH", part_bytes_min=0)
-        with self.admin.making(self.cluster.history.begin(PATH, "CACHE_THROUGH", Content(data, True))):
-            try:
-                await completing._complete(request, self.store, upload_id, [(PARTS_MAX, MD5)])
-            except Refusal as refusal:
-                check(False, f"an upload is lost: {refusal}")
+        request.settings = SimpleNamespace(write_type="CACHE_THROUGH", part_bytes_min=0, deletes_stored=True)
+        return request
+
+    async def complete(self, upload_id: str, data: bytes, *, may_be_lost: bool = False) -> bytes | None:
+        try:
+            with self.admin.making(self.cluster.history.begin(self.address.path, "CACHE_THROUGH", Content(data, True))):
+                await completing._complete(self._request(), self.store, upload_id, [(PARTS_MAX, MD5)])
+        except Refusal as refusal:
+            check(may_be_lost, f"an upload is lost: {refusal}")
+            return None
         return data
 
     async def fail(self) -> tuple[str, bytes]:
@@ -157,9 +176,9 @@ class Endpoint:
                 await asyncio.sleep(0.05)
         return upload
 
-    async def _status(self, path: str) -> object:
+    async def _status(self, path: str, **options: Any) -> object:
         with suppress(NotFound):
-            return await self.admin.fs.get_status(path)
+            return await self.admin.fs.get_status(path, **options)
         return None
 
     async def take(self, step: str, failed: tuple[str, bytes]) -> bytes | None:
@@ -167,8 +186,12 @@ class Endpoint:
         cluster, admin = self.cluster, self.admin
         if step in ("repetition", "other upload"):
             return await self.complete(*(failed if step == "repetition" else await self.begin()))
+        if step == "two repetitions":
+            rival = await self.fail()
+            return await self.complete(*failed, may_be_lost=True) or await self.complete(*rival)
         if step == "deletion":
-            await admin.delete(PATH)
+            with admin.making(cluster.history.begin(PATH, "delete", ABSENT)):
+                await deleting._delete(self._request(), self.address, None)
             return None
         if step == "rename":
             data = await cluster.write(admin, "CACHE_THROUGH", "/b/0")
@@ -202,7 +225,7 @@ async def random_program(seed: int, endpoint: Endpoint) -> None:
     slow_step = rng.choice(steps)
     for step in steps:
         needs_free_key = step == "rename"
-        if expected is not None and step != "deletion" and (needs_free_key or rng.random() < 0.4):
+        if expected is not None and (needs_free_key or rng.random() < 0.4):
             await endpoint.admin.delete(PATH)
         failed = await (endpoint.fail() if needs_free_key or rng.random() < 0.5 else endpoint.crash())
         if rng.random() < 0.3:
@@ -210,7 +233,9 @@ async def random_program(seed: int, endpoint: Endpoint) -> None:
         await asyncio.sleep(BEYOND_LOOKS_S if step == slow_step else rng.choice([0, 4]))
         if not needs_free_key and rng.random() < 0.3:
             endpoint.parts.deliver()
-        expected = await endpoint.take(step, failed)
+        abort_error = rng.choice([None, *ABORT_ERRORS]) if step == slow_step else None
+        with changed((endpoint.parts, "abort_error", abort_error)):
+            expected = await endpoint.take(step, failed)
         endpoint.parts.deliver()
         assert cluster.bucket.content(KEY) == expected, f"a late completion has undone the {step}"
 
@@ -238,16 +263,46 @@ def test_another_proxy_repeats_the_completion_of_a_new_key(has_arrived: bool) ->
     run(program)
 
 
-@pytest.mark.parametrize("error", [UfsAccessDenied, StillListed])
+@pytest.mark.parametrize("error", ABORT_ERRORS)
 def test_an_upload_that_cannot_be_aborted_blocks_its_key_for_a_while(error: type[AlluxioError]) -> None:
     async def program(endpoint: Endpoint) -> None:
         failed, endpoint.parts.abort_error = await endpoint.fail(), error
         with pytest.raises(AlluxioError, match="is not aborted yet"):
             await endpoint.take("rename", failed)
-        await asyncio.sleep(BEYOND_LOOKS_S)
-        assert await endpoint.take("CACHE_THROUGH", failed) == endpoint.cluster.bucket.content(KEY)
+        await asyncio.sleep(sum(PAUSES_S))
+        newer = await endpoint.take("CACHE_THROUGH", failed)
+        endpoint.parts.deliver()
+        assert endpoint.cluster.bucket.content(KEY) == newer
 
     run(program)
+
+
+def test_no_completion_outlives_its_mount() -> None:
+    """Its key may get another path, where no write would know of it."""
+
+    async def program(endpoint: Endpoint) -> None:
+        fs, bucket = endpoint.admin.fs, endpoint.cluster.bucket
+        endpoint.address, uri = Address("far", "1"), f"{simulated.SCHEME}://bucket/far"
+        bucket.store("far/", b"")
+        bucket.store("other/", b"")
+        for remove in (
+            partial(fs.unmount, "/far"),
+            partial(fs.delete, "/far", recursive=True, alluxio_only=True, delete_mount_point=True),
+            partial(fs.mount, "/far", uri.replace("far", "other"), remount=True),
+            partial(fs.delete, "/far", recursive=True, delete_mount_point=True),
+        ):
+            await fs.mount("/far", uri, remount=True)
+            await endpoint.fail()
+            await remove()
+            endpoint.parts.deliver()
+            assert bucket.content(key_of("/far/1")) is None, remove.func.__name__
+
+    run(program)
+
+
+async def _only_abort(service: Parts, upload: BucketUpload, part_number: int) -> None:
+    with suppress(AlluxioError):
+        await service.abort(upload)
 
 
 _needs_abort = vars(Publication)["needs_abort"].fget
@@ -255,6 +310,9 @@ BUGS: dict[str, tuple[Change, str]] = {
     "the fence is sent": ((Assembly, "close_fenced", UfsWriter.close_fenced), "is lost"),
     "a write does not abort": ((Reconciler, "status_before_write", Reconciler.status), "has undone"),
     "a rename does not abort": ((operations, "replaced_paths", lambda steps: ()), "has undone"),
+    "an abort is not recorded": ((reconciler, "record_abort", lambda context, folder_id: None), "is lost"),
+    "a missing key is not deleted": ((deleting, "_delete_missing", AsyncMock(return_value=None)), "has undone"),
+    "no part is replaced": ((object_store, "stop_completions", _only_abort), "has undone"),
     "the attempt is forgotten": (
         (Publication, "needs_abort", property(lambda self: _needs_abort(self) and self.look_count < len(PAUSES_S))),
         "has undone",

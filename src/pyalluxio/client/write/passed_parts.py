@@ -132,17 +132,30 @@ class AssembledWrite:
     """An object that the bucket makes of the parts with these receipts.
 
     copies  the blocks of all parts if they have the object's block size, else none
+    is_cached  every part has a cached copy
     """
 
     _address: WorkerAddress
 
-    def __init__(self, attempt: Attempt, folder_id: int, receipts: Sequence[str], copies: Sequence[BlockInfo]) -> None:
+    def __init__(
+        self,
+        attempt: Attempt,
+        folder_id: int,
+        receipts: Sequence[str],
+        copies: Sequence[BlockInfo],
+        *,
+        is_cached: bool = False,
+    ) -> None:
         self.length_bytes = attempt.file.length_bytes or 0
         self.may_be_stored = self.is_stored = False
         self._attempt = attempt
         self._copies = copies
         self._request = block_link_pb2.StoreBlocksRequest(
-            command=attempt.ufs_command(), length=self.length_bytes, uploadFolderId=folder_id, receipts=receipts
+            command=attempt.ufs_command(),
+            length=self.length_bytes,
+            uploadFolderId=folder_id,
+            receipts=receipts,
+            arePartsCached=is_cached,
         )
         attempt.is_stored_once = True
 

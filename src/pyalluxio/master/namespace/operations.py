@@ -671,9 +671,10 @@ class FileSystemMaster:
             change = Change(lock, fence, self._whole(user, request, lock.paths, begun))
             plan = partial(delete.plan, request=request)
             planned: DeletePlan | None = await self.read_in_parts(user, plan)
-            if planned is not None and begun is None and not is_given_up:
+            if (planned is not None or self._deletes_uploaded_key(request)) and begun is None and not is_given_up:
                 # The client of a failed write may delete its unfinished file and its empty folder, and then repeat it.
-                has_object = self.published.at(request.path) and request.path not in planned.unfinished
+                is_cleanup = planned is not None and request.path in planned.unfinished and not request.is_key
+                has_object = self.published.at(request.path) and not is_cleanup
                 if await self._settle(lock, lock.paths if request.recursive or has_object else ()):
                     planned = await self.read_in_parts(user, plan)
             if request.unfinished_id is not None and self.published.open:
@@ -682,6 +683,7 @@ class FileSystemMaster:
                 with self.view(user) as context:
                     is_new = not context.is_done(request.operation_id) and delete.check(context, request)
                 if is_new:
+                    await self.published.reconciler.before_unmount(lock)
                     await self.published.reconciler.drop_all(lock, user)
             if planned is None:
                 await self._delete_here(user, request, delete.NO_UFS, change)
@@ -694,6 +696,11 @@ class FileSystemMaster:
                 return
             work = self._delete_in_both(user, request, planned, steps, prepared, change)
             await self._to_the_end(work, lock)
+
+    def _deletes_uploaded_key(self, request: DeleteRequest) -> bool:
+        """Return whether a late completion could undo a deletion, even one that finds nothing stored."""
+        has_upload = any(each.needs_abort for each in self.published.below([request.path]))
+        return has_upload and not request.alluxio_only and not self.is_done(request.operation_id)
 
     async def _delete_in_both(
         self,

@@ -140,12 +140,14 @@ class Publication:
         self.due_s: float | None = None
         self.look_count = 0
         self.awaited_id: int | None = None
-        self.is_upload_aborted = False
+        self.unattended_since_s: float | None = None
+        self.is_upload_aborted = False  # or the bucket has refused its parts
 
     @property
     def needs_abort(self) -> bool:
-        """Whether its request could still replace any newer object, until its multipart upload is aborted."""
-        return self.entry.is_unconditional and not self.entry.is_stored and not self.is_upload_aborted
+        """Whether it completes a multipart upload, and can take effect until that is aborted."""
+        is_over = self.entry.is_stored or self.state is State.REFUSED or self.is_upload_aborted
+        return bool(self.entry.upload_id) and not is_over
 
     @property
     def content(self) -> Content:
@@ -153,7 +155,7 @@ class Publication:
 
     def on(self, event: Event, stored: Content | None = None) -> None:
         """Follow an event; STORE comes with the object."""
-        if event is Event.REFUSE and self.needs_abort:
+        if event is Event.REFUSE and self.needs_abort and self.entry.is_unconditional:
             event = Event.LOSE_TRACK  # an earlier request, which had no condition, may still be on its way
         state = TRANSITIONS.get(self.state, {}).get(event)
         if state is State.STORED and stored is not None:

@@ -4,10 +4,11 @@ Any worker may get a part or the completion, so the bucket's id for an upload is
 upload's folder. Clients only name that folder. They never learn or choose the id, so they cannot reach the upload of
 another user or program. When the folder is deleted, by an abort, by its TTL or by hand, the leader aborts the upload.
 
-Other writes carry a condition as a fence, so that a late request cannot replace a newer object. A completion cannot:
-S3 ends an upload whose conditional completion meets another write, and its parts may have no other copy. Its fence is
-the upload itself. While the outcome of a completion is unknown, the reconciler aborts its upload before the cluster
-changes that key in any other way. Until then the client can repeat the completion.
+Writes carry a condition as a fence, so that a late request cannot replace a newer object. But S3 ends an upload whose
+conditional completion meets another write, so a completion carries it only if all its parts are cached. And a condition
+holds again when a new key is deleted. So while the outcome of a completion is unknown, the reconciler aborts its upload
+before the cluster changes that key in any other way, or unmounts it. Until then the client can repeat the completion.
+The folder records such an abort, since a repetition that is bound to fail must not abort another upload in turn.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from __future__ import annotations
 import logging
 import secrets
 from collections import deque
+from contextlib import suppress
 from functools import partial
 
 import msgspec
@@ -46,6 +48,7 @@ class _Record(msgspec.Struct, frozen=True):
     ufs_path: str
     upload: BucketUpload
     secret: bytes
+    is_aborted: bool = False
 
 
 class BucketUploads:
@@ -66,9 +69,7 @@ class BucketUploads:
         if step.ofUpload == pb.BEGIN:
             await self._begin(step.fileId, mount_id, step.ufsPath)
         with self._master.view() as context:
-            if (stored := _xattr_of(context, step.fileId).get(BUCKET_UPLOAD)) is None:
-                raise Unimplemented(f"Folder {step.fileId} has no upload in a bucket.")
-            record = msgspec.json.decode(stored, type=_Record)
+            record = open_upload(context, step.fileId)
             write_through.check_writable(context, mount_id := _mount_id_of(context, record))
         key, upload_id, is_summed = record.upload
         upload = pb.BucketUpload(
@@ -136,8 +137,26 @@ async def abort_completion(master: FileSystemMaster, entry: PublicationEntry) ->
     if isinstance(ufs := master.under_storages.of_mount(mount.mount_id), ObjectUfs):
         what = f'An earlier multipart upload could still replace "{entry.path}", and is not aborted yet'
         await master.under_storages.health(mount.mount_id).ask(
-            partial(ufs.abort_parts, ufs_path, entry.upload_id), what
+            partial(ufs.abort_parts, ufs_path, entry.upload_id, entry.part_number, is_summed=entry.is_summed), what
         )
+
+
+def record_abort(context: OpContext, folder_id: int) -> None:
+    """Let an upload take no further parts or completions."""
+    with suppress(FileDoesNotExist, Unimplemented):
+        record = msgspec.structs.replace(open_upload(context, folder_id), is_aborted=True)
+        new = {BUCKET_UPLOAD: msgspec.json.encode(record)}
+        context.emit(UpdateInodeEntry(id=folder_id, xattr=new, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
+
+
+def open_upload(context: ReadContext, folder_id: int) -> _Record:
+    """Return the upload of a folder. Raises FileDoesNotExist: the folder.  Unimplemented: it has no open one."""
+    if (stored := _xattr_of(context, folder_id).get(BUCKET_UPLOAD)) is None:
+        raise Unimplemented(f"Folder {folder_id} has no upload in a bucket.")
+    record = msgspec.json.decode(stored, type=_Record)
+    if record.is_aborted:
+        raise Unimplemented(f'The upload was aborted after a failed completion, for another change of "{record.path}".')
+    return record
 
 
 def _xattr_of(context: ReadContext, folder_id: int) -> dict[str, bytes]:

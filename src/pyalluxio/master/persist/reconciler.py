@@ -26,7 +26,7 @@ from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Event, Found, Holder, Kind, Publication, State, Step
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, UfsResults
-from pyalluxio.master.persist.bucket_uploads import abort_completion
+from pyalluxio.master.persist.bucket_uploads import abort_completion, open_upload, record_abort
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES, PUBLICATIONS
 from pyalluxio.parallel import in_parallel
@@ -34,7 +34,7 @@ from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.digest import digest_of, start_of
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.objects.passed_parts import StillListed
+from pyalluxio.ufs.objects.passed_parts import StillCompleting
 
 log = logging.getLogger(__name__)
 
@@ -104,6 +104,7 @@ class Reconciler:
             unattended = list(filter(_is_unattended, self._published.open.values()))
             for each in unattended:
                 each.due_s = each.due_s or now_s() + PAUSES_S[0]
+                each.unattended_since_s = each.unattended_since_s or now_s()
             due = [each for each in unattended[-OPEN_MAX:] if _is_due(each)]
             await in_parallel([partial(self._check, each) for each in due], LOOKS_AT_ONCE)
             if surplus := unattended[:-OPEN_MAX]:
@@ -146,20 +147,34 @@ class Reconciler:
             await self.look(publication)
 
     async def _abort(self, publication: Publication) -> None:
-        """Keep a completion from taking effect later. Raises StorageFailed.
-
-        If the bucket refuses that, its key is blocked only for as long as any late request is expected.
-        """
+        """Keep a completion from taking effect later. Raises StorageFailed."""
         if not publication.needs_abort:
             return
         try:
             await abort_completion(self._master, publication.entry)
         except StorageFailed as error:
-            is_refused = not error.may_pass or isinstance(error.__cause__, StillListed)
-            if not is_refused or publication.look_count < len(PAUSES_S):
+            is_answered = not error.may_pass or isinstance(error.__cause__, StillCompleting)
+            if not is_answered or _blocks_key(publication):
                 raise
             log.warning("%s Its completion is no longer expected.", error)
         publication.is_upload_aborted = True
+
+    async def _abort_for_change(self, publication: Publication) -> None:
+        """Like `_abort`, and refuse its repetitions, since another change of its key goes ahead."""
+        await self._abort(publication)
+        await self._master.write(None, partial(record_abort, folder_id=publication.entry.upload_folder_id))
+
+    async def abort_at_missing_key(self, user: str, path: str) -> bool:
+        """Stop the completions that could create a key which a user deletes; return whether there were any."""
+        if not any(each.needs_abort for each in self._published.at(path)):
+            return False
+        async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
+            with self._master.view(user) as context:
+                checks.check_removal(context, lookup(context.tx, path))
+                checks.check_writable_mount(context, path)
+                checks.check_ufs_mode(context, path, "Deleting")
+            await self.settle_all(lock, lock.paths)
+        return True
 
     def _has_its_mount(self, publication: Publication) -> bool:
         with self._master.view() as context:
@@ -184,10 +199,30 @@ class Reconciler:
 
     async def status_before_write(self, publication: Publication) -> FoundStatus | None:
         """Like `status`, once no completion of another upload can replace the object that is about to be stored."""
-        for each in self._published.at(publication.entry.path):
-            if each.entry.upload_id != publication.entry.upload_id:
-                await self._abort(each)
+        entry = publication.entry
+        for each in self._published.at(entry.path):
+            if each.needs_abort and each.entry.upload_id != entry.upload_id:
+                if entry.upload_id:
+                    with self._master.view() as context:  # it may have been aborted while it waited for the lock
+                        open_upload(context, entry.upload_folder_id)
+                await self._abort_for_change(each)
         return await self.status(publication)
+
+    async def before_unmount(self, lock: PathLock) -> None:
+        """Stop the completions in the mounts that a lock covers, since their keys may get other paths.
+
+        Raises:   StorageFailed, but only while a key is blocked: a bucket that is gone can be unmounted.
+        """
+        for each in self._published.below(lock.paths):
+            with self._master.view() as context:
+                mount_path = context.mounts.mount_of(each.entry.path).path
+            if each.needs_abort and any(paths.has_prefix(mount_path, top) for top in lock.paths):
+                try:
+                    await self._abort_for_change(each)
+                except StorageFailed as error:
+                    if _blocks_key(each):
+                        raise
+                    log.warning("%s Its bucket is unmounted nevertheless.", error)
 
     async def settle_all(self, lock: PathLock, replaced: Iterable[str] = ()) -> bool:
         """Settle all publications that a lock covers; return whether there are any. Raises StorageFailed.
@@ -198,7 +233,7 @@ class Reconciler:
             if each.needs_abort:
                 with self._master.view() as context:
                     health = self._master.under_storages.health(context.mounts.mount_of(each.entry.path).mount_id)
-                await health.insist(partial(self._abort, each), now_s())
+                await health.insist(partial(self._abort_for_change, each), now_s())
 
         async def settle(publication: Publication) -> None:
             await self.settle(publication.entry.path, await self.status(publication), lock)
@@ -473,6 +508,12 @@ class Reconciler:
 def content_of(found: FoundStatus | None) -> Content | None:
     """Return the object in a status, if it is a file."""
     return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
+
+
+def _blocks_key(completion: Publication) -> bool:
+    """Return whether changes have to wait for a confirmed abort: it has no condition, and may still be running."""
+    since_s = completion.unattended_since_s
+    return completion.entry.is_unconditional and (since_s is None or now_s() - since_s < sum(PAUSES_S))
 
 
 def _is_due(publication: Publication) -> bool:

@@ -142,7 +142,7 @@ async def _make(
             await _assemble(request, upload, [await _passed(store, upload, part) for part in parts], length, xattr)
             return
         except Unimplemented as reason:
-            if not all(block.locations for part in passed for block in part.blocks):
+            if not _are_cached(passed):
                 raise Refusal("InvalidPart", f"{reason} Not all parts are cached: begin a new upload.") from None
             log.info("%s is made of the cached copies of its parts: %s", request.address.new_path, reason)
     try:
@@ -156,6 +156,10 @@ async def _make(
         await writing.fill_with(writer, content, xattr)
 
     await writing.write_object(request, fill, length, xattr, is_repeatable=True, outlives_client=True)
+
+
+def _are_cached(parts: Sequence[FileInfo]) -> bool:
+    return all(block.locations for part in parts for block in part.blocks)
 
 
 async def _passed(store: Uploads, upload: Upload, part: FileInfo) -> FileInfo:
@@ -183,7 +187,9 @@ async def _assemble(
     async def fill(writer: AsyncFileWriter) -> None:
         nonlocal plan
         plan = await writer.fill_by(
-            lambda attempt: AssembledWrite(attempt, upload.folder_id, receipts, blocks if size else ())
+            lambda attempt: AssembledWrite(
+                attempt, upload.folder_id, receipts, blocks if size else (), is_cached=_are_cached(parts)
+            )
         )
         writer.set_xattr(xattr)
 

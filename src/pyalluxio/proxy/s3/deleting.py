@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 
-from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound, Unavailable
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidPath, NotFound, PermissionDenied, Unavailable
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import conditions, documents, etags, folders
 from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.request import Request
-from pyalluxio.wire.key_folders import FOLDER, IMPLIED, WRITTEN
+from pyalluxio.wire.key_folders import FOLDER, IMPLIED, MISSING_KEY_ID, WRITTEN
 
 KEYS_MAX = 1000
 AT_ONCE = 32  # they share their commits
@@ -78,6 +80,8 @@ async def _delete(
     """Delete a key; return its path if that is gone now, None if nothing was there to remove."""
     # An earlier "does not exist" would acknowledge the deletion of a new object, and leave it in the bucket.
     found = await request.status(address.path, load_metadata_type="ALWAYS")
+    if found is None and address.path and not address.is_folder and request.settings.deletes_stored:
+        found = await _delete_missing(request, address.path)
     if found is None or found.is_directory != address.is_folder:
         return None
     if only_etag is not None and not conditions.matches(only_etag, etag := etags.as_named(found, only_etag)):
@@ -101,6 +105,16 @@ async def _delete(
     if found.xattr.get(FOLDER) == WRITTEN:
         await request.fs.set_attribute(found.path, xattr={FOLDER: IMPLIED})
         return f"{found.path}/"  # its last key may have been deleted meanwhile
+    return None
+
+
+async def _delete_missing(request: Request, path: str) -> FileInfo | None:
+    """Keep a failed multipart upload from creating a key later. Return its file if it has just done so."""
+    try:
+        with suppress(NotFound, InvalidPath, PermissionDenied):
+            await request.fs.delete(path, unchecked=False, file_id=MISSING_KEY_ID, as_key=True)
+    except FailedPrecondition:
+        return await request.status(path)
     return None
 
 

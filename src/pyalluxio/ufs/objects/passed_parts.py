@@ -6,22 +6,28 @@ them, so each is passed on as it is, and the caller keeps the list.
 
 from __future__ import annotations
 
+import hashlib
+import secrets
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple, Protocol
 
-from pyalluxio.errors import AlluxioError, UfsError, UfsFileDoesNotExist, Unimplemented
+from pyalluxio.errors import AlluxioError, UfsAccessDenied, UfsError, UfsFileDoesNotExist, Unimplemented
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, Original, UfsWriter
-from pyalluxio.ufs.objects.object_errors import code_of
+from pyalluxio.ufs.objects.object_errors import code_of, follows_lost_reply
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 _OF_UNUSABLE_PARTS = ("NoSuchUpload", "InvalidPart", "InvalidPartOrder", "EntityTooSmall")
 
 
-class StillListed(UfsError):
-    """The bucket has accepted the abort of an upload, but has not carried it out yet."""
+class StillCompleting(UfsError):
+    """No completion of an upload can begin any more, but the bucket may still be working on one."""
+
+
+class PartsRefused(Unimplemented):
+    """The bucket has refused an upload or its parts, and no reply was lost before that."""
 
 
 class BucketUpload(NamedTuple):
@@ -81,7 +87,10 @@ class PassedParts(Protocol):
         """
 
     async def abort(self, upload: BucketUpload) -> None:
-        """Return only if no completion of an upload can take effect any more; it may have ended before."""
+        """Return only if no completion of an upload can take effect any more; it may have ended before.
+
+        Raises:   StillCompleting: the bucket has accepted the abort, but does not show that it is carried out.
+        """
 
 
 @contextmanager
@@ -101,7 +110,8 @@ def ending_if_refused(upload: BucketUpload, *final: type[AlluxioError]) -> Itera
         yield
     except AlluxioError as error:
         if isinstance(error, final) or code_of(error) in _OF_UNUSABLE_PARTS:
-            raise Unimplemented(f"The bucket does not continue the upload of {upload.key}: {error}") from error
+            kind = Unimplemented if isinstance(error, final) or follows_lost_reply(error) else PartsRefused
+            raise kind(f"The bucket does not continue the upload of {upload.key}: {error}") from error
         raise
 
 
@@ -135,6 +145,30 @@ class PartWriter(UfsWriter):
 
     async def abort(self) -> None:
         self._buffer.discard()
+
+
+async def stop_completions(service: PassedParts, upload: BucketUpload, part_number: int) -> None:
+    """Like `PassedParts.abort`, for completions that name this part.
+
+    If the abort fails, the part is replaced by random bytes, so that the ETag in those requests is invalid. That needs
+    only the permission to write.
+    """
+    try:
+        await service.abort(upload)
+    except StillCompleting:
+        raise
+    except AlluxioError as error:
+        part, data = PartWriter(service, upload, part_number), secrets.token_bytes(16)
+        part.sums = KnownSums(hashlib.md5(data, usedforsecurity=False).hexdigest())
+        try:
+            await part.write(data)
+            await part.close()
+        except Unimplemented:
+            if isinstance(error, UfsAccessDenied):
+                return  # the upload has ended, and the abort has not failed because of a running completion
+        finally:
+            await part.abort()
+        raise StillCompleting(str(error)) from error
 
 
 class Assembly(UfsWriter):

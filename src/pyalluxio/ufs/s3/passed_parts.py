@@ -3,7 +3,7 @@
 An object keeps its CRC32C only if each part carries one, and Amazon then demands part numbers without gaps. So unless
 the client has promised those, the parts carry the MD5 that the endpoint has computed for their ETags.
 
-A conflict ends an upload whose completion has a condition, and the parts may have no other copy. So a fence is only
+A conflict ends an upload whose completion has a condition. So if the parts have no other copy, a fence is only
 compared. The leader stops a late completion by `abort`. Amazon may confirm an abort before it has taken effect, but
 lists the upload until then.
 
@@ -18,14 +18,14 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from pyalluxio.errors import StorageRefused, UfsAccessDenied, UfsFileDoesNotExist
+from pyalluxio.errors import AlluxioError, StorageRefused, UfsAccessDenied, UfsFileDoesNotExist
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, Original
 from pyalluxio.ufs.objects.passed_parts import (
     BucketUpload,
     KnownSums,
-    StillListed,
+    StillCompleting,
     StoredPart,
     ending_if_refused,
     object_is_gone,
@@ -121,5 +121,7 @@ class S3Parts:
             listed = await self._objects.ask("list_multipart_uploads", upload.key, Prefix=upload.key)
         except (UfsAccessDenied, StorageRefused, UfsFileDoesNotExist):
             return  # mounts need no permission for this listing, so the reply to the abort has to do
+        except AlluxioError as error:
+            raise StillCompleting(f"The abort of the upload of {upload.key} cannot be verified: {error}") from error
         if any(each.get("UploadId") == upload.id for each in listed.get("Uploads", ())):
-            raise StillListed(f"The bucket still lists the aborted upload of {upload.key}; try again.")
+            raise StillCompleting(f"The bucket still lists the aborted upload of {upload.key}; try again.")

@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from pyalluxio.wire.gen import block_worker_pb2 as pyalluxio_dot_wire_dot_gen_dot_block__worker__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#pyalluxio/wire/gen/block_link.proto\x12\x0fpyalluxio.block\x1a%pyalluxio/wire/gen/block_worker.proto\"\xa4\x01\n\x12StoreBlocksRequest\x12\x38\n\x07\x63ommand\x18\x01 \x01(\x0b\x32\'.alluxio.grpc.block.WriteRequestCommand\x12\x14\n\x08\x62lockIds\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x0e\n\x06length\x18\x03 \x01(\x03\x12\x16\n\x0euploadFolderId\x18\x05 \x01(\x03\x12\x10\n\x08receipts\x18\x06 \x03(\tJ\x04\x08\x04\x10\x05\"M\n\x11\x42\x65ginPartsRequest\x12\x16\n\x0euploadFolderId\x18\x01 \x01(\x03\x12\x0f\n\x07mountId\x18\x02 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x03 \x01(\t\"\x14\n\x12\x42\x65ginPartsResponse\"@\n\x10LinkBlockRequest\x12\n\n\x02id\x18\x01 \x01(\x03\x12\x10\n\x08sourceId\x18\x02 \x01(\x03\x12\x0e\n\x06length\x18\x03 \x01(\x03\"\x13\n\x11LinkBlockResponse\"\x83\x01\n\x13\x45xtendBlocksRequest\x12\x0e\n\x06\x66ileId\x18\x01 \x01(\x03\x12\x14\n\x0csourceFileId\x18\x02 \x01(\x03\x12\x14\n\x0csourceLength\x18\x03 \x01(\x03\x12\x12\n\nblockBytes\x18\x04 \x01(\x03\x12\x0c\n\x04\x64\x61ta\x18\x05 \x01(\x0c\x12\x0e\n\x06\x63rc32c\x18\x06 \x01(\x07\"\x16\n\x14\x45xtendBlocksResponse2\xf1\x02\n\x10\x42lockLinkService\x12R\n\tLinkBlock\x12!.pyalluxio.block.LinkBlockRequest\x1a\".pyalluxio.block.LinkBlockResponse\x12U\n\x0bStoreBlocks\x12#.pyalluxio.block.StoreBlocksRequest\x1a!.alluxio.grpc.block.WriteResponse\x12U\n\nBeginParts\x12\".pyalluxio.block.BeginPartsRequest\x1a#.pyalluxio.block.BeginPartsResponse\x12[\n\x0c\x45xtendBlocks\x12$.pyalluxio.block.ExtendBlocksRequest\x1a%.pyalluxio.block.ExtendBlocksResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#pyalluxio/wire/gen/block_link.proto\x12\x0fpyalluxio.block\x1a%pyalluxio/wire/gen/block_worker.proto\"\xbc\x01\n\x12StoreBlocksRequest\x12\x38\n\x07\x63ommand\x18\x01 \x01(\x0b\x32\'.alluxio.grpc.block.WriteRequestCommand\x12\x14\n\x08\x62lockIds\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x0e\n\x06length\x18\x03 \x01(\x03\x12\x16\n\x0euploadFolderId\x18\x05 \x01(\x03\x12\x10\n\x08receipts\x18\x06 \x03(\t\x12\x16\n\x0e\x61rePartsCached\x18\x07 \x01(\x08J\x04\x08\x04\x10\x05\"M\n\x11\x42\x65ginPartsRequest\x12\x16\n\x0euploadFolderId\x18\x01 \x01(\x03\x12\x0f\n\x07mountId\x18\x02 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x03 \x01(\t\"\x14\n\x12\x42\x65ginPartsResponse\"@\n\x10LinkBlockRequest\x12\n\n\x02id\x18\x01 \x01(\x03\x12\x10\n\x08sourceId\x18\x02 \x01(\x03\x12\x0e\n\x06length\x18\x03 \x01(\x03\"\x13\n\x11LinkBlockResponse\"\x83\x01\n\x13\x45xtendBlocksRequest\x12\x0e\n\x06\x66ileId\x18\x01 \x01(\x03\x12\x14\n\x0csourceFileId\x18\x02 \x01(\x03\x12\x14\n\x0csourceLength\x18\x03 \x01(\x03\x12\x12\n\nblockBytes\x18\x04 \x01(\x03\x12\x0c\n\x04\x64\x61ta\x18\x05 \x01(\x0c\x12\x0e\n\x06\x63rc32c\x18\x06 \x01(\x07\"\x16\n\x14\x45xtendBlocksResponse2\xf1\x02\n\x10\x42lockLinkService\x12R\n\tLinkBlock\x12!.pyalluxio.block.LinkBlockRequest\x1a\".pyalluxio.block.LinkBlockResponse\x12U\n\x0bStoreBlocks\x12#.pyalluxio.block.StoreBlocksRequest\x1a!.alluxio.grpc.block.WriteResponse\x12U\n\nBeginParts\x12\".pyalluxio.block.BeginPartsRequest\x1a#.pyalluxio.block.BeginPartsResponse\x12[\n\x0c\x45xtendBlocks\x12$.pyalluxio.block.ExtendBlocksRequest\x1a%.pyalluxio.block.ExtendBlocksResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -26,19 +26,19 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_STOREBLOCKSREQUEST'].fields_by_name['blockIds']._loaded_options = None
   _globals['_STOREBLOCKSREQUEST'].fields_by_name['blockIds']._serialized_options = b'\020\001'
   _globals['_STOREBLOCKSREQUEST']._serialized_start=96
-  _globals['_STOREBLOCKSREQUEST']._serialized_end=260
-  _globals['_BEGINPARTSREQUEST']._serialized_start=262
-  _globals['_BEGINPARTSREQUEST']._serialized_end=339
-  _globals['_BEGINPARTSRESPONSE']._serialized_start=341
-  _globals['_BEGINPARTSRESPONSE']._serialized_end=361
-  _globals['_LINKBLOCKREQUEST']._serialized_start=363
-  _globals['_LINKBLOCKREQUEST']._serialized_end=427
-  _globals['_LINKBLOCKRESPONSE']._serialized_start=429
-  _globals['_LINKBLOCKRESPONSE']._serialized_end=448
-  _globals['_EXTENDBLOCKSREQUEST']._serialized_start=451
-  _globals['_EXTENDBLOCKSREQUEST']._serialized_end=582
-  _globals['_EXTENDBLOCKSRESPONSE']._serialized_start=584
-  _globals['_EXTENDBLOCKSRESPONSE']._serialized_end=606
-  _globals['_BLOCKLINKSERVICE']._serialized_start=609
-  _globals['_BLOCKLINKSERVICE']._serialized_end=978
+  _globals['_STOREBLOCKSREQUEST']._serialized_end=284
+  _globals['_BEGINPARTSREQUEST']._serialized_start=286
+  _globals['_BEGINPARTSREQUEST']._serialized_end=363
+  _globals['_BEGINPARTSRESPONSE']._serialized_start=365
+  _globals['_BEGINPARTSRESPONSE']._serialized_end=385
+  _globals['_LINKBLOCKREQUEST']._serialized_start=387
+  _globals['_LINKBLOCKREQUEST']._serialized_end=451
+  _globals['_LINKBLOCKRESPONSE']._serialized_start=453
+  _globals['_LINKBLOCKRESPONSE']._serialized_end=472
+  _globals['_EXTENDBLOCKSREQUEST']._serialized_start=475
+  _globals['_EXTENDBLOCKSREQUEST']._serialized_end=606
+  _globals['_EXTENDBLOCKSRESPONSE']._serialized_start=608
+  _globals['_EXTENDBLOCKSRESPONSE']._serialized_end=630
+  _globals['_BLOCKLINKSERVICE']._serialized_start=633
+  _globals['_BLOCKLINKSERVICE']._serialized_end=1002
 # @@protoc_insertion_point(module_scope)

@@ -8,18 +8,20 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class StoreBlocksRequest(_message.Message):
-    __slots__ = ("command", "blockIds", "length", "uploadFolderId", "receipts")
+    __slots__ = ("command", "blockIds", "length", "uploadFolderId", "receipts", "arePartsCached")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     BLOCKIDS_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
     UPLOADFOLDERID_FIELD_NUMBER: _ClassVar[int]
     RECEIPTS_FIELD_NUMBER: _ClassVar[int]
+    AREPARTSCACHED_FIELD_NUMBER: _ClassVar[int]
     command: _block_worker_pb2.WriteRequestCommand
     blockIds: _containers.RepeatedScalarFieldContainer[int]
     length: int
     uploadFolderId: int
     receipts: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., blockIds: _Optional[_Iterable[int]] = ..., length: _Optional[int] = ..., uploadFolderId: _Optional[int] = ..., receipts: _Optional[_Iterable[str]] = ...) -> None: ...
+    arePartsCached: bool
+    def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., blockIds: _Optional[_Iterable[int]] = ..., length: _Optional[int] = ..., uploadFolderId: _Optional[int] = ..., receipts: _Optional[_Iterable[str]] = ..., arePartsCached: _Optional[bool] = ...) -> None: ...
 
 class BeginPartsRequest(_message.Message):
     __slots__ = ("uploadFolderId", "mountId", "ufsPath")

@@ -171,7 +171,8 @@ class WriteStreams:
             assert isinstance(target, UfsFile)
             target.length_bytes = request.length
             if request.receipts:
-                await target.assemble(await self._leader.upload_of(request.uploadFolderId), request.receipts)
+                record = await self._leader.upload_of(request.uploadFolderId)
+                await target.assemble(record, request.receipts, is_cached=request.arePartsCached)
             else:
                 await self._append_blocks(target, request.blockIds)
             if target.position != request.length:

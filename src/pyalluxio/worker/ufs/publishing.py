@@ -24,6 +24,7 @@ from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
+from pyalluxio.ufs.objects.passed_parts import PartsRefused
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
@@ -65,7 +66,7 @@ class Publication:
     stored_path  the path that gets its content: its own, or that of its target
     is_completed_at_once  its client sends CompleteFile next, which may then report the object in place of END
     is_small  it has come with its block in one call
-    upload    the multipart upload that it completes
+    completion  the fields of its steps that describe the multipart upload which it completes
     """
 
     def __init__(
@@ -79,7 +80,7 @@ class Publication:
     ) -> None:
         self.stored_path = ufs_path if target is None else target.ufs_path
         self.is_completed_at_once = self.is_small = False
-        self.upload: publication_pb2.BucketUpload | None = None
+        self.completion: publication_pb2.Step | None = None
         self._target = target
         self.unfinished_path = unfinished_path
         self._ask_master = ask_master
@@ -133,9 +134,15 @@ class Publication:
         file is stored without a fence.
         """
         condition, is_fence = published.condition, published.is_fence
-        for _ in range(FENCES_MAX):
+        for attempt in range(FENCES_MAX):
             try:
-                return await (writer.close_fenced(condition) if is_fence else writer.close(condition=condition))
+                if is_fence and self.completion is not None and self.completion.omitsFence:
+                    return await writer.close_fenced(condition)
+                return await writer.close(condition=condition)
+            except PartsRefused:
+                if attempt == 0 and self.completion is not None:
+                    self.completion.arePartsRefused = True
+                raise
             except (ConditionFailed, OutcomeUnknown):
                 if not is_fence:
                     raise
@@ -169,11 +176,11 @@ class Publication:
     async def _step(self, kind: Any, **more: Any) -> Any | None:
         if (target := self._target) is not None:
             more |= {"targetUfsPath": target.ufs_path, "onlyNew": target.only_new, "ifFileId": target.if_file_id}
-        if self.upload is not None:
-            more |= {"uploadFolderId": self.upload.folderId, "uploadId": self.upload.id}
         options = publication_pb2.Step(
             kind=kind, ufsPath=self._ufs_path, fileId=self._file_id, number=self._number, keepsEncryption=True, **more
         )
+        if self.completion is not None:
+            options.MergeFrom(self.completion)
         return await _send(self._ask_master, self._mount_id, options)
 
 

@@ -11,7 +11,7 @@ from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Original
 from pyalluxio.ufs.objects.parted_writer import WHOLE_BYTES_MAX
 from pyalluxio.ufs.objects.passed_parts import KnownSums
-from pyalluxio.wire.gen.publication_pb2 import BucketUpload
+from pyalluxio.wire.gen.publication_pb2 import BucketUpload, Step
 from pyalluxio.worker.ufs.publishing import Publication
 from pyalluxio.worker.ufs.ufs_mounts import Mount, is_same_path
 from pyalluxio.worker.uploads.part_file import parts_of
@@ -87,13 +87,20 @@ class UfsFile:
             extended_hash=options.extended_hash if options.HasField("extended_hash") else None,
         )
 
-    async def assemble(self, record: BucketUpload, receipts: Sequence[str]) -> None:
+    async def assemble(self, record: BucketUpload, receipts: Sequence[str], *, is_cached: bool) -> None:
         """Take parts of an upload in the bucket as the whole content. Raises Unimplemented: it is for another key."""
         if record.mountId != self._options.mount_id or not is_same_path(record.ufsPath, self._path):
             raise Unimplemented(f"{self._path} cannot be made of parts that were uploaded for another key.")
+        parts = parts_of(record, receipts)
         if self._publication is not None:
-            self._publication.upload = record
-        destination = Destination(record.mountId, self._path, self._wanted(), parts=parts_of(record, receipts))
+            self._publication.completion = Step(
+                uploadFolderId=record.folderId,
+                uploadId=record.id,
+                partNumber=parts.stored[0].number,
+                isSummed=record.isSummed,
+                omitsFence=not is_cached,
+            )
+        destination = Destination(record.mountId, self._path, self._wanted(), parts=parts)
         self._upload = await self._uploader.open(destination, self._uploader.local_transfer())
 
     def use_sums(self, sums: KnownSums) -> None:

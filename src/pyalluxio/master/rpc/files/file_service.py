@@ -77,7 +77,7 @@ from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.key_folders import BOOKKEEPING, is_upload
+from pyalluxio.wire.key_folders import BOOKKEEPING, MISSING_KEY_ID, is_upload
 from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "alluxio.grpc.file.FileSystemMasterClientService"
@@ -426,6 +426,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         wanted = requests.delete_request(request)
         if request.options.session.epoch:
             wanted.session = requests.session_of(request.options.session, call.user)
+        is_missing = wanted.is_key and wanted.file_id == MISSING_KEY_ID
+        if is_missing and not await self._master.published.reconciler.abort_at_missing_key(call.user, wanted.path):
+            raise FileDoesNotExist.at(wanted.path)
         file_id = wanted.unfinished_id
         if file_id is not None:
             self._master.append_turns.ended(file_id)

@@ -10,6 +10,8 @@ from pyalluxio import path as paths
 from pyalluxio.conf.masked import masked, shown_option
 from pyalluxio.errors import AccessDenied, AlluxioError
 from pyalluxio.journal.entries import UfsMode
+from pyalluxio.master.commit.path_locks import PathLock
+from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.freshness import max_ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -51,9 +53,24 @@ class MountCalls:
             return messages.MountPResponse()
         await self._metadata.access(paths.parent(wanted.path), Wanted(), Descendants.ONE, lists=False)
         await self._metadata.load_parent(wanted.path)
+        if request.options.remount and self._replaces_storage(wanted):
+            async with self._master.locks.hold((wanted.path,), LOCK_TIMEOUT_S) as lock:
+                await self._stop_completions(call.user, wanted.path, lock)
         operation = Operation(mount.plan, mount.run, is_long=True)
         await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
         return messages.MountPResponse()
+
+    def _replaces_storage(self, request: MountRequest) -> bool:
+        with self._master.view() as context:
+            old = context.mounts.mount_of(request.path)
+        return old.path == request.path and old.ufs_uri.rstrip("/") != request.ufs_uri.rstrip("/")
+
+    async def _stop_completions(self, user: str, path: str, lock: PathLock) -> None:
+        """Abort the multipart uploads with failed completions in a mount point, if the user may remove that."""
+        if any(each.needs_abort for each in self._master.published.below(lock.paths)):
+            with self._master.view(user) as context:
+                unmount.check(context, path)
+            await self._master.published.reconciler.before_unmount(lock)
 
     async def update_mount(self, request: Any, call: Call) -> Any:
         wanted = _mount_request(request, "UpdateMount", call, "")
@@ -67,10 +84,14 @@ class MountCalls:
         operation_id = call_id(request.options.commonOptions, call.user, "Unmount", path)
         end_s = asyncio.get_running_loop().time() + UNMOUNT_WAIT_S
         while True:
+            self._master.check_serving()
             try:
-                dropped = await self._master.write_long(
-                    call.user, path, lambda context: unmount.run(context, path, operation_id)
-                )
+                async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
+                    if not self._master.is_done(operation_id):
+                        await self._stop_completions(call.user, path, lock)
+                    dropped = await self._master.write_long(
+                        call.user, path, lambda context: unmount.run(context, path, operation_id), lock
+                    )
                 if dropped:
                     log.warning("%s was unmounted. %s", path, dropped)
                 return messages.UnmountPResponse(dropped=dropped)
