@@ -13,6 +13,7 @@ leader's. If the bytes have not come with the answer, the caller gets them from 
 
 from __future__ import annotations
 
+from collections.abc import Awaitable
 from typing import TYPE_CHECKING
 
 from pyalluxio import path as paths
@@ -146,13 +147,13 @@ class Routes:
             request.withObjectAttributes = True
         return FileVersion(await self._context.master.get_status(path, request))
 
-    async def _ask_worker(
+    def _ask_worker(
         self, path: str, flags: int, offset: int, length: int, read_type: str | None = None
-    ) -> Hit | None:
+    ) -> Awaitable[Hit | None]:
         context = self._context
         settings = context.settings_at(path)
         if not settings.uses_leases:
-            return None
+            return _declined()
         if settings.workers_check:
             flags |= frames.CHECKS
         if not settings.workers_fetch or context.only_workers:
@@ -163,7 +164,7 @@ class Routes:
             flags |= frames.NO_CACHE
         elif read_type == "CACHE_PROMOTE":
             length = 0  # only the request for a block moves it to the top tier
-        return await context.hits.look_up(path, flags, offset, length)
+        return context.hits.look_up(path, flags, offset, length)
 
     async def _open_at_leader(self, path: str) -> FileVersion:
         settings = self._context.settings_at(path)
@@ -177,3 +178,7 @@ class Routes:
         await on_loop(context.loop)
         async with TranslateNotDirectory(context, path):
             return FileVersion(await context.lookups.get_status(path, request))
+
+
+async def _declined() -> None:
+    return None

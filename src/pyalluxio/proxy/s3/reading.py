@@ -38,9 +38,9 @@ _described: BoundedMap[int, _Description] = BoundedMap(VERSIONS_KEPT)
 
 async def get(request: Request) -> None:
     """Send an object or a range of it. If it is replaced before the first byte, the new one is sent."""
-    exchange, address = request.exchange, request.address
-    will_read, asked = exchange.method == "GET" and not address.is_folder, conditions.asked_range(exchange.headers)
-    version = None if address.path is None or address.is_folder else await _find(request, address.path, asked)
+    exchange, path = request.exchange, None if request.address.is_folder else request.address.path
+    will_read, asked = exchange.method == "GET" and path is not None, conditions.asked_range(exchange.headers)
+    version = None if path is None else await _find(request, path, asked)
     attempts_left = ATTEMPTS_MAX
     while True:
         try:
