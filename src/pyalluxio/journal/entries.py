@@ -525,7 +525,6 @@ class PublicationEntry(Struct):
     keeps_acl      `acl` is that of the file at `path`, whose later changes count
     upload_id      the bucket's id of the multipart upload that it completes, whose folder is `upload_folder_id`
     is_unconditional  that completion may have been sent without a condition; see `master/persist/bucket_uploads.py`
-    part_number    one of the parts that it names; with `is_summed`, they carry their CRC32C
     """
 
     file_id: int
@@ -547,8 +546,6 @@ class PublicationEntry(Struct):
     upload_folder_id: int = 0
     upload_id: str = ""
     is_unconditional: bool = False
-    part_number: int = 0
-    is_summed: bool = False
 
 
 class PublicationClosedEntry(Struct):

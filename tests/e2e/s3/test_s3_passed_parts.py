@@ -18,6 +18,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from pyalluxio import FileSystem
+from pyalluxio.errors import AlluxioError
 from pyalluxio.proxy.s3.uploads import FOLDER
 from pyalluxio.ufs.objects.sender import PAUSES
 from tests.support.e2e import cluster, older_program, proxy
@@ -87,6 +88,9 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 def site(shared: Site) -> Iterator[Site]:
     bucket = shared.service.new_bucket()
     shared.fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=options(shared.service, shared.odd))
+    # The first upload of a mount also probes the permission to abort.
+    shared.s3.abort_multipart_upload(**names(upload(shared.s3, bucket, "first", {})))
+    wait_until(lambda: not shared.service.unfinished_uploads(bucket), 60, "the end of the first upload")
     shared.odd.requests.clear()
     yield replace(shared, bucket=bucket)
     shared.fs.unmount(f"/{bucket}")
@@ -359,15 +363,29 @@ def test_a_late_completion_does_not_create_a_deleted_key(site: Site, part_number
     assert "d/k" not in site.service.keys(site.bucket)
 
 
-def test_cached_parts_need_no_permission_to_abort(site: Site) -> None:
-    """The condition stops a running completion. It holds again after the deletion, but the part is replaced by then."""
-    deny_aborts(site)
-    failed_upload(site, part_number=1)
-    assert "if-none-match" in site.odd.seen(of_upload("POST"))[0].headers
-    site.s3.put_object(Bucket=site.bucket, Key="d/k", Body=b"newer")
-    site.s3.delete_object(Bucket=site.bucket, Key="d/k")
-    deliver_completion(site)
-    assert "d/k" not in site.service.keys(site.bucket)
+def test_a_bucket_that_allows_no_aborts_gets_no_parts_before_the_completion(shared: Site) -> None:
+    """Nothing could stop a late completion that has no condition."""
+    deny_aborts(site := replace(shared, bucket=shared.service.new_bucket()))
+    site.fs.mount(f"/{site.bucket}", f"s3://{site.bucket}/", properties=options(site.service, site.odd))
+    site.odd.requests.clear()
+    for data in (b"first", b"second"):
+        named = upload(site.s3, site.bucket, "k", {100: data})
+        assert not site.odd.seen(lambda request, data=data: data in request.body)
+        site.s3.complete_multipart_upload(**named)
+        assert content(site.service.client, site.bucket, "k") == data
+    assert len(site.odd.seen(lambda each: each.method == "DELETE" and each.path == f"/{site.bucket}/k")) == 1
+
+
+def test_a_refused_deletion_aborts_no_upload(site: Site) -> None:
+    site.s3.put_object(Bucket=site.bucket, Key="d/k", Body=b"old")
+    site.fs.set_attribute(f"/{site.bucket}", mode=0o777)
+    site.fs.set_attribute(f"/{site.bucket}/d", mode=0o1777)
+    named = failed_upload(site)
+    properties = {**site.servers.client, "alluxio.security.login.username": "eve"}
+    with FileSystem(properties=properties) as eve, pytest.raises(AlluxioError, match="Permission denied"):
+        eve.delete(f"/{site.bucket}/d", recursive=True)
+    site.s3.complete_multipart_upload(**named)
+    assert content(site.service.client, site.bucket, "d/k") == PARTS[3]
 
 
 def test_refused_parts_do_not_block_their_key(site: Site) -> None:

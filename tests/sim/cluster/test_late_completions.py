@@ -19,6 +19,7 @@ from pyalluxio.errors import AlluxioError, NotFound, UfsAccessDenied, UfsError, 
 from pyalluxio.master.namespace import operations
 from pyalluxio.master.ops.publication_state import Publication
 from pyalluxio.master.persist import reconciler
+from pyalluxio.master.persist.bucket_uploads import abort_completion
 from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import completing, deleting, uploads
@@ -26,7 +27,6 @@ from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.part_files import NewPart
 from pyalluxio.proxy.s3.uploads import PARTS_MAX, SameWorker, Uploads
 from pyalluxio.ufs import Condition, UfsWriter
-from pyalluxio.ufs.objects import object_store
 from pyalluxio.ufs.objects.passed_parts import Assembly, BucketUpload, StillCompleting, StoredPart
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 from tests.sim.checker import Violation, check
@@ -50,7 +50,6 @@ class Parts:
     def __init__(self, cluster: Scripted) -> None:
         self.open: dict[str, bytes] = {}
         self._completed: dict[str, bytes] = {}
-        self._with_replaced_part: set[str] = set()
         self.late: list[Callable[[], object]] = []
         self.on_late: Callable[[], object] | None = None  # while it is set, completions fail and arrive later
         self.meets_other_write = False
@@ -64,8 +63,6 @@ class Parts:
     async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, *_: object) -> str:
         if upload.id not in self.open:
             raise Unimplemented("The bucket has ended the upload.")
-        if self.open[upload.id] and number == PARTS_MAX:
-            self._with_replaced_part.add(upload.id)
         self.open[upload.id] = bytes(content.rewound().read())
         return MD5
 
@@ -94,8 +91,6 @@ class Parts:
             return str(found.stored.content_hash)  # `S3Objects.complete_upload` recognizes its own object
         if upload.id not in self.open:
             raise Unimplemented("The bucket has ended the upload.")
-        if upload.id in self._with_replaced_part:
-            raise Unimplemented("The part has another ETag.")
         content_hash = self._bucket.store(upload.key, self.open[upload.id], condition=condition)
         self._completed[upload.id] = self.open.pop(upload.id)
         return content_hash
@@ -181,6 +176,14 @@ class Endpoint:
             return await self.admin.fs.get_status(path, **options)
         return None
 
+    async def write_without_abort(self, error: type[AlluxioError]) -> None:
+        """Try a write while aborts fail. If it is acknowledged, it must stay."""
+        with changed((self.parts, "abort_error", error)), suppress(AlluxioError):
+            if self.parts.late:
+                data = await self.cluster.write(self.admin, "CACHE_THROUGH")
+                self.parts.deliver()
+                assert self.cluster.bucket.content(KEY) == data, "a late completion has undone a write"
+
     async def take(self, step: str, failed: tuple[str, bytes]) -> bytes | None:
         """Take one of NEXT_STEPS, and return what the key has to keep."""
         cluster, admin = self.cluster, self.admin
@@ -234,6 +237,9 @@ async def random_program(seed: int, endpoint: Endpoint) -> None:
         if not needs_free_key and rng.random() < 0.3:
             endpoint.parts.deliver()
         abort_error = rng.choice([None, *ABORT_ERRORS]) if step == slow_step else None
+        if abort_error in (UfsAccessDenied, UfsError):
+            await endpoint.write_without_abort(abort_error)
+            abort_error = None
         with changed((endpoint.parts, "abort_error", abort_error)):
             expected = await endpoint.take(step, failed)
         endpoint.parts.deliver()
@@ -264,12 +270,15 @@ def test_another_proxy_repeats_the_completion_of_a_new_key(has_arrived: bool) ->
 
 
 @pytest.mark.parametrize("error", ABORT_ERRORS)
-def test_an_upload_that_cannot_be_aborted_blocks_its_key_for_a_while(error: type[AlluxioError]) -> None:
+def test_an_upload_that_cannot_be_aborted_blocks_its_key(error: type[AlluxioError]) -> None:
     async def program(endpoint: Endpoint) -> None:
         failed, endpoint.parts.abort_error = await endpoint.fail(), error
         with pytest.raises(AlluxioError, match="is not aborted yet"):
             await endpoint.take("rename", failed)
         await asyncio.sleep(sum(PAUSES_S))
+        if error is not StillCompleting:
+            await endpoint.write_without_abort(error)
+            endpoint.parts.abort_error = None
         newer = await endpoint.take("CACHE_THROUGH", failed)
         endpoint.parts.deliver()
         assert endpoint.cluster.bucket.content(KEY) == newer
@@ -300,9 +309,9 @@ def test_no_completion_outlives_its_mount() -> None:
     run(program)
 
 
-async def _only_abort(service: Parts, upload: BucketUpload, part_number: int) -> None:
+async def _unchecked_abort(*arguments: Any) -> None:
     with suppress(AlluxioError):
-        await service.abort(upload)
+        await abort_completion(*arguments)
 
 
 _needs_abort = vars(Publication)["needs_abort"].fget
@@ -312,7 +321,7 @@ BUGS: dict[str, tuple[Change, str]] = {
     "a rename does not abort": ((operations, "replaced_paths", lambda steps: ()), "has undone"),
     "an abort is not recorded": ((reconciler, "record_abort", lambda context, folder_id: None), "is lost"),
     "a missing key is not deleted": ((deleting, "_delete_missing", AsyncMock(return_value=None)), "has undone"),
-    "no part is replaced": ((object_store, "stop_completions", _only_abort), "has undone"),
+    "a failed abort counts": ((reconciler, "abort_completion", _unchecked_abort), "has undone"),
     "the attempt is forgotten": (
         (Publication, "needs_abort", property(lambda self: _needs_abort(self) and self.look_count < len(PAUSES_S))),
         "has undone",

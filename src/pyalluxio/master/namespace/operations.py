@@ -675,7 +675,9 @@ class FileSystemMaster:
                 # The client of a failed write may delete its unfinished file and its empty folder, and then repeat it.
                 is_cleanup = planned is not None and request.path in planned.unfinished and not request.is_key
                 has_object = self.published.at(request.path) and not is_cleanup
-                if await self._settle(lock, lock.paths if request.recursive or has_object else ()):
+                if await self._settle(
+                    lock, self._uploaded_keys(user, request) if request.recursive or has_object else ()
+                ):
                     planned = await self.read_in_parts(user, plan)
             if request.unfinished_id is not None and self.published.open:
                 await self.published.reconciler.give_up(request.unfinished_id)
@@ -696,6 +698,12 @@ class FileSystemMaster:
                 return
             work = self._delete_in_both(user, request, planned, steps, prepared, change)
             await self._to_the_end(work, lock)
+
+    def _uploaded_keys(self, user: str | None, request: DeleteRequest) -> list[str]:
+        """Return the paths with a failed completion that a user is going to delete."""
+        keys = [each.entry.path for each in self.published.below([request.path]) if each.needs_abort]
+        with self.view(user) as context:
+            return [key for key in keys if not delete.is_refused_at(context, request, key)]
 
     def _deletes_uploaded_key(self, request: DeleteRequest) -> bool:
         """Return whether a late completion could undo a deletion, even one that finds nothing stored."""

@@ -291,6 +291,16 @@ def plan(context: ReadContext, request: DeleteRequest) -> Generator[None, ReadCo
     return planned
 
 
+def is_refused_at(context: ReadContext, request: DeleteRequest, path: str) -> bool:
+    """Return whether a deletion has to leave a path below its own alone, which need not exist."""
+    try:
+        found = lookup(context.tx, path)
+    except InvalidPath:
+        return is_refused_at(context, request, paths.parent(path))
+    depths = range(len(paths.components(request.path)) + 1, len(found.inodes))
+    return any(_refusal(context, request, found.path_of(depth), found.inodes[depth]) for depth in depths)
+
+
 def may_skip_listing(context: ReadContext) -> bool:
     """Return whether `unchecked` may delete what was never loaded, and so has passed no permission check."""
     return not checks.is_strict(context)

@@ -141,6 +141,7 @@ class Publication:
         self.look_count = 0
         self.awaited_id: int | None = None
         self.unattended_since_s: float | None = None
+        self.next_abort_s = 0.0
         self.is_upload_aborted = False  # or the bucket has refused its parts
 
     @property

@@ -91,18 +91,11 @@ def check_first(context: ReadContext, entry: PublicationEntry, inode: Inode, *, 
 
 
 def grant(
-    context: OpContext,
-    entry: PublicationEntry,
-    write: TargetWrite,
-    seen_hash: str | None,
-    *,
-    is_bucket: bool,
-    omits_fence: bool = False,
+    context: OpContext, entry: PublicationEntry, write: TargetWrite, seen_hash: str | None, *, is_bucket: bool
 ) -> PublicationEntry:
     """Check and journal a publication; return it with its condition.
 
     seen_hash  of an object that the file may replace, "" for none; None: the namespace knows best
-    omits_fence  the worker will compare a fence, but not send it
 
     Raises:    like `file_of`, `target_write.begin` and `persist_done.announce`.
     """
@@ -124,7 +117,7 @@ def grant(
         acl=acls.to_entry(inode.acl),
         xattr=intents.visible(inode.xattr),
         keeps_acl=(old := inode_at(context.tx, entry.path)) is not None and old.acl == inode.acl,
-        is_unconditional=entry.is_unconditional or (omits_fence and entry.may_overwrite),
+        is_unconditional=entry.is_unconditional or (bool(entry.upload_id) and entry.may_overwrite),
     )
     if is_bucket or not is_temporary:  # in a folder no request is late, and a temporary object goes with its file
         save(context, entry)

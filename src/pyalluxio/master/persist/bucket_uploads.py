@@ -9,6 +9,7 @@ conditional completion meets another write, so a completion carries it only if a
 holds again when a new key is deleted. So while the outcome of a completion is unknown, the reconciler aborts its upload
 before the cluster changes that key in any other way, or unmounts it. Until then the client can repeat the completion.
 The folder records such an abort, since a repetition that is bound to fail must not abort another upload in turn.
+A bucket that does not allow aborts gets no parts: they are staged in the cluster.
 """
 
 from __future__ import annotations
@@ -16,12 +17,21 @@ from __future__ import annotations
 import logging
 import secrets
 from collections import deque
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
+from weakref import WeakKeyDictionary
 
 import msgspec
 
-from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, Unimplemented
+from pyalluxio.errors import (
+    AccessDenied,
+    AlluxioError,
+    FileDoesNotExist,
+    StorageRefused,
+    UfsAccessDenied,
+    Unimplemented,
+)
 from pyalluxio.journal.entries import PublicationEntry, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import write_through
@@ -29,9 +39,10 @@ from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state.features import Feature, is_on, why_off
 from pyalluxio.master.state.intents import BUCKET_UPLOAD
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.retry import now_s
 from pyalluxio.ufs import attributes
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.objects.passed_parts import BucketUpload
+from pyalluxio.ufs.objects.passed_parts import BucketUpload, StillCompleting
 from pyalluxio.wire import key_folders
 from pyalluxio.wire.gen import publication_pb2 as pb
 
@@ -39,6 +50,7 @@ log = logging.getLogger(__name__)
 
 COMPLETED_MAX = 1000
 SECRET_BYTES = 16
+PROBE_INTERVAL_S = 600.0
 
 
 class _Record(msgspec.Struct, frozen=True):
@@ -57,6 +69,7 @@ class BucketUploads:
     def __init__(self, master: FileSystemMaster) -> None:
         self._master = master
         self._completed: deque[int] = deque(maxlen=COMPLETED_MAX)  # ids of folders; this only saves their aborts
+        self._probed = WeakKeyDictionary[ObjectUfs, tuple[float, str]]()  # until when, and why aborts are refused
 
     async def answer(self, mount_id: int, step: pb.Step) -> pb.Reply:
         """Handle a step with `ofUpload`.
@@ -94,9 +107,12 @@ class BucketUploads:
             write_through.check_writable(context, mount.mount_id)
         if BUCKET_UPLOAD in xattr:
             return
-        upload = await self._bucket(mount.mount_id).begin_parts(
-            ufs_path, attributes.of_xattr(xattr), is_gapless=key_folders.GAPLESS in xattr
+        bucket = self._bucket(mount.mount_id)
+        begin = partial(
+            bucket.begin_parts, ufs_path, attributes.of_xattr(xattr), is_gapless=key_folders.GAPLESS in xattr
         )
+        await self._require_aborts(bucket, ufs_path, begin)
+        upload = await begin()
         stored = msgspec.json.encode(_Record(path, ufs_path, upload, secrets.token_bytes(SECRET_BYTES)))
 
         def record(context: OpContext) -> bool:
@@ -109,6 +125,25 @@ class BucketUploads:
 
         if not await self._master.write(None, record):
             await self._abort(stored)
+
+    async def _require_aborts(
+        self, bucket: ObjectUfs, ufs_path: str, begin: Callable[[], Awaitable[BucketUpload]]
+    ) -> None:
+        """Raise Unimplemented unless a bucket has lately allowed the abort of an empty upload."""
+        if bucket not in self._probed or now_s() >= self._probed[bucket][0]:
+            probe, refusal, valid_s = await begin(), "", PROBE_INTERVAL_S
+            try:
+                with suppress(StillCompleting):
+                    await bucket.abort_parts(ufs_path, probe.id)
+            except AlluxioError as error:
+                refusal = f"Parts are staged in the cluster until the bucket allows s3:AbortMultipartUpload: {error}"
+                log.warning("%s", refusal)
+                if not isinstance(error, UfsAccessDenied | StorageRefused):
+                    valid_s = 0.0
+                    self._master.run_in_background(bucket.drop_parts(ufs_path, probe.id), "abort-probe")
+            self._probed[bucket] = now_s() + valid_s, refusal
+        if refusal := self._probed[bucket][1]:
+            raise Unimplemented(refusal)
 
     def folder_deleted(self, folder_id: int, stored: bytes) -> None:
         """Abort an upload in the background; `stored` is the attribute that its folder had."""
@@ -137,7 +172,7 @@ async def abort_completion(master: FileSystemMaster, entry: PublicationEntry) ->
     if isinstance(ufs := master.under_storages.of_mount(mount.mount_id), ObjectUfs):
         what = f'An earlier multipart upload could still replace "{entry.path}", and is not aborted yet'
         await master.under_storages.health(mount.mount_id).ask(
-            partial(ufs.abort_parts, ufs_path, entry.upload_id, entry.part_number, is_summed=entry.is_summed), what
+            partial(ufs.abort_parts, ufs_path, entry.upload_id), what
         )
 
 

@@ -76,7 +76,6 @@ class _Lease:
         self.is_over = False  # a report can no longer rely on the lock
         self.expires = True  # not while this master itself is the writer
         self.is_small = False  # the file came with its block in one call
-        self.omits_fence = False
         self.awaits_completion = False  # its report needs no commit
         self.has_news = asyncio.Event()
 
@@ -135,9 +134,7 @@ class Publications:
         try:
             if step.kind == pb.ASK:
                 return self._ask(mount_id, step)
-            return await self._begin(
-                *self._parse(mount_id, step), is_small=step.isCompletedAtOnce, omits_fence=step.omitsFence
-            )
+            return await self._begin(*self._parse(mount_id, step), is_small=step.isCompletedAtOnce)
         except FileDoesNotExist as error:
             if step.kind == pb.ASK or step.HasField("length"):
                 raise write_through.before_storing(error) from error
@@ -171,7 +168,6 @@ class Publications:
             raise InvalidArgument(f"{step.ufsPath} is not in a bucket: persist it under its temporary name.")
         entry.may_overwrite = kind is Kind.IN_PLACE and self._published.is_overwriting(step.fileId)
         entry.upload_folder_id, entry.upload_id = step.uploadFolderId, step.uploadId
-        entry.part_number, entry.is_summed = step.partNumber, step.isSummed
         if_file_id = step.ifFileId if step.HasField("ifFileId") else None
         return entry, TargetWrite(step.fileId, path, target, step.onlyNew, if_file_id)
 
@@ -195,13 +191,7 @@ class Publications:
             return publish.is_journaled(context)
 
     async def _begin(
-        self,
-        entry: PublicationEntry,
-        write: TargetWrite,
-        *,
-        expires: bool = True,
-        is_small: bool = False,
-        omits_fence: bool = False,
+        self, entry: PublicationEntry, write: TargetWrite, *, expires: bool = True, is_small: bool = False
     ) -> pb.Reply:
         """A repeated BEGIN without a length means that a fence has failed; workers of 0.2 renew their lease so."""
         key = (entry.file_id, entry.number)
@@ -210,7 +200,7 @@ class Publications:
         if lease is None:
             publication = Publication(entry if earlier is None else earlier.entry, State.ANNOUNCED)
             lease = self._leases[key] = _Lease(publication, write, self._master.pipeline.fence())
-            lease.expires, lease.is_small, lease.omits_fence = expires, is_small, omits_fence
+            lease.expires, lease.is_small = expires, is_small
             lease.task = self._master.run_in_background(self._run(lease, asks_again), f"publish-{entry.file_id}")
         elif asks_again and lease.publication.state is State.GRANTED:
             lease.granted = asyncio.get_running_loop().create_future()
@@ -343,9 +333,7 @@ class Publications:
             # after a fail-over are those that have not asked for the block of a small file.
             can_cope = is_small and not file.block_ids and not paths.is_temporary(entry.path)
             needs_record = context.settings.is_secure and not can_cope
-            granted = publish.grant(
-                context, entry, write, seen_hash, is_bucket=is_bucket, omits_fence=lease.omits_fence
-            )
+            granted = publish.grant(context, entry, write, seen_hash, is_bucket=is_bucket)
             return granted, publish.is_journaled(context) and not needs_record
 
         lease.fence.check()

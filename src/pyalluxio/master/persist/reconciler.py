@@ -138,7 +138,8 @@ class Reconciler:
         """Keep a completion open while its client may repeat it. After the usual looks, that needs no request."""
         with self._master.view() as context:
             may_be_repeated = context.tx.get(INODES, publication.entry.upload_folder_id) is not None
-        if not may_be_repeated:
+        if not may_be_repeated and now_s() >= publication.next_abort_s:
+            publication.next_abort_s = now_s() + PAUSES_S[-1]
             with suppress(StorageFailed):
                 await self._abort(publication)
         if not self._has_its_mount(publication):
@@ -153,8 +154,9 @@ class Reconciler:
         try:
             await abort_completion(self._master, publication.entry)
         except StorageFailed as error:
-            is_answered = not error.may_pass or isinstance(error.__cause__, StillCompleting)
-            if not is_answered or _blocks_key(publication):
+            is_accepted = isinstance(error.__cause__, StillCompleting)
+            is_left_to_its_condition = not (error.may_pass or publication.entry.is_unconditional)
+            if not is_left_to_its_condition and (not is_accepted or _may_be_running(publication)):
                 raise
             log.warning("%s Its completion is no longer expected.", error)
         publication.is_upload_aborted = True
@@ -211,7 +213,7 @@ class Reconciler:
     async def before_unmount(self, lock: PathLock) -> None:
         """Stop the completions in the mounts that a lock covers, since their keys may get other paths.
 
-        Raises:   StorageFailed, but only while a key is blocked: a bucket that is gone can be unmounted.
+        Raises:   StorageFailed, but only while one may be running: a bucket that is gone can be unmounted.
         """
         for each in self._published.below(lock.paths):
             with self._master.view() as context:
@@ -220,7 +222,7 @@ class Reconciler:
                 try:
                     await self._abort_for_change(each)
                 except StorageFailed as error:
-                    if _blocks_key(each):
+                    if _may_be_running(each):
                         raise
                     log.warning("%s Its bucket is unmounted nevertheless.", error)
 
@@ -510,8 +512,8 @@ def content_of(found: FoundStatus | None) -> Content | None:
     return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
 
 
-def _blocks_key(completion: Publication) -> bool:
-    """Return whether changes have to wait for a confirmed abort: it has no condition, and may still be running."""
+def _may_be_running(completion: Publication) -> bool:
+    """Return whether the bucket may still be working on a completion that has no condition."""
     since_s = completion.unattended_since_s
     return completion.entry.is_unconditional and (since_s is None or now_s() - since_s < sum(PAUSES_S))
 

@@ -81,7 +81,7 @@ from pyalluxio.ufs.objects.key_tree import (
     statuses_of,
 )
 from pyalluxio.ufs.objects.objects import Fetched, Objects, Stored, is_marker
-from pyalluxio.ufs.objects.passed_parts import BucketUpload, PassedParts, stop_completions
+from pyalluxio.ufs.objects.passed_parts import BucketUpload, PassedParts
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
 from pyalluxio.ufs.sorted_names import SortedNames
 
@@ -385,9 +385,9 @@ class ObjectUfs(Ufs):
         """See `PassedParts.begin`."""
         return await (await self.passed_parts()).begin(_writable(path), kept, is_gapless=is_gapless)
 
-    async def abort_parts(self, path: str, upload_id: str, part_number: int, *, is_summed: bool) -> None:
-        """See `stop_completions`."""
-        await stop_completions(await self.passed_parts(), BucketUpload(key_of(path), upload_id, is_summed), part_number)
+    async def abort_parts(self, path: str, upload_id: str) -> None:
+        """See `PassedParts.abort`."""
+        await (await self.passed_parts()).abort(BucketUpload(key_of(path), upload_id))
 
     async def drop_parts(self, path: str, upload_id: str) -> None:
         """Abort an upload that no writer of this process owns; after a failure, go on in the background."""

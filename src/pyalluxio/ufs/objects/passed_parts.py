@@ -6,13 +6,11 @@ them, so each is passed on as it is, and the caller keeps the list.
 
 from __future__ import annotations
 
-import hashlib
-import secrets
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple, Protocol
 
-from pyalluxio.errors import AlluxioError, UfsAccessDenied, UfsError, UfsFileDoesNotExist, Unimplemented
+from pyalluxio.errors import AlluxioError, UfsError, UfsFileDoesNotExist, Unimplemented
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, Original, UfsWriter
@@ -145,30 +143,6 @@ class PartWriter(UfsWriter):
 
     async def abort(self) -> None:
         self._buffer.discard()
-
-
-async def stop_completions(service: PassedParts, upload: BucketUpload, part_number: int) -> None:
-    """Like `PassedParts.abort`, for completions that name this part.
-
-    If the abort fails, the part is replaced by random bytes, so that the ETag in those requests is invalid. That needs
-    only the permission to write.
-    """
-    try:
-        await service.abort(upload)
-    except StillCompleting:
-        raise
-    except AlluxioError as error:
-        part, data = PartWriter(service, upload, part_number), secrets.token_bytes(16)
-        part.sums = KnownSums(hashlib.md5(data, usedforsecurity=False).hexdigest())
-        try:
-            await part.write(data)
-            await part.close()
-        except Unimplemented:
-            if isinstance(error, UfsAccessDenied):
-                return  # the upload has ended, and the abort has not failed because of a running completion
-        finally:
-            await part.abort()
-        raise StillCompleting(str(error)) from error
 
 
 class Assembly(UfsWriter):

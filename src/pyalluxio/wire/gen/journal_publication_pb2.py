@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from pyalluxio.wire.gen import acl_pb2 as pyalluxio_dot_wire_dot_gen_dot_acl__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n,pyalluxio/wire/gen/journal_publication.proto\x12\x15\x61lluxio.proto.journal\x1a\x1cpyalluxio/wire/gen/acl.proto\"\xa8\x04\n\x10PublicationEntry\x12\x0f\n\x07\x66ile_id\x18\x01 \x01(\x03\x12\x0e\n\x06number\x18\x02 \x01(\x03\x12\x0c\n\x04kind\x18\x03 \x01(\t\x12\x10\n\x08mount_id\x18\x04 \x01(\x03\x12\x0c\n\x04path\x18\x05 \x01(\t\x12\x0e\n\x06length\x18\x06 \x01(\x03\x12\x14\n\x0c\x63ontent_hash\x18\x07 \x01(\t\x12\x0e\n\x06\x64igest\x18\x08 \x01(\t\x12\x15\n\rreplaced_hash\x18\t \x01(\t\x12\x13\n\x0breplaced_id\x18\n \x01(\x03\x12\x15\n\rmay_overwrite\x18\x0b \x01(\x08\x12\x10\n\x08is_final\x18\x0c \x01(\x08\x12\x11\n\tis_stored\x18\r \x01(\x08\x12\x34\n\x03\x61\x63l\x18\x0e \x01(\x0b\x32\'.alluxio.proto.shared.AccessControlList\x12\x41\n\x05xattr\x18\x0f \x03(\x0b\x32\x32.alluxio.proto.journal.PublicationEntry.XattrEntry\x12\x11\n\tkeeps_acl\x18\x10 \x01(\x08\x12\x18\n\x10upload_folder_id\x18\x11 \x01(\x03\x12\x11\n\tupload_id\x18\x12 \x01(\t\x12\x18\n\x10is_unconditional\x18\x13 \x01(\x08\x12\x13\n\x0bpart_number\x18\x14 \x01(\x05\x12\x11\n\tis_summed\x18\x15 \x01(\x08\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"9\n\x16PublicationClosedEntry\x12\x0f\n\x07\x66ile_id\x18\x01 \x01(\x03\x12\x0e\n\x06number\x18\x02 \x01(\x03')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n,pyalluxio/wire/gen/journal_publication.proto\x12\x15\x61lluxio.proto.journal\x1a\x1cpyalluxio/wire/gen/acl.proto\"\x80\x04\n\x10PublicationEntry\x12\x0f\n\x07\x66ile_id\x18\x01 \x01(\x03\x12\x0e\n\x06number\x18\x02 \x01(\x03\x12\x0c\n\x04kind\x18\x03 \x01(\t\x12\x10\n\x08mount_id\x18\x04 \x01(\x03\x12\x0c\n\x04path\x18\x05 \x01(\t\x12\x0e\n\x06length\x18\x06 \x01(\x03\x12\x14\n\x0c\x63ontent_hash\x18\x07 \x01(\t\x12\x0e\n\x06\x64igest\x18\x08 \x01(\t\x12\x15\n\rreplaced_hash\x18\t \x01(\t\x12\x13\n\x0breplaced_id\x18\n \x01(\x03\x12\x15\n\rmay_overwrite\x18\x0b \x01(\x08\x12\x10\n\x08is_final\x18\x0c \x01(\x08\x12\x11\n\tis_stored\x18\r \x01(\x08\x12\x34\n\x03\x61\x63l\x18\x0e \x01(\x0b\x32\'.alluxio.proto.shared.AccessControlList\x12\x41\n\x05xattr\x18\x0f \x03(\x0b\x32\x32.alluxio.proto.journal.PublicationEntry.XattrEntry\x12\x11\n\tkeeps_acl\x18\x10 \x01(\x08\x12\x18\n\x10upload_folder_id\x18\x11 \x01(\x03\x12\x11\n\tupload_id\x18\x12 \x01(\t\x12\x18\n\x10is_unconditional\x18\x13 \x01(\x08\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"9\n\x16PublicationClosedEntry\x12\x0f\n\x07\x66ile_id\x18\x01 \x01(\x03\x12\x0e\n\x06number\x18\x02 \x01(\x03')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -26,9 +26,9 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PUBLICATIONENTRY_XATTRENTRY']._loaded_options = None
   _globals['_PUBLICATIONENTRY_XATTRENTRY']._serialized_options = b'8\001'
   _globals['_PUBLICATIONENTRY']._serialized_start=102
-  _globals['_PUBLICATIONENTRY']._serialized_end=654
-  _globals['_PUBLICATIONENTRY_XATTRENTRY']._serialized_start=610
-  _globals['_PUBLICATIONENTRY_XATTRENTRY']._serialized_end=654
-  _globals['_PUBLICATIONCLOSEDENTRY']._serialized_start=656
-  _globals['_PUBLICATIONCLOSEDENTRY']._serialized_end=713
+  _globals['_PUBLICATIONENTRY']._serialized_end=614
+  _globals['_PUBLICATIONENTRY_XATTRENTRY']._serialized_start=570
+  _globals['_PUBLICATIONENTRY_XATTRENTRY']._serialized_end=614
+  _globals['_PUBLICATIONCLOSEDENTRY']._serialized_start=616
+  _globals['_PUBLICATIONCLOSEDENTRY']._serialized_end=673
 # @@protoc_insertion_point(module_scope)

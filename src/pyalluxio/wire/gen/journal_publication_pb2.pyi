@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PublicationEntry(_message.Message):
-    __slots__ = ("file_id", "number", "kind", "mount_id", "path", "length", "content_hash", "digest", "replaced_hash", "replaced_id", "may_overwrite", "is_final", "is_stored", "acl", "xattr", "keeps_acl", "upload_folder_id", "upload_id", "is_unconditional", "part_number", "is_summed")
+    __slots__ = ("file_id", "number", "kind", "mount_id", "path", "length", "content_hash", "digest", "replaced_hash", "replaced_id", "may_overwrite", "is_final", "is_stored", "acl", "xattr", "keeps_acl", "upload_folder_id", "upload_id", "is_unconditional")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -35,8 +35,6 @@ class PublicationEntry(_message.Message):
     UPLOAD_FOLDER_ID_FIELD_NUMBER: _ClassVar[int]
     UPLOAD_ID_FIELD_NUMBER: _ClassVar[int]
     IS_UNCONDITIONAL_FIELD_NUMBER: _ClassVar[int]
-    PART_NUMBER_FIELD_NUMBER: _ClassVar[int]
-    IS_SUMMED_FIELD_NUMBER: _ClassVar[int]
     file_id: int
     number: int
     kind: str
@@ -56,9 +54,7 @@ class PublicationEntry(_message.Message):
     upload_folder_id: int
     upload_id: str
     is_unconditional: bool
-    part_number: int
-    is_summed: bool
-    def __init__(self, file_id: _Optional[int] = ..., number: _Optional[int] = ..., kind: _Optional[str] = ..., mount_id: _Optional[int] = ..., path: _Optional[str] = ..., length: _Optional[int] = ..., content_hash: _Optional[str] = ..., digest: _Optional[str] = ..., replaced_hash: _Optional[str] = ..., replaced_id: _Optional[int] = ..., may_overwrite: _Optional[bool] = ..., is_final: _Optional[bool] = ..., is_stored: _Optional[bool] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., keeps_acl: _Optional[bool] = ..., upload_folder_id: _Optional[int] = ..., upload_id: _Optional[str] = ..., is_unconditional: _Optional[bool] = ..., part_number: _Optional[int] = ..., is_summed: _Optional[bool] = ...) -> None: ...
+    def __init__(self, file_id: _Optional[int] = ..., number: _Optional[int] = ..., kind: _Optional[str] = ..., mount_id: _Optional[int] = ..., path: _Optional[str] = ..., length: _Optional[int] = ..., content_hash: _Optional[str] = ..., digest: _Optional[str] = ..., replaced_hash: _Optional[str] = ..., replaced_id: _Optional[int] = ..., may_overwrite: _Optional[bool] = ..., is_final: _Optional[bool] = ..., is_stored: _Optional[bool] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., keeps_acl: _Optional[bool] = ..., upload_folder_id: _Optional[int] = ..., upload_id: _Optional[str] = ..., is_unconditional: _Optional[bool] = ...) -> None: ...
 
 class PublicationClosedEntry(_message.Message):
     __slots__ = ("file_id", "number")

@@ -16,7 +16,7 @@ BEGIN: Kind
 END: Kind
 
 class Step(_message.Message):
-    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal", "digest", "overflowedUfsPath", "isCompletedAtOnce", "keepsEncryption", "ofUpload", "uploadFolderId", "uploadId", "partNumber", "isSummed", "omitsFence", "arePartsRefused")
+    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal", "digest", "overflowedUfsPath", "isCompletedAtOnce", "keepsEncryption", "ofUpload", "uploadFolderId", "uploadId", "arePartsRefused")
     KIND_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -36,9 +36,6 @@ class Step(_message.Message):
     OFUPLOAD_FIELD_NUMBER: _ClassVar[int]
     UPLOADFOLDERID_FIELD_NUMBER: _ClassVar[int]
     UPLOADID_FIELD_NUMBER: _ClassVar[int]
-    PARTNUMBER_FIELD_NUMBER: _ClassVar[int]
-    ISSUMMED_FIELD_NUMBER: _ClassVar[int]
-    OMITSFENCE_FIELD_NUMBER: _ClassVar[int]
     AREPARTSREFUSED_FIELD_NUMBER: _ClassVar[int]
     kind: Kind
     ufsPath: str
@@ -59,11 +56,8 @@ class Step(_message.Message):
     ofUpload: Kind
     uploadFolderId: int
     uploadId: str
-    partNumber: int
-    isSummed: bool
-    omitsFence: bool
     arePartsRefused: bool
-    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ..., isCompletedAtOnce: _Optional[bool] = ..., keepsEncryption: _Optional[bool] = ..., ofUpload: _Optional[_Union[Kind, str]] = ..., uploadFolderId: _Optional[int] = ..., uploadId: _Optional[str] = ..., partNumber: _Optional[int] = ..., isSummed: _Optional[bool] = ..., omitsFence: _Optional[bool] = ..., arePartsRefused: _Optional[bool] = ...) -> None: ...
+    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ..., isCompletedAtOnce: _Optional[bool] = ..., keepsEncryption: _Optional[bool] = ..., ofUpload: _Optional[_Union[Kind, str]] = ..., uploadFolderId: _Optional[int] = ..., uploadId: _Optional[str] = ..., arePartsRefused: _Optional[bool] = ...) -> None: ...
 
 class BucketUpload(_message.Message):
     __slots__ = ("mountId", "ufsPath", "key", "id", "secret", "isSummed", "folderId")

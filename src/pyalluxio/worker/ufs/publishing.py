@@ -67,6 +67,7 @@ class Publication:
     is_completed_at_once  its client sends CompleteFile next, which may then report the object in place of END
     is_small  it has come with its block in one call
     completion  the fields of its steps that describe the multipart upload which it completes
+    omits_fence  a fence is only compared, since a conflict would end an upload whose parts have no other copy
     """
 
     def __init__(
@@ -79,7 +80,7 @@ class Publication:
         target: Target | None = None,
     ) -> None:
         self.stored_path = ufs_path if target is None else target.ufs_path
-        self.is_completed_at_once = self.is_small = False
+        self.is_completed_at_once = self.is_small = self.omits_fence = False
         self.completion: publication_pb2.Step | None = None
         self._target = target
         self.unfinished_path = unfinished_path
@@ -136,7 +137,7 @@ class Publication:
         condition, is_fence = published.condition, published.is_fence
         for attempt in range(FENCES_MAX):
             try:
-                if is_fence and self.completion is not None and self.completion.omitsFence:
+                if is_fence and self.omits_fence:
                     return await writer.close_fenced(condition)
                 return await writer.close(condition=condition)
             except PartsRefused:

@@ -93,13 +93,8 @@ class UfsFile:
             raise Unimplemented(f"{self._path} cannot be made of parts that were uploaded for another key.")
         parts = parts_of(record, receipts)
         if self._publication is not None:
-            self._publication.completion = Step(
-                uploadFolderId=record.folderId,
-                uploadId=record.id,
-                partNumber=parts.stored[0].number,
-                isSummed=record.isSummed,
-                omitsFence=not is_cached,
-            )
+            self._publication.completion = Step(uploadFolderId=record.folderId, uploadId=record.id)
+            self._publication.omits_fence = not is_cached
         destination = Destination(record.mountId, self._path, self._wanted(), parts=parts)
         self._upload = await self._uploader.open(destination, self._uploader.local_transfer())
 
