@@ -318,12 +318,12 @@ def test_a_completion_risks_no_conflict_unless_a_policy_demands_it(site: Site, n
         site.check_object(data)
 
 
-def failed_upload(site: Site, part_number: int = 100) -> dict[str, Any]:
+def failed_upload(site: Site, part_number: int = 100, **condition: str) -> dict[str, Any]:
     """Return an upload to d/k whose completion a gateway holds back. Only a part with a low number is cached."""
     named = upload(site.s3, site.bucket, "d/k", {part_number: PARTS[3]})
     site.odd.answer(of_upload("POST"), s3_error(400, "HeldByGateway"), times=1)
     with pytest.raises(ClientError, match="HeldByGateway"):
-        site.s3.complete_multipart_upload(**named)
+        site.s3.complete_multipart_upload(**named, **condition)
     return named
 
 
@@ -374,6 +374,20 @@ def test_a_bucket_that_allows_no_aborts_gets_no_parts_before_the_completion(shar
         site.s3.complete_multipart_upload(**named)
         assert content(site.service.client, site.bucket, "k") == data
     assert len(site.odd.seen(lambda each: each.method == "DELETE" and each.path == f"/{site.bucket}/k")) == 1
+
+
+def test_a_key_stays_unchanged_until_its_upload_is_gone(site: Site) -> None:
+    """The client's own condition would hold again after a deletion. An administrator must be able to free the key."""
+    failed_upload(site, IfNoneMatch="*")
+    deny_aborts(site)
+    path, upload_id = f"/{site.bucket}/d/k", site.odd.seen(of_upload("POST"))[0].query["uploadId"]
+    site.fs.create_directory(f"/{site.bucket}/d", allow_exists=True)
+    site.fs.write_bytes(source := f"/{site.bucket}/newer", b"newer", write_type="THROUGH")
+    with pytest.raises(AlluxioError, match="is not aborted yet"):
+        site.fs.rename(source, path)
+    site.service.client.abort_multipart_upload(Bucket=site.bucket, Key="d/k", UploadId=upload_id)
+    site.fs.rename(source, path)
+    assert content(site.service.client, site.bucket, "d/k") == b"newer"
 
 
 def test_a_refused_deletion_aborts_no_upload(site: Site) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import os
 import random
 from collections.abc import Awaitable, Callable, Iterable, Sequence
@@ -52,12 +53,13 @@ class Parts:
         self._completed: dict[str, bytes] = {}
         self.late: list[Callable[[], object]] = []
         self.on_late: Callable[[], object] | None = None  # while it is set, completions fail and arrive later
+        self._numbers = itertools.count()
         self.meets_other_write = False
         self.abort_error: type[AlluxioError] | None = None
         self._cluster, self._bucket = cluster, cluster.bucket
 
     async def begin(self, key: str, *_: object, is_gapless: bool) -> BucketUpload:
-        self.open[upload_id := f"begun at {self._cluster.now_s}"] = b""
+        self.open[upload_id := f"upload {next(self._numbers)}"] = b""
         return BucketUpload(key, upload_id)
 
     async def put(self, upload: BucketUpload, number: int, content: UploadBuffer, *_: object) -> str:

@@ -14,7 +14,9 @@ A bucket that does not allow aborts gets no parts: they are staged in the cluste
 
 from __future__ import annotations
 
+import asyncio
 import logging
+import math
 import secrets
 from collections import deque
 from collections.abc import Awaitable, Callable
@@ -43,6 +45,7 @@ from pyalluxio.retry import now_s
 from pyalluxio.ufs import attributes
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.passed_parts import BucketUpload, StillCompleting
+from pyalluxio.ufs.patience import briefly
 from pyalluxio.wire import key_folders
 from pyalluxio.wire.gen import publication_pb2 as pb
 
@@ -50,7 +53,7 @@ log = logging.getLogger(__name__)
 
 COMPLETED_MAX = 1000
 SECRET_BYTES = 16
-PROBE_INTERVAL_S = 600.0
+PROBE_INTERVAL_S, PROBE_AGAIN_S = 600.0, 30.0
 
 
 class _Record(msgspec.Struct, frozen=True):
@@ -63,13 +66,44 @@ class _Record(msgspec.Struct, frozen=True):
     is_aborted: bool = False
 
 
+class _AbortProbe:
+    """Finds out whether one bucket allows aborts, by aborting an empty upload."""
+
+    def __init__(self) -> None:
+        self._lock = asyncio.Lock()
+        self._valid_until_s = -math.inf
+        self._refusal = ""
+
+    async def require(self, bucket: ObjectUfs, ufs_path: str, begin: Callable[[], Awaitable[BucketUpload]]) -> None:
+        """Raise Unimplemented unless it has lately done so."""
+        async with self._lock:
+            if now_s() >= self._valid_until_s:
+                await self._try(bucket, ufs_path, await begin())
+        if self._refusal:
+            raise Unimplemented(self._refusal)
+
+    async def _try(self, bucket: ObjectUfs, ufs_path: str, empty: BucketUpload) -> None:
+        self._refusal, valid_s = "", PROBE_INTERVAL_S
+        with briefly():
+            try:
+                with suppress(StillCompleting):
+                    await bucket.abort_parts(ufs_path, empty.id)
+            except (UfsAccessDenied, StorageRefused) as error:
+                self._refusal = f"Parts are staged in the cluster until s3:AbortMultipartUpload is allowed: {error}"
+                log.warning("%s", self._refusal)
+            except AlluxioError:  # a busy service has not refused, and staged parts might not fit into the cache
+                valid_s = PROBE_AGAIN_S
+                await bucket.drop_parts(ufs_path, empty.id)
+        self._valid_until_s = now_s() + valid_s
+
+
 class BucketUploads:
     """Begins, names and aborts them on the leader."""
 
     def __init__(self, master: FileSystemMaster) -> None:
         self._master = master
         self._completed: deque[int] = deque(maxlen=COMPLETED_MAX)  # ids of folders; this only saves their aborts
-        self._probed = WeakKeyDictionary[ObjectUfs, tuple[float, str]]()  # until when, and why aborts are refused
+        self._probes = WeakKeyDictionary[ObjectUfs, _AbortProbe]()
 
     async def answer(self, mount_id: int, step: pb.Step) -> pb.Reply:
         """Handle a step with `ofUpload`.
@@ -111,7 +145,7 @@ class BucketUploads:
         begin = partial(
             bucket.begin_parts, ufs_path, attributes.of_xattr(xattr), is_gapless=key_folders.GAPLESS in xattr
         )
-        await self._require_aborts(bucket, ufs_path, begin)
+        await self._probes.setdefault(bucket, _AbortProbe()).require(bucket, ufs_path, begin)
         upload = await begin()
         stored = msgspec.json.encode(_Record(path, ufs_path, upload, secrets.token_bytes(SECRET_BYTES)))
 
@@ -125,25 +159,6 @@ class BucketUploads:
 
         if not await self._master.write(None, record):
             await self._abort(stored)
-
-    async def _require_aborts(
-        self, bucket: ObjectUfs, ufs_path: str, begin: Callable[[], Awaitable[BucketUpload]]
-    ) -> None:
-        """Raise Unimplemented unless a bucket has lately allowed the abort of an empty upload."""
-        if bucket not in self._probed or now_s() >= self._probed[bucket][0]:
-            probe, refusal, valid_s = await begin(), "", PROBE_INTERVAL_S
-            try:
-                with suppress(StillCompleting):
-                    await bucket.abort_parts(ufs_path, probe.id)
-            except AlluxioError as error:
-                refusal = f"Parts are staged in the cluster until the bucket allows s3:AbortMultipartUpload: {error}"
-                log.warning("%s", refusal)
-                if not isinstance(error, UfsAccessDenied | StorageRefused):
-                    valid_s = 0.0
-                    self._master.run_in_background(bucket.drop_parts(ufs_path, probe.id), "abort-probe")
-            self._probed[bucket] = now_s() + valid_s, refusal
-        if refusal := self._probed[bucket][1]:
-            raise Unimplemented(refusal)
 
     def folder_deleted(self, folder_id: int, stored: bytes) -> None:
         """Abort an upload in the background; `stored` is the attribute that its folder had."""

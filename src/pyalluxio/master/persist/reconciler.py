@@ -154,9 +154,7 @@ class Reconciler:
         try:
             await abort_completion(self._master, publication.entry)
         except StorageFailed as error:
-            is_accepted = isinstance(error.__cause__, StillCompleting)
-            is_left_to_its_condition = not (error.may_pass or publication.entry.is_unconditional)
-            if not is_left_to_its_condition and (not is_accepted or _may_be_running(publication)):
+            if not isinstance(error.__cause__, StillCompleting) or _may_be_running(publication):
                 raise
             log.warning("%s Its completion is no longer expected.", error)
         publication.is_upload_aborted = True

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -114,14 +115,27 @@ class S3Parts:
         return content_hash
 
     async def abort(self, upload: BucketUpload) -> None:
-        with unless_ended():
-            await self._objects.ask("abort_multipart_upload", upload.key, Key=upload.key, UploadId=upload.id)
         try:
-            # The uploads of this key come first, before those of longer ones.
-            listed = await self._objects.ask("list_multipart_uploads", upload.key, Prefix=upload.key)
+            with unless_ended():
+                await self._objects.ask("abort_multipart_upload", upload.key, Key=upload.key, UploadId=upload.id)
+        except (UfsAccessDenied, StorageRefused):
+            with suppress(AlluxioError):
+                if await self._is_listed(upload) is False:
+                    return  # it was completed, or an administrator has aborted it
+            raise
+        try:
+            is_listed = await self._is_listed(upload)
         except (UfsAccessDenied, StorageRefused, UfsFileDoesNotExist):
             return  # mounts need no permission for this listing, so the reply to the abort has to do
         except AlluxioError as error:
             raise StillCompleting(f"The abort of the upload of {upload.key} cannot be verified: {error}") from error
-        if any(each.get("UploadId") == upload.id for each in listed.get("Uploads", ())):
+        if is_listed:
             raise StillCompleting(f"The bucket still lists the aborted upload of {upload.key}; try again.")
+
+    async def _is_listed(self, upload: BucketUpload) -> bool | None:
+        """Return whether the bucket lists an upload; None if it is not in the first of several pages."""
+        # The uploads of this key come first, before those of longer ones.
+        listed = await self._objects.ask("list_multipart_uploads", upload.key, Prefix=upload.key)
+        if any(each.get("UploadId") == upload.id for each in listed.get("Uploads", ())):
+            return True
+        return None if listed.get("IsTruncated") else False
