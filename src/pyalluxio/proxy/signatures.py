@@ -117,12 +117,14 @@ def checked(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
     key = _key(key_of, access_key)
     _require_signed(signed_names, "\n".join(exchange.headers))
     signer = Signer(key.secret, time, scope)
-    query, header_lines = _canonical_query(exchange), _canonical_headers(exchange, signed_names)
+    query = _canonical_query(exchange) if exchange.parameters else ""
+    header_lines = _canonical_headers(exchange, signed_names)
     # Clients sign the path as they send it, or as Amazon spells it.
     for is_as_sent in (True, False):
         path = exchange.raw_path if is_as_sent else _quoted(exchange.path, "/")
         if _is_same(signer.sign_request(exchange.method, path, query, header_lines, signed_names, payload), signature):
-            _take_headers_of_query(exchange)
+            if exchange.parameters:
+                _take_headers_of_query(exchange)
             return Caller(key.user, Chain(signer, signature))
     raise _mismatch(access_key)
 
@@ -150,8 +152,6 @@ def _must_be_signed(name: str) -> bool:
 
 
 def _canonical_query(exchange: Exchange) -> str:
-    if not exchange.parameters:
-        return ""
     pairs = sorted((_quoted(name), _quoted(value)) for name, value in exchange.parameters if name != "X-Amz-Signature")
     return "&".join(map("=".join, pairs))
 
