@@ -34,7 +34,8 @@ def s3(seaweedfs: S3Server) -> S3Server:
 
 @pytest.fixture
 def bucket(s3: S3Server) -> str:
-    return s3.new_bucket()
+    s3.keep_empty_folders(name := s3.new_bucket())
+    return name
 
 
 @pytest.fixture
@@ -51,7 +52,9 @@ async def store(bucket: str, s3: S3Server, odd: OddService) -> AsyncIterator[Ufs
 
 
 class TestSeaweedFs(S3Contract):
-    pass
+    @pytest.fixture
+    def root(self, bucket: str) -> str:
+        return f"s3://{bucket}"
 
 
 # --- copies ---------------------------------------------------------------------------------------------------------

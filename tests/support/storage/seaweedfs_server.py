@@ -11,7 +11,8 @@ import os
 import socket
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
 from pathlib import Path
 
 from tests.support.ports import free_port
@@ -39,12 +40,24 @@ _OPTIONS = (
 )
 
 
+class SeaweedFs(S3Server):
+    def __init__(self, s3_port: int, filer_port: int) -> None:
+        super().__init__(f"http://127.0.0.1:{s3_port}")
+        self._filer_port = filer_port
+
+    def keep_empty_folders(self, bucket: str) -> None:
+        """Turn off the periodic removal of emptied folders, which also deletes a new object with such a name."""
+        with closing(HTTPConnection("127.0.0.1", self._filer_port, timeout=START_TIMEOUT_S)) as filer:
+            filer.request("PUT", f"/buckets/{bucket}?tagging", headers={"Seaweed-X-Amz-Allow-Empty-Folders": "true"})
+            assert filer.getresponse().status == 202
+
+
 def is_there() -> bool:
     return PROGRAM.exists()
 
 
 @contextmanager
-def seaweedfs_server(folder: Path) -> Iterator[S3Server]:
+def seaweedfs_server(folder: Path) -> Iterator[SeaweedFs]:
     """Run a new server with its files and its log in an empty folder."""
     credentials = [{"accessKey": key_id, "secretKey": SECRET} for key_id in KEY_IDS]
     identity = {"name": KEY_ID, "credentials": credentials, "actions": ["Admin"]}
@@ -69,7 +82,7 @@ def seaweedfs_server(folder: Path) -> Iterator[S3Server]:
     ):
         try:
             wait_until(is_serving, START_TIMEOUT_S, "the start of SeaweedFS")
-            server = S3Server(f"http://127.0.0.1:{ports['s3']}")
+            server = SeaweedFs(ports["s3"], ports["filer"])
             wait_until(lambda: _stores(server), START_TIMEOUT_S, "the first object in SeaweedFS")
             yield server
         finally:
