@@ -35,6 +35,7 @@ def test_the_manual_names_exactly_the_benchmarks_that_exist(tmp_path: Path) -> N
     assert set(re.findall(r"(?m)^\S+", bench(tmp_path))) == named
 
 
+@pytest.mark.full
 def test_a_load_is_counted_by_the_bucket_and_leaves_nothing_behind(tmp_path: Path) -> None:
     printed = bench(tmp_path, "caches --scale 0.01 --load first_read --way direct --way rclone --way python")
     table = "| bytes sent / bytes needed | direct | Python client |\n| --- | --- | --- |\n| `first_read` | 1.00 | "

@@ -78,6 +78,7 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     return Cluster(tmp_path, FakeSsh(tmp_path / "ssh", monkeypatch))
 
 
+@pytest.mark.full
 def test_a_healthy_cluster_and_one_with_the_usual_mistakes(cluster: Cluster) -> None:
     """Each of these costs an evening when it shows in the log of a process that does not start."""
     code, said = cluster.validate()

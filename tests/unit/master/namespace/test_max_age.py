@@ -23,7 +23,7 @@ from tests.support.clocks import count_only_waiting
 from tests.support.master.listing_calls import batch, keys, length, tree_of
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket, methods
-from tests.support.scale import rounds
+from tests.support.scale import rounds, sample
 from tests.support.waiting import until
 
 
@@ -527,7 +527,7 @@ async def use(master: Harness, paths: list[str], duration_s: int) -> None:
             await asyncio.wait(master.master.file_system.syncs)
 
 
-@pytest.mark.parametrize("order", ["shuffled", "sorted"])
+@pytest.mark.parametrize("order", sample(["shuffled", "sorted"], "shuffled"))
 async def test_a_warm_epoch_costs_one_request_for_500_files_and_minute(order: str) -> None:
     """One request for each file and minute would cost the cache its benefit."""
     file_count, rng = rounds("PYALLUXIO_EPOCH_FILES", 5_000, 100_000), random.Random(1)
