@@ -398,7 +398,6 @@ def test_demo(user: User) -> None:
 
 
 @mounted.needs_fuse
-@pytest.mark.full
 def test_checkpoints(user: User, s3: S3Server, service: OddService, bucket: str) -> None:
     """With the default write type, each of the two renames in the manual's recipe copies every shard."""
     blocks = pages.blocks((mounted.ROOT / "docs/operate/training.md").read_text())

@@ -271,7 +271,6 @@ def test_runner(served: Cluster, tmp_path: Path, short_circuit: str) -> None:
 
 
 @pytest.mark.parametrize("served", ["GRPCIO"], indirect=True)
-@pytest.mark.full
 def test_runner_on_the_second_engine(served: Cluster, tmp_path: Path) -> None:
     check_runner(served, tmp_path, "true")
 
