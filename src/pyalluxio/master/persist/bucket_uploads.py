@@ -75,7 +75,7 @@ class _AbortProbe:
         self._refusal = ""
 
     async def require(self, bucket: ObjectUfs, ufs_path: str, begin: Callable[[], Awaitable[BucketUpload]]) -> None:
-        """Raise Unimplemented unless it has lately done so."""
+        """Raise Unimplemented if the bucket has refused the latest probe; repeat a probe that is too old."""
         async with self._lock:
             if now_s() >= self._valid_until_s:
                 await self._try(bucket, ufs_path, await begin())
