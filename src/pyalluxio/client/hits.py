@@ -1,12 +1,12 @@
 """Asks a worker for a path in place of the leader: one round trip brings a file's status and bytes.
 
-The worker answers a hit under a lease, and asks the leader for a miss (`docs/internals/leases.md`). So its answer is
+The worker answers under a lease, or asks the leader itself (`docs/internals/leases.md`). So its answer is
 the one that the leader would give. `read/routes.py` decides what is asked; this module chooses the worker.
 
 Rule 1: the path's worker follows from a hash (`ownership.py`). A hot file is asked for at a worker that has the range,
         which saves the second round trip, and spreads its readers over its replicas.
-Rule 2: only a read that the bucket refuses for good fails here. After any other refusal or error, or a late reply, the
-        caller asks the leader.
+Rule 2: only a missing name, and a read that the bucket refuses for good, fail here. After any other refusal or error,
+        or a late reply, the caller asks the leader.
 Rule 3: no read waits for a worker that has failed here, or for a newer list of workers. Both are asked in the
         background, so that readers of cached files do not notice a fail-over.
 Rule 4: a reader beside a worker asks like any other, and counts what other hosts send it (`local_copies.py`). Only if
@@ -32,7 +32,7 @@ from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo, file
 from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.local_copies import UnreportedReads, allows_another_copy, request_copy
 from pyalluxio.client.ownership import owner, slot_of
-from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, DeadlineExceeded
+from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, DeadlineExceeded, FileDoesNotExist
 from pyalluxio.hedging.policy import SAMPLES_MAX, STORAGE_AFTER_S
 from pyalluxio.wire.blocks.read_frames import (
     ASKS_STORAGE,
@@ -40,7 +40,9 @@ from pyalluxio.wire.blocks.read_frames import (
     FETCHES,
     HAS_RANGE,
     HAS_REPLICAS,
+    IS_ABSENT,
     IS_FETCHED,
+    LOOKS,
     MOVES,
     NO_CACHE,
     ONLY_WHOLE,
@@ -196,7 +198,7 @@ class Hits:
             if (
                 holder
                 and holder != route
-                and (hit := await self._ask(holder, path, status, flags & ~FETCHES, offset, length))
+                and (hit := await self._ask(holder, path, status, flags & ~(FETCHES | LOOKS), offset, length))
             ):
                 return hit
         return None if route is None else await self._ask(route, path, status, flags, offset, length)
@@ -230,6 +232,8 @@ class Hits:
                     self._unwatched_s.append(waited_s)
             if not is_hit:
                 return None
+            if link.marks & IS_ABSENT:
+                raise FileDoesNotExist.at(path)
             if link.stamp != status.stamp:
                 status = self._keep(path, _Status(link.stamp, link.text)) if link.text else _NO_STATUS
             hit = Hit(link.file_bytes, link.stamp, status, link.marks & IS_FETCHED != 0)
@@ -240,7 +244,7 @@ class Hits:
                     report = partial(self._report, path, address, offset, read_bytes)
                     self._context.loop.call_soon_threadsafe(lambda: self._tasks.start(report(), "report-reads"))
             return hit
-        except FINAL_IN_STORAGE:
+        except (*FINAL_IN_STORAGE, FileDoesNotExist):
             raise
         except AlluxioError as error:
             log.debug("The worker at %s has not answered for %s: %s", address, path, error)

@@ -44,6 +44,8 @@ from pyalluxio.master.jobs.on_master.persist_run import PersistKind
 from pyalluxio.master.jobs.on_master.sync_run import SyncKind
 from pyalluxio.master.jobs.scheduling.dispatcher import Dispatcher
 from pyalluxio.master.jobs.scheduling.scheduler import Limits
+from pyalluxio.master.leases.owned_objects import OwnedObjects
+from pyalluxio.master.leases.owner_calls import OwnerCalls
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
 from pyalluxio.master.namespace.operations import FileSystemMaster, settings_of
@@ -284,7 +286,7 @@ class Master:
         self.holding = HoldService(self.file_system, self.block_master)
         self.calls = LeaderCalls(self.file_system.check_serving, self.pipeline.confirmation, under_way)
         options = ChannelOptions(user=user, tls=Tls.of(conf))
-        self.metadata = Metadata(self.file_system, conf, self.recalls.until_returned)
+        self.metadata = Metadata(self.file_system, conf, lambda: self.owned)
         self.cache_use = CacheUse(
             self.metrics.reads,
             self.block_master,
@@ -296,6 +298,11 @@ class Master:
         self.evidence = EvidenceMessages(self.metadata.freshness.inheritance, store.read, clock.monotonic_s)
         self.leases = Supply(
             self.file_system, self.block_master.registry, self.recalls, self.block_master.options.grants_read_leases
+        )
+        block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
+        self.owner_calls = OwnerCalls(self.recalls, self.leases, self.block_master.registry, options)
+        self.owned: OwnedObjects = OwnedObjects(
+            self.file_system, self.metadata, self.recalls, self.owner_calls, block_size_bytes
         )
         self.watched_paths = WatchedPaths(self.file_system, self.metadata, conf)
         self.overflowed = OverflowedBlocks(self.file_system)
@@ -356,7 +363,6 @@ class Master:
             WorkerCalls(options),
             conf.duration_ms("alluxio.master.replication.check.interval"),
         )
-        block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
         self.reconciler = Reconciler(self.file_system, self.persistence, self.overflowed.needs, block_size_bytes)
         self.publications = Publications(
             self.file_system, self.reconciler, self.persistence, self.metadata.path_sync.resync
@@ -415,6 +421,7 @@ class Master:
         self.file_system.give_up()
         self.recalls.stop()
         await end_tasks([*self._tasks, *self._leading_tasks])
+        await self.owner_calls.close()
         await self.file_system.under_storages.close()
         if self.audit is not None:
             await asyncio.to_thread(self.audit.close)

@@ -23,9 +23,7 @@ import uvloop
 
 from pyalluxio import __version__
 from pyalluxio.client.masters.connection import channel_options
-from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.conf import Configuration
-from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.worker import worker_port
@@ -36,7 +34,6 @@ from pyalluxio.wire.server.options import group_mapping
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.hits.misses import Misses
 from pyalluxio.worker.leases.table import LeaseTable
-from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.hit_sharing import BorrowedHits
 from pyalluxio.worker.serving.link import Link
@@ -92,9 +89,7 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     await transfers.begin()
     borrower = Borrower(link, conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes"), transfers)
     hits = BorrowedHits(link)
-    options = channel_options(conf)
-    leader = MasterLink(LeaderFinder.of(conf, master_rpc_addresses(conf), options), options)
-    replies = await hits.replies(leases, borrower, Misses(leases, leader.once, mounts, borrower), borrower.disks)
+    replies = await hits.replies(leases, borrower, Misses(leases, mounts, borrower), borrower.disks)
     handlers = borrower.handlers(settings.calls, replies)
     gc.freeze()
     gc.set_threshold(*settings.gc_threshold)

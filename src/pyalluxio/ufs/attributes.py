@@ -20,6 +20,8 @@ HEADERS = "s3_headers"  # JSON: user metadata, Cache-Control and the like
 OF_OBJECT = (CONTENT_TYPE, HEADERS, TAGS)
 # The time of the object that they were read from, or that the file was written with them; the master has the rules.
 AS_OF, WRITTEN = "s3_as_of", b"written"
+# HEAD reports whole seconds, so a time that is this recent may also be that of the next version.
+_SETTLED_MS = 2000
 
 KEPT_HEADERS = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 USER_PREFIX = "x-amz-meta-"
@@ -94,6 +96,17 @@ def of_xattr(xattr: Mapping[str, bytes]) -> Attributes:
         {name.removeprefix(USER_PREFIX): value for name, value in kept.items() if name.startswith(USER_PREFIX)},
         tags_of(xattr) or None,
     )
+
+
+def as_of(modified_ms: int | None, now_ms: int) -> bytes:
+    """Return the value of AS_OF for attributes that were just read with an object of this time."""
+    second_ms = (modified_ms or 0) // 1000 * 1000
+    return b"%d" % max(0, second_ms + 999 if now_ms - second_ms >= _SETTLED_MS else second_ms - 1)
+
+
+def dated(xattr: Mapping[str, bytes], modified_ms: int | None, now_ms: int) -> dict[str, bytes]:
+    """Return a result of `as_xattr` as a new file gets it."""
+    return {name: value for name, value in xattr.items() if value} | {AS_OF: as_of(modified_ms, now_ms)}
 
 
 def as_xattr(attributes: Attributes) -> dict[str, bytes]:

@@ -1,18 +1,23 @@
 """What the leader and a worker agree on about leases; see docs/internals/leases.md. Pure.
 
 A *scope* is what a recall names: a path with everything below it, or, with a slash appended, only the paths directly
-in a folder. So `/a/b` is in the scopes `/a/b`, `/a/`, `/a` and `/`, and `/a` is also in `//`. The scope
-`/a/?` contains no path, since no name has a question mark, but the tickets at and below `/a`.
+in a folder. So `/a/b` is in the scopes `/a/b`, `/a/`, `/a` and `/`, and `/a` is also in `//`.
+
+A *claim* is a recall of the objects that a worker owns without inodes: `/a/?` claims those at and below `/a`, and
+`/a?/?` only `/a` itself. These scopes contain no path, since no name has a question mark.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import pairwise
+from posixpath import commonpath
 from typing import Final, NamedTuple
 
-from pyalluxio.path import is_plain, upwards
+from pyalluxio.path import has_prefix, is_plain, upwards
 
 SERVICE: Final = "pyalluxio.lease.LeaseService"
+OWNERS: Final = "pyalluxio.lease.OwnerService"
 # Tables outlive an upgrade. Raise this if the statuses that the last release has handed out would be wrong now.
 STATUS_FORMAT: Final = 1
 # In secure mode, version 0.5 has leased backups with grants for all their readers.
@@ -22,10 +27,11 @@ IDLE_WAIT_S: Final = 20.0  # the longest time for which the leader holds a renew
 PATH_BYTES_MAX: Final = 500  # a key of LMDB; the leader answers for longer paths
 # Of each kind in one report. A few uses are enough to keep a tree busy (`busy_trees.py`).
 REPORTED_MAX: Final = {"missed": 256, "expired": 256, "used": 256, "opened": 4096, "questions": 64, "checked": 256}
-TICKETS_PER_CALL: Final = 128
-FETCHED_WITHIN_S: Final = 5.0  # of the question for a ticket
-RETURNED_WITHIN_S: Final = 15.0
-OPEN: Final = "/?"
+QUESTIONS_PER_CALL: Final = 128
+IDS_PER_CALL: Final = 8192
+OWNED_BYTES_MAX: Final = 4 << 20  # from here on, several connections are faster than one
+TREES_MAX: Final = 64
+_CLAIM: Final = "/?"
 
 
 class Renewal(NamedTuple):
@@ -52,12 +58,39 @@ class Renewal(NamedTuple):
     predecessor: int = 0
 
 
-class Standing(NamedTuple):
-    """How far a holder's recalls were when a ticket was issued, or when its worker last had to give tickets up."""
+class Trees(dict[str, int]):
+    """At most TREES_MAX tops, each with a rising number. Beyond that, the closest two give way to their folder."""
 
-    holder: int = 0
-    leadership: int = 0
-    number: int = 0
+    def add(self, top: str, number: int) -> str:
+        """Add a tree in place of those inside it; return the top that contains it now."""
+        for inside in [each for each in self if has_prefix(each, top)]:
+            del self[inside]
+        self[top] = number
+        if len(self) > TREES_MAX:
+            self.add(max(map(commonpath, pairwise(sorted(self))), key=len), number)
+        return next(above for above in upwards(top) if above in self)
+
+
+def claim_of(path: str, *, is_tree: bool) -> str:
+    return path + _CLAIM if is_tree else f"{path}?{_CLAIM}"
+
+
+def claimed_by(scope: str) -> tuple[str, bool] | None:
+    """Return the path of a claim, and whether it is for a tree; None for any other scope."""
+    if not scope.endswith(_CLAIM):
+        return None
+    path = scope.removesuffix(_CLAIM)
+    return path.removesuffix("?"), not path.endswith("?")
+
+
+def has_slot(slots: bytes, slot: int) -> bool:
+    """Return whether a set of the slots in `client/ownership.py` contains one; it has a bit for each."""
+    return slot >> 3 < len(slots) and bool(slots[slot >> 3] >> (slot & 7) & 1)
+
+
+def joined_slots(some: bytes, more: bytes) -> bytes:
+    both = int.from_bytes(some, "little") | int.from_bytes(more, "little")
+    return both.to_bytes(max(len(some), len(more)), "little")
 
 
 def folder_of(scope: str) -> str | None:

@@ -45,6 +45,7 @@ SERVICES: dict[str, str] = {
     "pyalluxio.copy.CopyService": "copy",
     "pyalluxio.join.JoinService": "join",
     "pyalluxio.lease.LeaseService": "lease",
+    "pyalluxio.lease.OwnerService": "lease",
     "pyalluxio.process.ProcessService": "process",
     "pyalluxio.storage.FetchedObjectService": "fetched_object",
     "pyalluxio.storage.StorageLimitService": "storage_limit",

@@ -18,8 +18,14 @@ from pyalluxio.wire.methods import Method
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.disk.saved_folder import SavedFolder
 from pyalluxio.worker.leases import renewals, table, tenure
+from pyalluxio.worker.leases.catalog import Catalog
+from pyalluxio.worker.store import BlockStore, DirectorySpec
 from tests.support.master.master_harness import OWNER, Disk, Harness
 from tests.support.waiting import until
+
+
+def new_catalog() -> Catalog:
+    return Catalog(BlockStore([DirectorySpec(0, "MEM", "MEM", 1 << 30)]))
 
 
 class Holder:
@@ -34,7 +40,7 @@ class Holder:
         self._service = LeaseService(
             master.conf, master.file_system, master.metadata, master.recalls, master.leases, None
         )
-        self.renewals = renewals.Renewals(self.table, self._call)
+        self.renewals = renewals.Renewals(self.table, new_catalog(), self._call)
         self.renewals.open(size_bytes)
         self._task = asyncio.create_task(self.renewals.run(lambda: worker_id))
 
@@ -50,11 +56,12 @@ class Holder:
         self._task.cancel()
         await asyncio.wait([self._task])
         await self.renewals.close(folder)
+        self.renewals.catalog.close()
         assert self._task.cancelled(), self._task.result()
 
     async def start_again(self, folder: SavedFolder, name: str = "") -> None:
         """Start with a saved table, and wait for the first renewal."""
-        self.renewals, self.is_cut_off = renewals.Renewals(self.table, self._call), False
+        self.renewals, self.is_cut_off = renewals.Renewals(self.table, new_catalog(), self._call), False
         await self.renewals.open_saved(1 << 26, folder)
         self.renewals.identify(name)
         self._task = asyncio.create_task(self.renewals.run(lambda: self.id))

@@ -25,6 +25,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.hits.misses import Misses
+from pyalluxio.worker.leases.catalog import Catalog
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.masters.peer_channels import PeerChannels
@@ -223,7 +224,7 @@ async def running_worker(
     hosts = TransferHosts(mounts, partial(metrics.add, BYTES_WRITTEN_PER_UFS))
     uploader = Uploader(new_blocks.readers, mounts, metrics, ChannelOptions(user="tester"), hosts.anywhere)
     leases = leases or LeaseTable()
-    hits = SharedHits(blocks, reads, metrics, leases, guard, Renewals(leases, None), mounts)
+    hits = SharedHits(blocks, reads, metrics, leases, guard, Renewals(leases, Catalog(blocks.store), None), mounts)
     writes = WriteStreams(
         new_blocks, uploader, lambda file: cluster.overflowing_file(file), commit, commit_in_ufs, metrics
     )
@@ -253,7 +254,7 @@ async def running_worker(
         fetching = asyncio.create_task(HostedRanges(links[1], borrowed_mounts, borrower.lent_file).run(), name="ranges")
         transferring = asyncio.create_task(transfers.run(borrower.open_lent))
         replies = await BorrowedHits(links[1]).replies(
-            leases, borrower, Misses(leases, None, mounts, borrower), borrower.disks
+            leases, borrower, Misses(leases, mounts, borrower), borrower.disks
         )
         handlers = borrower.handlers(calls, replies)
     keep_silent = LinkedLogins(links[1]).keep_silent if is_lent else writes.paused.keep

@@ -3,7 +3,7 @@
 Three parties can say what a path has, and they are tried in this order:
 
 1. The path's worker (`hits.py`). That takes one round trip in the caller's thread, which also brings up to a megabyte
-   of the content. A worker declines whenever it is in doubt, and has no answer for a missing or forbidden path.
+   of the content. A worker declines whenever it is in doubt, and has no answer for a forbidden path.
 2. The leader, on the client's event loop. It sends only the status, or raises an error such as NotFound.
 3. The under storage, while no master answers and this client may read it (`fallback.py`).
 
@@ -21,6 +21,7 @@ from pyalluxio.client import options
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.path_errors import TranslateNotDirectory, path_to_read
+from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.wire.blocks import read_frames as frames
 
 if TYPE_CHECKING:
@@ -64,6 +65,7 @@ class Routes:
         flags |= frames.WITH_ATTRIBUTES if with_attributes else 0
         flags |= frames.FOLDERS if folder_may_lag else 0
         flags |= frames.FETCHES if may_fetch else 0
+        flags |= frames.CONFIRMS_ABSENCE if confirm_absence or with_attributes else 0
         hit = None if expects_missing else await self._ask_worker(path, flags, 0, early_open_bytes or 0)
         return hit or await self.stat_exact(
             path, confirm_absence=confirm_absence, will_read=will_read, with_attributes=with_attributes
@@ -93,6 +95,11 @@ class Routes:
 
     async def exists(self, path: str, load_metadata_type: str | None) -> bool:
         """Return whether a path exists, without transferring its status."""
+        try:
+            if load_metadata_type is None and await self._ask_worker(path, frames.FOLDERS, 0, 0):
+                return True
+        except FileDoesNotExist:
+            return False
         request = options.exists(self._context.defaults_at(path), load_metadata_type=load_metadata_type)
         await on_loop(self._context.loop)
         return await self._context.lookups.exists(path, request)
@@ -107,7 +114,10 @@ class Routes:
 
     async def open_if_cached(self, path: str, content_bytes: int) -> Hit | None:
         """Like `open`, but return None instead of waiting for the leader or a fetch."""
-        return await self._ask_worker(path, _OPEN, 0, content_bytes)
+        try:
+            return await self._ask_worker(path, _OPEN, 0, content_bytes)
+        except FileDoesNotExist:
+            return None
 
     async def read(self, path: str, read_type: str, offset: int = 0, length: int | None = None) -> FileVersion:
         """Open a file for one read. The result has either the bytes, or a status with which a reader can get them.
@@ -124,6 +134,7 @@ class Routes:
         Unless the result is a `Hit`, the caller has to check the permission to read the file.
         """
         flags = _READ_OBJECT | frames.WITH_ATTRIBUTES if with_attributes else _READ_OBJECT
+        flags |= frames.CONFIRMS_ABSENCE
         if length > frames.DATA_BYTES_MAX:  # such a range fits into the answer only if it is all of a short file
             flags, length = (flags & ~_READ, 0) if offset else (flags | frames.ONLY_WHOLE, frames.DATA_BYTES_MAX)
         return await self._ask_worker(path, flags, offset, length) or await self.stat_exact(
@@ -155,9 +166,9 @@ class Routes:
         if not settings.uses_leases:
             return _declined()
         if settings.workers_check:
-            flags |= frames.CHECKS
+            flags |= frames.CHECKS | frames.LOOKS
         if not settings.workers_fetch or context.only_workers:
-            flags &= ~frames.FETCHES
+            flags &= ~(frames.FETCHES | frames.LOOKS)
         if not settings.update_access_time:
             flags |= frames.KEEPS_ACCESS_TIME
         if (read_type := read_type or settings.defaults.read_type) == "NO_CACHE":

@@ -3,15 +3,20 @@
 | module | contains |
 | --- | --- |
 | `ledger` | the rules: who holds what, and when a change may proceed. Pure |
+| `loans` | the part of them for the objects that a worker owns. Pure |
 | `parking` | the part of them for workers that restart with their tables. Pure |
 | `changes` | the paths whose answers a batch changes |
 | `recalls` | applies both to each batch of the commit pipeline |
+| `survey` | the exceptions of a folder lease. Pure |
 | `demand` | which trees are worth a lease. Pure |
 | `statuses` | what a worker gets for a path, and who may read it |
 | `supply` | finds the statuses that each worker should get |
-| `tickets` | which files a worker may fetch before the leader knows their status |
-| `adoption` | gives inodes to those files |
+| `widening` | how large a tree a folder lease gets. Pure |
+| `id_stock` | the ids that workers give to their objects. Pure |
+| `pages` | listings for those workers, and what they have seen first |
+| `owner_calls` | the leader's calls to them |
+| `owned_objects` | gives inodes to their objects when a call needs that |
 | `path_owners` | the worker of a path, and file ids whose first block it owns. Pure |
 
-Only the first four decide whether an answer can outlive a change.
+Only the first six decide whether an answer can outlive a change.
 """

@@ -5,7 +5,7 @@ No operation has to declare anything, and a new field of files counts as a chang
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Sequence
 
 from msgspec.structs import replace
 
@@ -23,13 +23,12 @@ from pyalluxio.master.ops import object_attributes
 from pyalluxio.master.ops.intents import decode, unfinished
 from pyalluxio.master.state import intents, loaded
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import path_of
+from pyalluxio.master.state.inode_tree import inode_at, path_of
 from pyalluxio.master.state.tx import INODES, MOUNTS, ReadTx, WriteTx
 from pyalluxio.path import ROOT
 from pyalluxio.ufs.attributes import AS_OF, OF_OBJECT
 
 OF_PROPERTIES = (PathPropertiesEntry, RemovePathPropertiesEntry)
-_OF_TREES = (*OF_PROPERTIES, LeaseEntry)
 
 
 def changed_paths(
@@ -41,6 +40,13 @@ def changed_paths(
         old = committed.get(INODES, inode_id)
         if old is not None and (old.is_directory or old.completed) and _differs(old, batch.get(INODES, inode_id)):
             changed[path_of(committed, old)] = old.is_directory
+    return changed | _changed_trees(committed, batch, entries, holders)
+
+
+def _changed_trees(
+    committed: ReadTx, batch: WriteTx, entries: Sequence[Entry], holders: Container[int]
+) -> dict[str, bool]:
+    changed: dict[str, bool] = {}
     tables = committed.get(MOUNTS, 0), batch.get(MOUNTS, 0)
     if tables[0] is not tables[1]:
         before, after = ({} if table is None else table.mounts for table in tables)
@@ -53,35 +59,45 @@ def changed_paths(
     return changed
 
 
-def touched_paths(
-    committed: ReadTx, batch: WriteTx, entries: Sequence[Entry], changed: Mapping[str, bool]
-) -> dict[str, bool]:
-    """Return the paths whose tickets end: all that a batch changes or creates, except by loading and forgetting.
+def claimed_paths(
+    committed: ReadTx, batch: WriteTx, entries: Sequence[Entry], holders: Container[int]
+) -> tuple[dict[str, bool], list[str]]:
+    """Return the paths that no worker may own after a batch, and whether each is a tree; and the files that it loads.
 
-    An intent and a publication are journaled before a storage is changed, so that happens only where no ticket counts.
-
-    changed  the result of `changed_paths`
+    An intent or a publication is journaled before a storage is changed, so its paths are claimed before that.
     """
-    touched = dict(changed)
-    for entry in entries:
-        if type(entry) is ForgetEntry and (old := committed.get(INODES, entry.id)) is not None:
-            touched.pop(path_of(committed, old), None)
+    claimed, loaded_files = _changed_trees(committed, batch, entries, holders), []
+    forgotten = {entry.id for entry in entries if type(entry) is ForgetEntry}
+
+    def add(path: str, is_tree: bool) -> None:
+        claimed[path] = is_tree or claimed.get(path, False)
+
     for inode_id in batch.changed_inodes():
         old, new = committed.get(INODES, inode_id), batch.get(INODES, inode_id)
-        if new is None or (old is None and loaded.repeats_storage(batch, inode_id)):
+        if old is not None and inode_id not in forgotten and _differs_for_objects(old, new):
+            add(path_of(committed, old), old.is_directory)
+        if new is None or (old is not None and (old.parent_id, old.name) == (new.parent_id, new.name)):
             continue
-        if old is None or (old.parent_id, old.name) != (new.parent_id, new.name):
-            path = path_of(batch, new)
-            touched[path] = new.is_directory or touched.get(path, False)
+        if old is not None or not loaded.repeats_storage(batch, inode_id):
+            add(path_of(batch, new), new.is_directory)
+        elif not new.is_directory:
+            loaded_files.append(path_of(batch, new))
     for entry in entries:
-        if isinstance(entry, _OF_TREES) and entry.path in changed:  # even if this batch forgets that path
-            touched[entry.path] = True
-        elif type(entry) is PublicationEntry:
-            touched.setdefault(entry.path, False)
+        if type(entry) is PublicationEntry:
+            add(entry.path, False)
         elif type(entry) is UpdateInodeEntry and entry.xattr and entry.creation_time_ms is not None:
-            begun = (value for name, value in entry.xattr.items() if name.startswith(intents.PREFIX))
-            touched |= {path: True for value in begun for path in _paths_of_intent(value)}
-    return touched
+            for named in (_paths_of_intent(v) for name, v in entry.xattr.items() if name.startswith(intents.PREFIX)):
+                inodes = [inode for path in named if (inode := inode_at(batch, path)) is not None]
+                for path in named:
+                    add(path, not inodes or any(inode.is_directory for inode in inodes))
+    return claimed, loaded_files
+
+
+def _differs_for_objects(old: Inode, new: Inode | None) -> bool:
+    """Of a folder, only that counts which its objects inherit. So a writer in it does not affect their owners."""
+    if new is None or not old.is_directory:
+        return _differs(old, new)
+    return (_identity(old), old.pinned, old.ttl_ms) != (_identity(new), new.pinned, new.ttl_ms)
 
 
 def unsettled_paths(tx: ReadTx) -> list[str]:

@@ -11,8 +11,8 @@ Rule 3: a holder that does not acknowledge a recall ends when its lease has run 
 Rule 4: every renewal carries all unacknowledged recalls, and ends at most LEASE_S after the oldest of them. So a worker
         whose replies get lost delays a change no longer than a dead one.
 Rule 5: a new leader assumes that each journaled holder has just renewed its lease, and has every status of its trees.
-Rule 6: a change at or above the path of a ticket voids it. If its holder has a lease there, it may answer a reader
-        before it returns the ticket, so that is recalled first. A new leader assumes that every holder has some.
+Rule 6: a holder owns objects only in trees that were lent to it (`loans`), and that the journal records. Rules 2 to 5
+        hold for them, too, with claims as recalls, and also for paths that are created.
 
 Two shortcuts spare writers most recalls. A Bloom filter knows the paths that were never handed out, such as new files.
 And a recalled scope is *vacant* until a status in it is handed out again, which waits until changes have paused.
@@ -22,16 +22,26 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from zlib import crc32
 
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.client.ownership import slot_of
+from pyalluxio.master.leases.loans import Claim, Loans
 from pyalluxio.master.leases.parking import PARKED_S, RECORDS, Lease, Parking
 from pyalluxio.path import upwards
-from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, RETURNED_WITHIN_S, Renewal, scopes_of
+from pyalluxio.wire.leases import (
+    IDLE_WAIT_S,
+    LEASE_S,
+    Renewal,
+    claim_of,
+    has_slot,
+    may_be_fetched,
+    scopes_of,
+)
 
 GRACE_S = 1.0  # for the acknowledgement of an idle holder, whose lease has run out already
 SILENT_S = 3 * IDLE_WAIT_S
@@ -39,8 +49,8 @@ QUIET_S = 0.25
 # After so many recalls in one folder within BUSY_S, all its files are recalled at once.
 BUSY_COUNT = 8
 BUSY_S = 1.0
+HOLDERS_MAX = 20_000
 SCOPES_MAX = 10_000
-TICKETS_MAX = 8192
 FILTER_BITS = 1 << 25  # 4 MB; with 3 million leased files, one other path in twelve is recalled in vain
 
 
@@ -62,16 +72,6 @@ class Holder(Struct):
     expires_s: float
     recalls: deque[Recall] = field(default_factory=deque)
     predecessor: int = 0  # the parked holder whose table it continues
-
-
-class Ticket(Struct):
-    """is_leased  its holder may still answer a reader by it, unless it has acknowledged the `recall`"""
-
-    holder: int
-    issued_s: float
-    is_leased: bool
-    is_void: bool = False
-    recall: Recall | None = None
 
 
 class PathFilter:
@@ -119,10 +119,8 @@ class Ledger:
         for tree in self._inherited:
             for above in upwards(tree):
                 self._handed_out.add(above)
-        self.tickets: BoundedMap[str, Ticket] = BoundedMap(TICKETS_MAX)  # by path
-        self.is_watching = bool(self.trees)  # if not, a batch may `touch` the root instead of its paths
-        self._touched: Container[str] = ()  # by the batch under way
-        self._unheard = self.holders.keys() - self.parked.holders  # they may still have tickets of an earlier leader
+        self.loans = {holder: Loans[Recall](trees) for holder, trees in self.trees.items()}
+        self._borrowers: dict[int, list[int]] = {}  # by slot
         self._changing: set[str] = set()
         self._vacant: BoundedMap[str, Recall] = BoundedMap(SCOPES_MAX)
         self._recall_counts: dict[str, int] = {}  # by folder
@@ -148,14 +146,19 @@ class Ledger:
         """Give a saved table to a holder that has just joined; return what to commit before its first renewal."""
         self.park(predecessor)  # its own request may have found no leader
         self.holders[holder].predecessor = predecessor
+        if (loans := self.loans.get(predecessor)) is not None:
+            self.loans[holder], self._borrowers = Loans(loans.tops), {}
         return [(holder, tree, True) for tree in sorted(self.trees.get(predecessor, ()))]
 
     def acknowledge(self, holder: int, leadership: int, number: int, now_s: float) -> None:
         """Note a request of a holder that has applied the recalls of a leadership up to `number`."""
         state = self.holders[holder]
         state.heard_s = now_s
-        if leadership == self.leadership:
-            self._unheard.discard(holder)
+        if leadership == self.leadership and (loans := self.loans.get(holder)) and loans.is_assumed:
+            loans.stop_assuming()  # the same request has said what it owns
+            self._borrowers = {}
+            if not loans.tops:
+                del self.loans[holder]
         if state.predecessor in self.parked:
             self.end(state.predecessor)
         while leadership == self.leadership and state.recalls and state.recalls[0].number <= number:
@@ -179,7 +182,8 @@ class Ledger:
         for recall in self.holders.pop(holder).recalls:
             recall.waiting.discard(holder)
         self.parked.end(holder)
-        self._unheard.discard(holder)
+        if self.loans.pop(holder, None):
+            self._borrowers = {}
         if holder in self.trees:
             self.ended.add(holder)
 
@@ -229,48 +233,58 @@ class Ledger:
         below = [tree for tree in self.holders_of if paths.is_below(tree, path)] if is_folder else []
         return {holder for tree in upwards(path) + below for holder in self.holders_of.get(tree, ())} - self.ended
 
-    # --- tickets ---------------------------------------------------------------------------------------------------
+    # --- objects ---------------------------------------------------------------------------------------------------
 
-    def issue(self, holder: int, path: str, now_s: float) -> Ticket | None:
-        """Return the only ticket for a path; None if there is another one, or the path is being changed."""
-        self.is_watching = True
-        if path in self.tickets or len(self.tickets) >= TICKETS_MAX:
-            return None
-        if self._touched and any(above in self._touched for above in upwards(path)):
-            return None
-        ticket = self.tickets[path] = Ticket(holder, now_s, self.covers(holder, path))
-        return ticket
+    def lend(self, holder: int, top: str, slots: bytes) -> str:
+        """Have all later batches claim their paths in a tree; return the tree that the journal has to record."""
+        self._borrowers = {}
+        return self.loans.setdefault(holder, Loans()).lend(top, slots)
 
-    def expire_tickets(self, now_s: float) -> None:
-        self.tickets.evict_while(lambda ticket: now_s >= ticket.issued_s + RETURNED_WITHIN_S)
+    def owners_at(self, path: str, *, is_tree: bool) -> list[int]:
+        """Return the holders that may own the object at a path, or any in a tree, and have not been asked for it."""
+        holders = self._with_slot(path, is_tree)
+        return [holder for holder in holders if self.loans[holder].claim_at(path, is_tree=is_tree) is None]
 
-    def tickets_at(self, path: str, *, is_folder: bool) -> list[str]:
-        """Return the paths of the tickets at or below a path."""
-        inside = path.rstrip("/") + "/"
-        below = [each for each in self.tickets if each.startswith(inside)] if is_folder else []
-        return [path, *below] if path in self.tickets else below
-
-    def recall_ticket(self, path: str, now_s: float) -> Recall | None:
-        """Have a ticket returned as soon as possible, and no reader answered before that."""
-        ticket = self.tickets[path]
-        if ticket.is_leased and ticket.recall is None and ticket.holder in self.holders:
-            ticket.recall = self._send([path + OPEN], {ticket.holder}, now_s)
-        return ticket.recall
-
-    def void(self, path: str, now_s: float, *, is_folder: bool) -> list[Recall | None]:
-        """Void the tickets at and below a path; return what a change or a creation of it has to wait for."""
-        recalls = []
-        for each in self.tickets_at(path, is_folder=is_folder):
-            self.tickets[each].is_void = True
-            recalls.append(self.recall_ticket(each, now_s))
-        if self._unheard:  # any reply of this leader ends their tickets
-            recalls.append(self._send([], self._unheard & self.holders_at(path, is_folder=is_folder), now_s))
+    def claim(self, claimed: Mapping[str, bool], now_s: float) -> list[Recall | None]:
+        """Take paths from their owners, each as a name or as a tree; return what their change has to wait for."""
+        recalls: list[Recall | None] = []
+        new: dict[int, list[str]] = {}
+        for path, is_tree in claimed.items():
+            for holder in self._with_slot(path, is_tree):
+                if (earlier := self.loans[holder].claim_at(path, is_tree=is_tree)) is None:
+                    new.setdefault(holder, []).append(path)
+                else:
+                    recalls.append(earlier.wait)
+        for holder, named in new.items():
+            loans, scopes = self.loans[holder], [claim_of(path, is_tree=claimed[path]) for path in named]
+            claim = Claim(loans.next_number(), self._send(scopes, {holder}, now_s))
+            recalls.append(claim.wait)
+            for path in named:
+                loans.claimed(path, claim, is_tree=claimed[path])
         return recalls
 
-    def touch(self, touched: Mapping[str, bool], now_s: float) -> list[Recall | None]:
-        """Like `void` for the paths of a batch, which get no new tickets until its commit."""
-        self._touched = touched
-        return [recall for path, is_folder in touched.items() for recall in self.void(path, now_s, is_folder=is_folder)]
+    def probe_owners(self, top: str, now_s: float) -> Recall | None:
+        """Like `probe`, for the holders that may own objects in a tree and have not just called."""
+        quiet = {
+            holder
+            for holder, loans in self.loans.items()
+            if now_s > self.holders[holder].heard_s + GRACE_S and loans.claim_at(top, is_tree=True) is None
+        }
+        return self._send([], quiet, now_s) if quiet else None
+
+    def has_loan_in(self, holder: int, tree: str) -> bool:
+        tops = self.loans[holder].tops if holder in self.loans else ()
+        return any(paths.has_prefix(top, tree) or paths.has_prefix(tree, top) for top in tops)
+
+    def _with_slot(self, path: str, is_tree: bool) -> list[int]:
+        if not (self.loans and (path == paths.ROOT or may_be_fetched(path))):
+            return []
+        return list(self.loans) if is_tree else self.borrowers_of(slot_of(path.encode()))
+
+    def borrowers_of(self, slot: int) -> list[int]:
+        if slot not in self._borrowers:
+            self._borrowers[slot] = [holder for holder, loans in self.loans.items() if has_slot(loans.slots, slot)]
+        return self._borrowers[slot]
 
     # --- changes ---------------------------------------------------------------------------------------------------
 
@@ -318,7 +332,7 @@ class Ledger:
 
     def committed(self, leases: Iterable[tuple[int, str, bool]]) -> None:
         """Note the commit of a batch, with the fields of each `LeaseEntry` in it."""
-        self._changing, self._touched = set(), ()
+        self._changing = set()
         for holder, path, is_held in leases:
             if holder > RECORDS:
                 self.parked.unjournaled.pop((holder, path, is_held), None)

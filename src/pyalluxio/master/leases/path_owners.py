@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import struct
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
@@ -17,6 +17,7 @@ from pyalluxio.ids import block_id
 
 DRAWS_MAX = 32  # for one file
 SPARE_PER_WORKER = 128
+STEP_SLOTS = 512
 _MASK = (1 << 64) - 1
 
 
@@ -71,13 +72,15 @@ class PathOwners:
         self._of_blocks = self._of_paths = Ring(())
         self._by_slot: dict[int, int] = {}
         self._spare: dict[int, deque[int]] = {}  # unused containers by their owner; no queue is empty
-        self._spare_count = 0
+        self._spare_count = self._sorted_count = 0
+        self._slots = defaultdict[int, bytearray](lambda: bytearray(ownership.PATH_SLOTS // 8))  # by worker
         self._unsorted: list[int] = []  # unused containers from before the last change of workers
 
     def update(self, members: Sequence[Member]) -> bool:
         """Return whether the workers have changed."""
         if have_changed := members != self._members:
-            self._members, self._by_slot = members, {}
+            self._members, self._by_slot, self._sorted_count = members, {}, 0
+            self._slots.clear()
             self._of_blocks, self._of_paths = Ring(members), Ring([each for each in members if each.holds_leases])
             for containers in self._spare.values():
                 self._unsorted += containers
@@ -86,10 +89,19 @@ class PathOwners:
 
     def of(self, path: str) -> int:
         """Return the id of a path's worker; 0 if none holds leases."""
-        slot = ownership.slot_of(path.encode(errors="replace"))
+        return self.of_slot(ownership.slot_of(path.encode(errors="replace")))
+
+    def of_slot(self, slot: int) -> int:
         if slot not in self._by_slot:
             self._by_slot[slot] = self._of_paths.owner(slot)
         return self._by_slot[slot]
+
+    def slots_of(self, worker_id: int) -> bytes | None:
+        """Return a bit for each slot of a worker; None if a part of them has been computed, and it takes more calls."""
+        begin, self._sorted_count = self._sorted_count, min(ownership.PATH_SLOTS, self._sorted_count + STEP_SLOTS)
+        for slot in range(begin, self._sorted_count):
+            self._slots[self.of_slot(slot)][slot >> 3] |= 1 << (slot & 7)
+        return bytes(self._slots[worker_id]) if self._sorted_count == ownership.PATH_SLOTS else None
 
     def of_block(self, block: int) -> int:
         return self._of_blocks.owner(block)

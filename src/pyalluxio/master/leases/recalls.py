@@ -9,27 +9,22 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Sequence
 
 from msgspec import Struct
 
 from pyalluxio.errors import NotLeader
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.commit.batch import Batch
-from pyalluxio.master.commit.waits import Wait, waiting_for
-from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths, touched_paths
+from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths, claimed_paths
 from pyalluxio.master.leases.ledger import Ledger, Recall
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, LEASES, NEXT_SEQUENCE, Store
-from pyalluxio.path import ROOT
-from pyalluxio.wire.leases import FETCHED_WITHIN_S
 
 log = logging.getLogger(__name__)
 
 CHECK_INTERVAL_S = 0.02
-RETURN_WAIT_S = 1.0
 
 
 class LeaseCounts(Struct):
@@ -53,7 +48,6 @@ class Recalls:
         self.first_sequence = 0
         self.is_stopping = False
         self.has_waited = asyncio.Event()  # for a holder, in this leadership
-        self.has_returns = asyncio.Event()  # of tickets
         self._waits: dict[asyncio.Future[None], list[Recall]] = {}
         self._renewals: dict[int, asyncio.Future[None]] = {}  # that are held back, by holder
         self._sent_number = 0
@@ -106,20 +100,25 @@ class Recalls:
             if inode is not None and (inode.is_directory or inode.completed)
         )
 
-    def voiding(self, named: Iterable[str]) -> asyncio.Future[None] | None:
-        """Void the tickets for the paths that a user is about to change."""
-        if not self.ledger.is_watching:
+    def claiming(self, named: Sequence[str]) -> asyncio.Future[None] | None:
+        """Claim the names that a user is about to change. Only its batch shows whether it needs their trees."""
+        if not (ledger := self.ledger).loans:
             return None
-        return self._wait_for(each for path in named for each in self.ledger.void(path, self._now_s(), is_folder=False))
+        now_s = self._now_s()
+        probes = [ledger.probe_owners(path, now_s) for path in named]
+        return self._wait_for([*probes, *ledger.claim(dict.fromkeys(named, False), now_s)])
 
     def before_proposal(self, batch: Batch) -> asyncio.Future[None] | None:
-        ledger, now_s, changed, touched = self.ledger, self._now_s(), {}, {ROOT: True}
-        if ledger.trees or ledger.is_watching:
+        ledger, now_s, changed, claims = self.ledger, self._now_s(), {}, []
+        if ledger.trees or ledger.loans:
             with self._store.read() as tx:
                 changed = changed_paths(tx, batch.tx, batch.entries, ledger.holders)
-                if ledger.is_watching:
-                    touched = touched_paths(tx, batch.tx, batch.entries, changed)
-        return self._wait_for([*ledger.touch(touched, now_s), *ledger.begin_change(changed, now_s)])
+                if ledger.loans:
+                    claimed, loaded = claimed_paths(tx, batch.tx, batch.entries, ledger.holders)
+                    # Loading changes no answer, so only a later change of such a file waits for this claim.
+                    self._wake_holders(ledger.claim(dict.fromkeys(loaded, False), now_s))
+                    claims = ledger.claim(claimed, now_s)
+        return self._wait_for([*claims, *ledger.begin_change(changed, now_s)])
 
     def complete(self, batch: Batch) -> None:
         """Journal the ends of holders and what parked ones miss, so that no later leader trusts their tables."""
@@ -139,32 +138,14 @@ class Recalls:
         """Recall a tree for a reason that is not journaled, without waiting."""
         self._wake_holders(self._withdraw(path))
 
-    def hurry(self, ticketed: Iterable[str]) -> None:
-        """Have the tickets for some paths returned now."""
-        self._wake_holders(self.ledger.recall_ticket(path, self._now_s()) for path in ticketed)
-
     async def withdraw(self, top: str) -> None:
-        """Like `recall`, but also void the tickets there."""
+        """Like `recall`, but also claim the objects there."""
         if (wait := self._wait_for(self._withdraw(top))) is not None:
             await wait
 
     def _withdraw(self, top: str) -> list[Recall | None]:
         ledger, now_s = self.ledger, self._now_s()
-        return [*ledger.void(top, now_s, is_folder=True), ledger.recall(top, now_s, is_folder=True)]
-
-    async def until_returned(self, top: str, is_folder: bool) -> None:
-        """Wait a moment for the tickets at or below a path, so that a call finds the files that were just read."""
-        tickets = self.ledger.tickets
-        awaited = {path: tickets[path] for path in self.ledger.tickets_at(top, is_folder=is_folder)}
-        if not awaited:
-            return
-        self.hurry(awaited)
-        with suppress(TimeoutError), waiting_for(Wait.STORAGE):
-            async with asyncio.timeout(RETURN_WAIT_S):
-                for path, ticket in awaited.items():
-                    while tickets.get(path) is ticket and self._now_s() < ticket.issued_s + FETCHED_WITHIN_S:
-                        self.has_returns.clear()
-                        await self.has_returns.wait()
+        return [*ledger.claim({top: True}, now_s), ledger.recall(top, now_s, is_folder=True)]
 
     async def recall(self, *tops: str) -> None:
         """Return when no worker has a status in some trees, after LEASE_S at the latest. Raises NotLeader."""
@@ -241,7 +222,6 @@ class Recalls:
         return holder in ledger.parked
 
     def end_overdue(self) -> None:
-        self.ledger.expire_tickets(self._now_s())
         for holder in self.ledger.overdue(self._now_s()):
             if self.ledger.holders[holder].recalls:
                 self.counts.expiries += 1

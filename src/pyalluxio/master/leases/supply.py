@@ -25,6 +25,7 @@ from pyalluxio.journal.entries import PERSISTED, LeaseEntry
 from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.blocks.workers import WorkerRegistry
 from pyalluxio.master.leases.demand import MISSES_MIN, Demand
+from pyalluxio.master.leases.id_stock import IdStock
 from pyalluxio.master.leases.ledger import FILTER_BITS, PathFilter
 from pyalluxio.master.leases.path_owners import Member, PathOwners
 from pyalluxio.master.leases.recalls import Recalls, new_number
@@ -124,6 +125,7 @@ class Supply:
         self.outboxes: dict[int, Outbox] = {}  # by the id of the worker
         self.worker_ids: dict[int, int] = {}  # by holder
         self.owners = PathOwners()
+        self.ids = IdStock(self.owners.of_block)
         self.demand = Demand(self._recalls.ledger.holders_of if self.is_enabled else (), self._now_s())
         self._read_folders, self._offered = PathFilter(1 << 23), PathFilter(FILTER_BITS)
         self._inherited = set(self._recalls.ledger.holders_of)
@@ -164,7 +166,7 @@ class Supply:
         self.resume()
 
     def read_cold(self, outbox: Outbox, path: str) -> None:
-        """Note that a worker fetches a file. Under a lease it can answer sooner, and gets the status afterwards."""
+        """Note that a worker fetches a file. Under a lease it gets the status afterwards."""
         self._read_folders.add(paths.parent(path))
         tree = self.demand.tree_of(path) or self.demand.missed(path, self._now_s())
         if tree is not None:
@@ -289,8 +291,9 @@ class Supply:
             self.demand.used(top, self._now_s())
         self.demand.drop_unused(self._now_s())
         for tree in [tree for tree in ledger.holders_of if self.demand.tree_of(tree) is None]:
-            await self._recalls.recall(tree)
-            await self._journal([LeaseEntry(holder, tree, False) for holder in ledger.holders_of.get(tree, ())])
+            if idle := [one for one in ledger.holders_of.get(tree, ()) if not ledger.has_loan_in(one, tree)]:
+                await self._recalls.recall(tree)
+                await self._journal([LeaseEntry(holder, tree, False) for holder in idle])
 
     async def _follow_changes(self) -> None:
         changed, self._changed = self._changed, {}

@@ -123,8 +123,8 @@ class Locations(Protocol):
 class Recalling(Protocol):
     """Stops workers from answering for paths; `leases/recalls.py` implements it."""
 
-    def voiding(self, named: Sequence[str]) -> asyncio.Future[None] | None:
-        """Void the tickets for the paths that a user is about to change."""
+    def claiming(self, named: Sequence[str]) -> asyncio.Future[None] | None:
+        """Take the names that a user is about to change from the workers that own them."""
 
     def send(self, path: str) -> None:
         """Recall a tree without waiting."""
@@ -359,8 +359,8 @@ class FileSystemMaster:
     ) -> T:
         """Run an operation and return its result once it is committed; `paths` are those that it changes."""
         self.check_serving()
-        if user is not None and (voiding := self.recalls.voiding(paths)) is not None:
-            await voiding
+        if user is not None and (claiming := self.recalls.claiming(paths)) is not None:
+            await claiming
         return await self.pipeline.submit(lambda batch: operation(self.context_of(batch, user)), paths, own_lock)
 
     async def write_planned(self, planned: Planned, begun: Begun | None = None) -> Any:
@@ -597,8 +597,8 @@ class FileSystemMaster:
             return grant(self.context_of(batch))
 
         try:
-            if (voiding := self.recalls.voiding(lock.paths)) is not None:
-                await voiding
+            if (claiming := self.recalls.claiming(lock.paths)) is not None:
+                await claiming
             return await self.pipeline.submit(run, lock.paths, lock)
         finally:
             # It has an inode now, or will never get one. And a block that is also in the storage needs no protection.
@@ -779,8 +779,8 @@ class FileSystemMaster:
             yield begun[1]
             return
         async with self.locks.hold(paths, LOCK_TIMEOUT_S) as lock:
-            if (voiding := self.recalls.voiding(paths)) is not None:
-                await voiding
+            if (claiming := self.recalls.claiming(paths)) is not None:
+                await claiming
             await self.pipeline.submit(lambda batch: None)
             yield lock
 

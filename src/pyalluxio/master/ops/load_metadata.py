@@ -74,14 +74,14 @@ class LoadOptions(Struct, frozen=True):
     """Attributes that the storage does not have: the block size, and the TTL from the request.
 
     keeps_permissions  a comparison does not change the owner, group and mode of existing paths
-    is_opened          the file's access time is now
+    accessed_ms        when the file was last opened, if it was
     """
 
     block_size_bytes: int
     ttl_ms: int = NO_TTL
     ttl_action: TtlAction = TtlAction.FREE
     keeps_permissions: bool = False
-    is_opened: bool = False
+    accessed_ms: int = 0
 
 
 class Missing(Struct, frozen=True):
@@ -365,7 +365,11 @@ def _add_file(
 ) -> int:
     acl, _ = acls_of(context, parent, status, mount, is_directory=False)
     modified = context.now_ms if status.last_modified_ms is None else status.last_modified_ms
-    inode_id = context.ids.file(context.tx, context.emit, path)
+    inode_id = None
+    if context.ids.handed_over and status.length_bytes <= options.block_size_bytes:
+        ufs_path, _ = context.mounts.resolve(path)
+        inode_id = context.ids.of_object(context.tx, ufs_path, status.content_hash, status.length_bytes)
+    inode_id = inode_id or context.ids.file(context.tx, context.emit, path)
     lengths = block_lengths(status.length_bytes, options.block_size_bytes)
     blocks = tuple(block_id(container_id(inode_id), number) for number in range(len(lengths)))
     for block, length in zip(blocks, lengths, strict=True):
@@ -395,7 +399,7 @@ def _add_file(
             persist_job_id=NO_PERSIST_JOB,
             temp_ufs_path="",
             ttl_action=options.ttl_action,
-            last_access_time_ms=max(modified, context.now_ms) if options.is_opened else modified,
+            last_access_time_ms=max(modified, options.accessed_ms) if options.accessed_ms else modified,
             blocks=blocks,
             acl=acls.to_entry(acl),
             medium_type=parent.medium_types if parent.pinned else (),

@@ -19,8 +19,6 @@ from pyalluxio.ufs.attributes import AS_OF, WRITTEN
 
 OUTDATED = b"outdated"
 TAGS_CHANGED = b"tags changed"  # while the file was being persisted, perhaps with its earlier tags
-# HEAD reports whole seconds, so a time that is this recent may also be that of the next version.
-_SETTLED_MS = 2000
 _NEVER_MS = 1 << 62
 
 
@@ -55,12 +53,6 @@ def current_upto_ms(inode: Inode) -> int:
     if state == WRITTEN:
         return inode.last_modified_ms
     return min(int(state), _NEVER_MS) if state.isdigit() and len(state) < 20 else _NEVER_MS
-
-
-def as_of(modified_ms: int | None, now_ms: int) -> bytes:
-    """Return the state for attributes that were just read with an object of this time."""
-    second_ms = (modified_ms or 0) // 1000 * 1000
-    return b"%d" % max(0, second_ms + 999 if now_ms - second_ms >= _SETTLED_MS else second_ms - 1)
 
 
 def record(context: OpContext, before: Inode, xattr: Mapping[str, bytes]) -> None:

@@ -39,7 +39,7 @@ class FetchedObjectService:
 
         def record(context: OpContext) -> None:
             for inode, fetched in files:
-                as_of = object_attributes.as_of(fetched.lastModifiedMs, now_ms - fetched.ageMs)
+                as_of = attributes.as_of(fetched.lastModifiedMs, now_ms - fetched.ageMs)
                 xattr = {**attributes.of_object(fetched.xattr), attributes.AS_OF: as_of}
                 object_attributes.record(context, inode, xattr)
 

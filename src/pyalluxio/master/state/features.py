@@ -51,7 +51,7 @@ class Feature(Enum):
     # An older leader would not tell them when a path is declared stale.
     INHERITED_AGES = (5, "standbys know when the storage has confirmed a path")
     # An older leader would create files in such a tree without closing it.
-    TICKETS = (5, "workers fetch small files before the leader knows their status")
+    OPENINGS = (5, "workers open files for their readers")
     SESSIONS = (5, "sessions of clients, with their locks and incomplete files")
     APPENDS = (5, "an append makes a version that shares the blocks of the old one")
     # An older leader would drop the records of what such a worker has missed.
@@ -59,6 +59,8 @@ class Feature(Enum):
     TEMPORARY_CONTENT = (6, "in secure mode, a file with a temporary name records its object, too")
     # An older leader would neither name that upload to the workers, nor abort it.
     PASSED_PARTS = (7, "the folder of a multipart upload records an upload in its bucket")
+    # An older leader would change such an object without claiming it.
+    FOLDER_LEASES = (8, "workers own small objects without inodes")
 
     @property
     def level(self) -> int:

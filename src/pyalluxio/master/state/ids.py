@@ -8,16 +8,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import InvariantViolated
-from pyalluxio.ids import SEQUENCE_MAX, block_id, file_id
+from pyalluxio.ids import SEQUENCE_MAX, block_id, container_id, file_id
 from pyalluxio.journal.entries import (
     BlockContainerIdGeneratorEntry,
     Entry,
     InodeDirectoryIdGeneratorEntry,
 )
-from pyalluxio.master.state.tx import CONTAINER_LIMIT, COUNTERS, DIRECTORY_CONTAINER, DIRECTORY_SEQUENCE, ReadTx
+from pyalluxio.master.state.tx import CONTAINER_LIMIT, COUNTERS, DIRECTORY_CONTAINER, DIRECTORY_SEQUENCE, INODES, ReadTx
 
 CONTAINER_RESERVATION = 1000
+HANDED_OVER_MAX = 20_000
 
 # Takes the path of a file and a function that draws a new container, or None; returns an unused one of those drawn.
 ChooseContainer = Callable[[str, Callable[[], int | None]], int | None]
@@ -33,6 +35,8 @@ class IdAllocator:
         self._next_container = tx.get(COUNTERS, CONTAINER_LIMIT) or 0
         self._reservation = reservation
         self._directory_container: int | None = None
+        # The ids that workers have given to objects which now need inodes, by URI, hash and length.
+        self.handed_over: BoundedMap[tuple[str, str | None, int], int] = BoundedMap(HANDED_OVER_MAX)
 
     def container(self, tx: ReadTx, emit: Callable[[Entry], None]) -> int:
         """Return a container id never used before; emits a new limit when the reserved ids are used up."""
@@ -43,6 +47,19 @@ class IdAllocator:
             emit(BlockContainerIdGeneratorEntry(container + 1 + self._reservation))
         self._next_container = container + 1
         return container
+
+    def containers(self, tx: ReadTx, emit: Callable[[Entry], None], count: int) -> range:
+        """Return so many new containers, which may be used once this batch is committed."""
+        self._next_container += count - 1
+        last = self.container(tx, emit)
+        return range(last + 1 - count, last + 1)
+
+    def of_object(self, tx: ReadTx, ufs_path: str, content_hash: str | None, length_bytes: int) -> int | None:
+        """Return the id that a worker has given to a version, so that its readers and its cached block stay valid."""
+        inode_id = self.handed_over.pop((ufs_path, content_hash, length_bytes), None)
+        if inode_id is None or container_id(inode_id) >= (tx.get(COUNTERS, CONTAINER_LIMIT) or 0):
+            return None
+        return inode_id if tx.get(INODES, inode_id) is None else None
 
     def file(self, tx: ReadTx, emit: Callable[[Entry], None], path: str = "") -> int:
         """Return the id of a new file; with the `path` of a file that is loaded, one that suits it."""

@@ -14,6 +14,8 @@ from pyalluxio.processes.worker.block_access import BlockAccess
 from pyalluxio.processes.worker.master_sync import MasterSync, own_hosts, periodic_timeout_s
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.blocks.small_blocks import FIRST_READS
+from pyalluxio.wire.gen.common_pb2 import BlockLocation
+from pyalluxio.wire.leases import OWNERS
 from pyalluxio.wire.server.handlers import Handler, handlers_of
 from pyalluxio.wire.server.server import Server
 from pyalluxio.worker.disk.extensions import Extensions
@@ -24,6 +26,8 @@ from pyalluxio.worker.disk.scrub import BackgroundScrub
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.masters.persist import Persister
 from pyalluxio.worker.metrics import BYTES_WRITTEN_PER_UFS, WorkerMetrics
+from pyalluxio.worker.objects.own_files import OwnFiles
+from pyalluxio.worker.objects.owner_service import OwnerService
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
 from pyalluxio.worker.rpc.extending import Extending
 from pyalluxio.worker.rpc.first_reads import FirstReadService
@@ -63,7 +67,8 @@ class DataPath:
         self._mounts = UfsMounts(link.mount_info, conf, link.take_allowance)
         on_exit.push_async_callback(self._mounts.close)
         self._ranges = RangeHosts()
-        ufs_blocks = UfsBlocks(self._mounts, KnownFiles(link), masters.attributes, self._ranges.open)
+        files = KnownFiles(OwnFiles(masters.renewals.catalog, link))
+        ufs_blocks = UfsBlocks(self._mounts, files, masters.attributes, self._ranges.open)
         mender = Mender(
             blocks,
             ufs_blocks,
@@ -91,7 +96,21 @@ class DataPath:
         self._guard = self._access.guard if self._access else None
         self.hits = SharedHits(blocks, self._reads, metrics, leases, self._guard, masters.renewals, self._mounts)
         on_exit.callback(self.hits.close)
-        self.handlers = self._guarded_handlers(short_circuit)
+        self._owner = OwnerService(masters.renewals, self.hits.lookups.pages, self._reads.fetches, self._report_to_all)
+        self.handlers = [*self._guarded_handlers(short_circuit), *handlers_of(OWNERS, self._owner)]
+
+    async def _report_to_all(self) -> None:
+        await self._masters.reporting.report_changes()
+        self._masters.reporting.report_soon()
+
+    def _places(self) -> list[tuple[bytes, bool]]:
+        """Return the BlockLocation of each directory, and whether it is in the cluster's first tier."""
+        own = partial(BlockLocation, workerId=self._masters.worker_id(), workerAddress=self._masters.address)
+        top = self._conf.text("alluxio.master.tieredstore.global.level0.alias")
+        return [
+            (own(tierAlias=each.tier_alias, mediumType=each.medium).SerializeToString(), each.tier_alias == top)
+            for each in self._readers.blocks.store.locations
+        ]
 
     def _write_path(self) -> tuple[WriteStreams, Persister]:
         conf, masters, metrics = self._conf, self._masters, self._metrics
@@ -191,7 +210,7 @@ class DataPath:
         )
         return [
             self.hits.counter.run(),
-            self.hits.arrivals.run(),
+            self._owner.run(self._places),
             self.persister.run(),
             self.persister.watch(),
             self.cache_requests.watch(),

@@ -63,7 +63,9 @@ from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.disk.identity import Membership, are_missing
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import tier_directories
+from pyalluxio.worker.leases.catalog import Catalog
 from pyalluxio.worker.leases.renewals import Renewals
+from pyalluxio.worker.leases.saved_catalog import SavedCatalog
 from pyalluxio.worker.leases.table import LeaseTable, Shared
 from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -134,8 +136,11 @@ async def _serve(conf: Configuration) -> None:
         metrics = WorkerMetrics()
         metrics.watch(disks.blocks.store)
         leases = LeaseTable()
-        renewals = Renewals(leases, link.once)
+        renewals = Renewals(leases, Catalog(store := disks.blocks.store), link.once)
         table_bytes = conf.size_bytes("alluxio.worker.lease.table.size")
+        catalog = SavedCatalog(renewals.catalog, lambda: disks.index.folder)
+        await catalog.load(table_bytes, has_blocks=bool(store.block_count or store.partial_count))
+        on_exit.push_async_callback(lambda: catalog.close(disks.index.stop_timeout_s))
         await renewals.open_saved(table_bytes, disks.index.folder, has_same_blocks=disks.blocks.is_as_saved)
         masters = MasterSync(conf, link, to_masters, disks, metrics, renewals, on_exit)
         await masters.catch_up(partial(_until_it_works, pages=pages))
@@ -164,7 +169,7 @@ async def _serve(conf: Configuration) -> None:
         renewals.identify(f"{masters.worker_id()} at {rpc_address}")
         # First, since recalls are no longer answered.
         on_exit.push_async_callback(lambda: renewals.close(disks.index.folder, disks.index.stop_timeout_s))
-        await _all_of(pool.watch(), *masters.loops(), *data.loops(server), *disks.loops(conf))
+        await _all_of(pool.watch(), catalog.run(), *masters.loops(), *data.loops(server), *disks.loops(conf))
 
 
 def _open_pages(conf: Configuration, on_exit: AsyncExitStack) -> tuple[WorkerPages, int, bool]:

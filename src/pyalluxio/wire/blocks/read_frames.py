@@ -66,6 +66,8 @@ CHECKS: Final = 128  # have the bucket confirm a status that has reached its max
 FETCHES: Final = 256  # answer also without a lease; ONLY_WHOLE then sends a fetched file whatever the length says
 IS_AHEAD: Final = 512  # no reader waits for the answer
 ONLY_HEADERS: Final = 1024  # if the range is sent, the status needs only the length, the time and the attributes
+LOOKS: Final = 2048  # look the path up if there is no status, and answer IS_ABSENT if it does not exist
+CONFIRMS_ABSENCE: Final = 4096  # like an open: a young listing does not prove that
 
 DATA_BYTES_MAX: Final = 1 << 20
 TEXT_BYTES_MAX: Final = 16 << 20
@@ -87,13 +89,14 @@ ASKS_STORAGE: Final = 8  # of an empty frame before that: the reply waits for ot
 IS_FETCHED: Final = 16  # of the frame after it: the file was not cached
 MOVES: Final = 32  # with IS_FETCHED: close the link after this reply, since a new one may get a less busy process
 
+IS_ABSENT: Final = 64  # of an empty last frame: the path does not exist
 STORAGE_WAIT_S: Final = 3.0
 
 _UNUSED: Final = (0,) * _SUMS_MAX
 
 
 def needs_id(flags: int) -> bool:
-    """Return whether the answer to a PATH has to wait until its file has an inode."""
+    """Return whether the caller of a PATH keeps the status, and may read the file in parts."""
     return flags & (WITH_STATUS | ONLY_HEADERS) == WITH_STATUS
 
 

@@ -7,13 +7,14 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class RenewRequest(_message.Message):
-    __slots__ = ("holder", "leadership", "number", "waitS", "isLeaving", "reads", "savedHolder", "savedSequence")
+    __slots__ = ("holder", "leadership", "number", "waitS", "isLeaving", "reads", "owned", "savedHolder", "savedSequence")
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     WAITS_FIELD_NUMBER: _ClassVar[int]
     ISLEAVING_FIELD_NUMBER: _ClassVar[int]
     READS_FIELD_NUMBER: _ClassVar[int]
+    OWNED_FIELD_NUMBER: _ClassVar[int]
     SAVEDHOLDER_FIELD_NUMBER: _ClassVar[int]
     SAVEDSEQUENCE_FIELD_NUMBER: _ClassVar[int]
     holder: int
@@ -22,9 +23,18 @@ class RenewRequest(_message.Message):
     waitS: float
     isLeaving: bool
     reads: Reads
+    owned: Owned
     savedHolder: int
     savedSequence: int
-    def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., waitS: _Optional[float] = ..., isLeaving: _Optional[bool] = ..., reads: _Optional[_Union[Reads, _Mapping]] = ..., savedHolder: _Optional[int] = ..., savedSequence: _Optional[int] = ...) -> None: ...
+    def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., waitS: _Optional[float] = ..., isLeaving: _Optional[bool] = ..., reads: _Optional[_Union[Reads, _Mapping]] = ..., owned: _Optional[_Union[Owned, _Mapping]] = ..., savedHolder: _Optional[int] = ..., savedSequence: _Optional[int] = ...) -> None: ...
+
+class Owned(_message.Message):
+    __slots__ = ("trees", "slots")
+    TREES_FIELD_NUMBER: _ClassVar[int]
+    SLOTS_FIELD_NUMBER: _ClassVar[int]
+    trees: _containers.RepeatedScalarFieldContainer[str]
+    slots: bytes
+    def __init__(self, trees: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ...) -> None: ...
 
 class Reads(_message.Message):
     __slots__ = ("workerId", "missed", "expired", "used", "opened", "questions", "isLeaseOver", "checked", "leadership", "checkCount")
@@ -51,99 +61,121 @@ class Reads(_message.Message):
     def __init__(self, workerId: _Optional[int] = ..., missed: _Optional[_Iterable[str]] = ..., expired: _Optional[_Iterable[str]] = ..., used: _Optional[_Iterable[str]] = ..., opened: _Optional[_Iterable[str]] = ..., questions: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., isLeaseOver: _Optional[bool] = ..., checked: _Optional[_Iterable[_Union[Check, _Mapping]]] = ..., leadership: _Optional[int] = ..., checkCount: _Optional[int] = ...) -> None: ...
 
 class Check(_message.Message):
-    __slots__ = ("path", "askedS", "hasWaited")
+    __slots__ = ("path", "askedS", "hasWaited", "isOwned")
     PATH_FIELD_NUMBER: _ClassVar[int]
     ASKEDS_FIELD_NUMBER: _ClassVar[int]
     HASWAITED_FIELD_NUMBER: _ClassVar[int]
+    ISOWNED_FIELD_NUMBER: _ClassVar[int]
     path: str
     askedS: float
     hasWaited: bool
-    def __init__(self, path: _Optional[str] = ..., askedS: _Optional[float] = ..., hasWaited: _Optional[bool] = ...) -> None: ...
+    isOwned: bool
+    def __init__(self, path: _Optional[str] = ..., askedS: _Optional[float] = ..., hasWaited: _Optional[bool] = ..., isOwned: _Optional[bool] = ...) -> None: ...
 
 class ReportResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class OpenRequest(_message.Message):
-    __slots__ = ("holder", "questions", "waits")
+    __slots__ = ("holder", "questions", "ownsObjects", "wantedIds")
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     QUESTIONS_FIELD_NUMBER: _ClassVar[int]
-    WAITS_FIELD_NUMBER: _ClassVar[int]
+    OWNSOBJECTS_FIELD_NUMBER: _ClassVar[int]
+    WANTEDIDS_FIELD_NUMBER: _ClassVar[int]
     holder: int
     questions: _containers.RepeatedCompositeFieldContainer[Question]
-    waits: bool
-    def __init__(self, holder: _Optional[int] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ..., waits: _Optional[bool] = ...) -> None: ...
+    ownsObjects: bool
+    wantedIds: int
+    def __init__(self, holder: _Optional[int] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ..., ownsObjects: _Optional[bool] = ..., wantedIds: _Optional[int] = ...) -> None: ...
 
 class Question(_message.Message):
-    __slots__ = ("path", "user", "flags", "lengthMax")
+    __slots__ = ("path", "user", "flags", "acls", "seen")
     PATH_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
     FLAGS_FIELD_NUMBER: _ClassVar[int]
-    LENGTHMAX_FIELD_NUMBER: _ClassVar[int]
+    ACLS_FIELD_NUMBER: _ClassVar[int]
+    SEEN_FIELD_NUMBER: _ClassVar[int]
     path: str
     user: str
     flags: int
-    lengthMax: int
-    def __init__(self, path: _Optional[str] = ..., user: _Optional[str] = ..., flags: _Optional[int] = ..., lengthMax: _Optional[int] = ...) -> None: ...
+    acls: bytes
+    seen: Version
+    def __init__(self, path: _Optional[str] = ..., user: _Optional[str] = ..., flags: _Optional[int] = ..., acls: _Optional[bytes] = ..., seen: _Optional[_Union[Version, _Mapping]] = ...) -> None: ...
 
 class OpenResponse(_message.Message):
-    __slots__ = ("openings",)
+    __slots__ = ("openings", "leases", "permits", "slots", "leadership", "containers")
     OPENINGS_FIELD_NUMBER: _ClassVar[int]
+    LEASES_FIELD_NUMBER: _ClassVar[int]
+    PERMITS_FIELD_NUMBER: _ClassVar[int]
+    SLOTS_FIELD_NUMBER: _ClassVar[int]
+    LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
+    CONTAINERS_FIELD_NUMBER: _ClassVar[int]
     openings: _containers.RepeatedCompositeFieldContainer[Opening]
-    def __init__(self, openings: _Optional[_Iterable[_Union[Opening, _Mapping]]] = ...) -> None: ...
+    leases: _containers.RepeatedCompositeFieldContainer[FolderLease]
+    permits: _containers.RepeatedCompositeFieldContainer[Permit]
+    slots: bytes
+    leadership: int
+    containers: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, openings: _Optional[_Iterable[_Union[Opening, _Mapping]]] = ..., leases: _Optional[_Iterable[_Union[FolderLease, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., containers: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Opening(_message.Message):
-    __slots__ = ("status", "isOwner", "ticket", "isBusy")
+    __slots__ = ("status", "isOwner", "isLeased", "isUnconfirmed", "wasNews")
     STATUS_FIELD_NUMBER: _ClassVar[int]
     ISOWNER_FIELD_NUMBER: _ClassVar[int]
-    TICKET_FIELD_NUMBER: _ClassVar[int]
-    ISBUSY_FIELD_NUMBER: _ClassVar[int]
+    ISLEASED_FIELD_NUMBER: _ClassVar[int]
+    ISUNCONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    WASNEWS_FIELD_NUMBER: _ClassVar[int]
     status: Status
     isOwner: bool
-    ticket: Ticket
-    isBusy: bool
-    def __init__(self, status: _Optional[_Union[Status, _Mapping]] = ..., isOwner: _Optional[bool] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., isBusy: _Optional[bool] = ...) -> None: ...
+    isLeased: bool
+    isUnconfirmed: bool
+    wasNews: bool
+    def __init__(self, status: _Optional[_Union[Status, _Mapping]] = ..., isOwner: _Optional[bool] = ..., isLeased: _Optional[bool] = ..., isUnconfirmed: _Optional[bool] = ..., wasNews: _Optional[bool] = ...) -> None: ...
 
-class Ticket(_message.Message):
-    __slots__ = ("mountId", "ufsPath", "lengthMax", "issuedS", "leadership", "number", "contentHash")
-    MOUNTID_FIELD_NUMBER: _ClassVar[int]
-    UFSPATH_FIELD_NUMBER: _ClassVar[int]
+class FolderLease(_message.Message):
+    __slots__ = ("top", "exceptions", "folders", "stableId", "base", "form", "listingAgeS", "opensAsk", "isName")
+    TOP_FIELD_NUMBER: _ClassVar[int]
+    EXCEPTIONS_FIELD_NUMBER: _ClassVar[int]
+    FOLDERS_FIELD_NUMBER: _ClassVar[int]
+    STABLEID_FIELD_NUMBER: _ClassVar[int]
+    BASE_FIELD_NUMBER: _ClassVar[int]
+    FORM_FIELD_NUMBER: _ClassVar[int]
+    LISTINGAGES_FIELD_NUMBER: _ClassVar[int]
+    OPENSASK_FIELD_NUMBER: _ClassVar[int]
+    ISNAME_FIELD_NUMBER: _ClassVar[int]
+    top: str
+    exceptions: _containers.RepeatedScalarFieldContainer[str]
+    folders: _containers.RepeatedScalarFieldContainer[str]
+    stableId: int
+    base: str
+    form: ObjectForm
+    listingAgeS: float
+    opensAsk: bool
+    isName: bool
+    def __init__(self, top: _Optional[str] = ..., exceptions: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., stableId: _Optional[int] = ..., base: _Optional[str] = ..., form: _Optional[_Union[ObjectForm, _Mapping]] = ..., listingAgeS: _Optional[float] = ..., opensAsk: _Optional[bool] = ..., isName: _Optional[bool] = ...) -> None: ...
+
+class ObjectForm(_message.Message):
+    __slots__ = ("info", "fingerprint", "mountPoint", "mountUri", "acls", "ageS", "accessPrecisionMs", "lengthMax")
+    INFO_FIELD_NUMBER: _ClassVar[int]
+    FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
+    MOUNTURI_FIELD_NUMBER: _ClassVar[int]
+    ACLS_FIELD_NUMBER: _ClassVar[int]
+    AGES_FIELD_NUMBER: _ClassVar[int]
+    ACCESSPRECISIONMS_FIELD_NUMBER: _ClassVar[int]
     LENGTHMAX_FIELD_NUMBER: _ClassVar[int]
-    ISSUEDS_FIELD_NUMBER: _ClassVar[int]
-    LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
-    NUMBER_FIELD_NUMBER: _ClassVar[int]
-    CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
-    mountId: int
-    ufsPath: str
+    info: bytes
+    fingerprint: str
+    mountPoint: str
+    mountUri: str
+    acls: bytes
+    ageS: float
+    accessPrecisionMs: float
     lengthMax: int
-    issuedS: float
-    leadership: int
-    number: int
-    contentHash: str
-    def __init__(self, mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., lengthMax: _Optional[int] = ..., issuedS: _Optional[float] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., contentHash: _Optional[str] = ...) -> None: ...
+    def __init__(self, info: _Optional[bytes] = ..., fingerprint: _Optional[str] = ..., mountPoint: _Optional[str] = ..., mountUri: _Optional[str] = ..., acls: _Optional[bytes] = ..., ageS: _Optional[float] = ..., accessPrecisionMs: _Optional[float] = ..., lengthMax: _Optional[int] = ...) -> None: ...
 
-class AdoptRequest(_message.Message):
-    __slots__ = ("workerId", "objects")
-    WORKERID_FIELD_NUMBER: _ClassVar[int]
-    OBJECTS_FIELD_NUMBER: _ClassVar[int]
-    workerId: int
-    objects: _containers.RepeatedCompositeFieldContainer[FetchedObject]
-    def __init__(self, workerId: _Optional[int] = ..., objects: _Optional[_Iterable[_Union[FetchedObject, _Mapping]]] = ...) -> None: ...
-
-class FetchedObject(_message.Message):
-    __slots__ = ("question", "ticket", "found", "wantsStatus")
-    QUESTION_FIELD_NUMBER: _ClassVar[int]
-    TICKET_FIELD_NUMBER: _ClassVar[int]
-    FOUND_FIELD_NUMBER: _ClassVar[int]
-    WANTSSTATUS_FIELD_NUMBER: _ClassVar[int]
-    question: Question
-    ticket: Ticket
-    found: FoundObject
-    wantsStatus: bool
-    def __init__(self, question: _Optional[_Union[Question, _Mapping]] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., found: _Optional[_Union[FoundObject, _Mapping]] = ..., wantsStatus: _Optional[bool] = ...) -> None: ...
-
-class FoundObject(_message.Message):
-    __slots__ = ("lengthBytes", "lastModifiedMs", "contentHash", "isHashOpaque", "xattr")
+class Version(_message.Message):
+    __slots__ = ("lengthBytes", "modifiedMs", "contentHash", "isHashOpaque", "xattr")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -152,37 +184,91 @@ class FoundObject(_message.Message):
         value: bytes
         def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
     LENGTHBYTES_FIELD_NUMBER: _ClassVar[int]
-    LASTMODIFIEDMS_FIELD_NUMBER: _ClassVar[int]
+    MODIFIEDMS_FIELD_NUMBER: _ClassVar[int]
     CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
     ISHASHOPAQUE_FIELD_NUMBER: _ClassVar[int]
     XATTR_FIELD_NUMBER: _ClassVar[int]
     lengthBytes: int
-    lastModifiedMs: int
+    modifiedMs: int
     contentHash: str
     isHashOpaque: bool
     xattr: _containers.ScalarMap[str, bytes]
-    def __init__(self, lengthBytes: _Optional[int] = ..., lastModifiedMs: _Optional[int] = ..., contentHash: _Optional[str] = ..., isHashOpaque: _Optional[bool] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
+    def __init__(self, lengthBytes: _Optional[int] = ..., modifiedMs: _Optional[int] = ..., contentHash: _Optional[str] = ..., isHashOpaque: _Optional[bool] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
 
-class AdoptResponse(_message.Message):
-    __slots__ = ("adoptions",)
-    ADOPTIONS_FIELD_NUMBER: _ClassVar[int]
-    adoptions: _containers.RepeatedCompositeFieldContainer[Adoption]
-    def __init__(self, adoptions: _Optional[_Iterable[_Union[Adoption, _Mapping]]] = ...) -> None: ...
+class PageRequest(_message.Message):
+    __slots__ = ("holder", "path", "mayList")
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    MAYLIST_FIELD_NUMBER: _ClassVar[int]
+    holder: int
+    path: str
+    mayList: bool
+    def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., mayList: _Optional[bool] = ...) -> None: ...
 
-class Adoption(_message.Message):
-    __slots__ = ("blockId", "isWanted", "isBusy", "status")
-    BLOCKID_FIELD_NUMBER: _ClassVar[int]
-    ISWANTED_FIELD_NUMBER: _ClassVar[int]
-    ISBUSY_FIELD_NUMBER: _ClassVar[int]
-    STATUS_FIELD_NUMBER: _ClassVar[int]
-    blockId: int
-    isWanted: bool
-    isBusy: bool
-    status: Status
-    def __init__(self, blockId: _Optional[int] = ..., isWanted: _Optional[bool] = ..., isBusy: _Optional[bool] = ..., status: _Optional[_Union[Status, _Mapping]] = ...) -> None: ...
+class Page(_message.Message):
+    __slots__ = ("listing", "names", "lengths", "modifiedMs", "hashes", "areHashesOpaque", "others", "slots", "leadership", "holder")
+    LISTING_FIELD_NUMBER: _ClassVar[int]
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    LENGTHS_FIELD_NUMBER: _ClassVar[int]
+    MODIFIEDMS_FIELD_NUMBER: _ClassVar[int]
+    HASHES_FIELD_NUMBER: _ClassVar[int]
+    AREHASHESOPAQUE_FIELD_NUMBER: _ClassVar[int]
+    OTHERS_FIELD_NUMBER: _ClassVar[int]
+    SLOTS_FIELD_NUMBER: _ClassVar[int]
+    LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    listing: Listing
+    names: _containers.RepeatedScalarFieldContainer[str]
+    lengths: _containers.RepeatedScalarFieldContainer[int]
+    modifiedMs: _containers.RepeatedScalarFieldContainer[int]
+    hashes: _containers.RepeatedScalarFieldContainer[str]
+    areHashesOpaque: _containers.RepeatedScalarFieldContainer[bool]
+    others: _containers.RepeatedScalarFieldContainer[str]
+    slots: bytes
+    leadership: int
+    holder: int
+    def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ...) -> None: ...
+
+class HandOverRequest(_message.Message):
+    __slots__ = ("holder", "path", "range")
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    RANGE_FIELD_NUMBER: _ClassVar[int]
+    holder: int
+    path: str
+    range: Listing
+    def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., range: _Optional[_Union[Listing, _Mapping]] = ...) -> None: ...
+
+class OwnerResponse(_message.Message):
+    __slots__ = ("objects", "hasMore", "vacated", "confirmedCount")
+    OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    HASMORE_FIELD_NUMBER: _ClassVar[int]
+    VACATED_FIELD_NUMBER: _ClassVar[int]
+    CONFIRMEDCOUNT_FIELD_NUMBER: _ClassVar[int]
+    objects: _containers.RepeatedCompositeFieldContainer[OwnedObject]
+    hasMore: bool
+    vacated: str
+    confirmedCount: int
+    def __init__(self, objects: _Optional[_Iterable[_Union[OwnedObject, _Mapping]]] = ..., hasMore: _Optional[bool] = ..., vacated: _Optional[str] = ..., confirmedCount: _Optional[int] = ...) -> None: ...
+
+class OwnedObject(_message.Message):
+    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    UFSPATH_FIELD_NUMBER: _ClassVar[int]
+    FILEID_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    ACCESSEDMS_FIELD_NUMBER: _ClassVar[int]
+    AGES_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    ufsPath: str
+    fileId: int
+    version: Version
+    accessedMs: int
+    ageS: float
+    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
-    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS", "holderCount")
+    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS", "heldS", "holderCount")
     RENEWAL_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     LISTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -192,6 +278,7 @@ class RenewResponse(_message.Message):
     SERIAL_FIELD_NUMBER: _ClassVar[int]
     CLUSTERID_FIELD_NUMBER: _ClassVar[int]
     NOWS_FIELD_NUMBER: _ClassVar[int]
+    HELDS_FIELD_NUMBER: _ClassVar[int]
     HOLDERCOUNT_FIELD_NUMBER: _ClassVar[int]
     renewal: Renewal
     statuses: _containers.RepeatedCompositeFieldContainer[Status]
@@ -202,8 +289,9 @@ class RenewResponse(_message.Message):
     serial: int
     clusterId: str
     nowS: float
+    heldS: float
     holderCount: int
-    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., nowS: _Optional[float] = ..., holderCount: _Optional[int] = ...) -> None: ...
+    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., holderCount: _Optional[int] = ...) -> None: ...
 
 class Renewal(_message.Message):
     __slots__ = ("holder", "leadership", "number", "recalled", "lease_s", "settings", "first_sequence", "sequence", "predecessor")

@@ -24,6 +24,7 @@ from pyalluxio.errors import DataLoss
 
 FOLDER: Final = ".saved"
 INDEX, SEAL, LEASES = "index", "seal", "leases"
+OBJECTS, OBJECT_LOG = "objects", "object-log"
 
 _FOLDER_MODE, _FILE_MODE = stat.S_IFDIR | 0o700, stat.S_IFREG | 0o600
 _CHUNK_BYTES, _CRC_BYTES = 256 << 10, 4

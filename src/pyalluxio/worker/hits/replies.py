@@ -17,14 +17,14 @@ import math
 import os
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from functools import lru_cache, partial
 from typing import Any, Final, NamedTuple, Protocol
 
 from google.protobuf.message import DecodeError
 
 from pyalluxio.bounded_map import BoundedMap
-from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, RemoteProtocolError, Unavailable
+from pyalluxio.errors import InvalidArgument, NotFound, RemoteProtocolError, Unavailable
 from pyalluxio.ids import SEQUENCE_BITS
 from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.auth.sasl import Identity
@@ -36,12 +36,14 @@ from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.read_port import ReadLink, Rest
+from pyalluxio.worker.disk.block_index import DIRECTORY_MASK, IS_PARTIAL
 from pyalluxio.worker.disk.block_io import FetchedSource, ReadFile, response_with
 from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks, NeedsDisk
 from pyalluxio.worker.hits.disk_hits import BlockRange, DiskHit, Runs
 from pyalluxio.worker.hits.hit_log import HIT, SENT, HitLog
-from pyalluxio.worker.hits.misses import Answer, Keeper, Misses, Wish
-from pyalluxio.worker.leases.table import Leased, LeaseTable
+from pyalluxio.worker.hits.misses import Finder, Misses
+from pyalluxio.worker.leases.table import Leased, LeaseTable, Owned
+from pyalluxio.worker.objects.wishes import Wish
 from pyalluxio.worker.rpc.read_stream import is_copy
 from pyalluxio.worker.rpc.sending import FileRange, Source, check_request
 
@@ -52,6 +54,7 @@ LINGER_S: Final = 0.01
 
 _MISS: Final = frames.refusal(frames.MISS)
 _ASKS_STORAGE: Final = frames.head(frames.ASKS_STORAGE)
+_ABSENT: Final = frames.head(LAST | frames.IS_ABSENT)
 _EMPTY: Final = frames.head(LAST)
 
 # What the first frame for a path has besides its data: marks, status, length of the file, stamp.
@@ -59,8 +62,11 @@ About = tuple[int, bytes, int, int]
 _OF_BLOCK: Final[About] = (0, b"", 0, 0)
 
 
-class MainProcess(Keeper, Protocol):
+class MainProcess(Finder, Protocol):
     """What only the main process can do."""
+
+    def opened(self, call: Call, request: Any, *, finishes: bool = True) -> AbstractAsyncContextManager[Source]:
+        """Check a ReadRequest, and give its source. finishes  the caller is going to call its `finish`"""
 
     def leaves_misses(self) -> bool:
         """Return whether the caller is the main process itself, and others could answer its misses."""
@@ -136,10 +142,14 @@ class Replies:
                 raise InvalidArgument(f"The request asks for {length} bytes of a file; a length is not negative.")
             if type(file := self._leases.find(subject, link.identity, flags)) is Leased:
                 return self._send_file(link, file, flags, number, offset, length)
-            if file is not None:
+            if type(file) is Owned:
+                entry = self._cached.index.find(file.row.block_id)
+                if entry or not flags & frames.FETCHES:
+                    return self._send_owned(link, file, entry, flags, number, offset, length)
+            elif file is not None:
                 return self._answer_expired(link, flags, number, offset, length, subject)
-            if flags & frames.FETCHES:
-                return self._answer_miss(link, number, subject, Wish(flags, offset, length))
+            if flags & (frames.FETCHES | frames.CHECKS) and (path := self._misses.path_to_find(subject, flags)):
+                return self._answer_miss(link, number, path, Wish(flags, offset, length))
             link.send(_MISS)
             return None
         block_bytes, may_cache, _, is_plain = _terms_in(subject)
@@ -160,10 +170,33 @@ class Replies:
         request.block_id, request.offset, request.length = number, offset, length
         return self._answer_block(link, flags, request)
 
-    def _send_file(self, link: ReadLink, file: Leased, flags: int, stamp: int, begin: int, length: int) -> Rest | None:
+    def _send_owned(
+        self, link: ReadLink, owned: Owned, entry: int, flags: int, stamp: int, begin: int, length: int
+    ) -> Rest | None:
+        directory = entry & DIRECTORY_MASK if entry and not entry & IS_PARTIAL else None
+        with_status = bool(flags & frames.WITH_STATUS) and stamp != owned.stamp(directory)
+        file = owned.leased(directory, link.identity, with_status=with_status)
+
+        def send_status() -> None:
+            status = b"" if stamp == file.stamp else file.status or owned.leased(directory, link.identity).status
+            _send_status(link, file, status)
+
+        return self._send_file(link, file, flags, stamp, begin, length, send_status)
+
+    def _send_file(
+        self,
+        link: ReadLink,
+        file: Leased,
+        flags: int,
+        stamp: int,
+        begin: int,
+        length: int,
+        send_status: Callable[[], None] | None = None,
+    ) -> Rest | None:
         """Send a status, or a range of its file if that is cached here."""
         file_bytes, block_size = file.length, file.block_size
         status = b"" if stamp == file.stamp else file.status
+        send_status = send_status or partial(_send_status, link, file, status)
         if begin < 0:
             begin = max(0, file_bytes + begin)
         end = min(begin + length, file_bytes)
@@ -178,8 +211,8 @@ class Replies:
                 block_id, block_bytes = file.block_ids[index], min(block_size, file_bytes - start)
                 read = block_id, block_bytes, begin - start, end - start, not flags & frames.NO_CACHE
                 if end - begin <= DATA_BYTES_MAX:
-                    return self._send_frame(link, *read, about, partial(_send_status, link, file, status))
-        _send_status(link, file, status)
+                    return self._send_frame(link, *read, about, send_status)
+        send_status()
         return None
 
     def _send_frame(
@@ -342,18 +375,18 @@ class Replies:
         ):
             await rest
 
-    async def _answer_miss(self, link: ReadLink, stamp: int, path: bytes, wish: Wish) -> None:
-        if (finding := self._misses.begin(link.call, path, wish)) is not None:
-            link.send(_ASKS_STORAGE)
-            await asyncio.wait((finding,), timeout=frames.STORAGE_WAIT_S)
-        if finding is None or not finding.done() or (file := finding.result()) is None:
+    async def _answer_miss(self, link: ReadLink, stamp: int, path: str, wish: Wish) -> None:
+        finding = self._misses.begin(link.call, path, wish)  # a link has its `call` only in a task
+        link.send(_ASKS_STORAGE)
+        await asyncio.wait((finding,), timeout=frames.STORAGE_WAIT_S)
+        if not finding.done() or (answer := finding.result()) is None:
             link.send(_MISS)
-        elif isinstance(file, AlluxioError):
-            raise file
-        elif isinstance(file, Answer):
-            marks = LAST | frames.IS_FETCHED | (HAS_RANGE if file.data else 0)
-            marks |= frames.MOVES if file.data and self._main.leaves_misses() else 0
-            link.send(frames.head_for(file.data, marks, file.status, file.length, file.stamp), file.data)
+        elif (file := answer.file) is None:
+            link.send(_ABSENT)
+        elif answer.is_fetched:
+            marks = LAST | frames.IS_FETCHED | (HAS_RANGE if answer.data else 0)
+            marks |= frames.MOVES if answer.data and self._main.leaves_misses() else 0
+            link.send(frames.head_for(answer.data, marks, file.status, file.length, file.stamp), answer.data)
         elif rest := self._send_file(link, file, wish.flags, stamp, wish.begin, wish.length):
             await rest
 

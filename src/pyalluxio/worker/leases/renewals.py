@@ -11,7 +11,7 @@ import logging
 import math
 import os
 import socket
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import ExitStack, suppress
 from typing import Any, NamedTuple
 
@@ -22,11 +22,13 @@ from pyalluxio.errors import AlluxioError, DataLoss, Status
 from pyalluxio.system_calls import memfd_create
 from pyalluxio.wire import pace
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, REPORTED_MAX, SERVICE, Renewal
+from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, REPORTED_MAX, SERVICE, Renewal
 from pyalluxio.wire.methods import Method, method
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.disk.saved_folder import SavedFolder
 from pyalluxio.worker.leases import saved_table
+from pyalluxio.worker.leases.catalog import SPARE_BYTES, Catalog, State
+from pyalluxio.worker.leases.object_table import ObjectsHead
 from pyalluxio.worker.leases.table import Expired, LeaseTable, Shared, boot_time_s, open_environment
 from pyalluxio.worker.leases.table_writer import Suspended, TableWriter
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN, Tenure
@@ -35,7 +37,7 @@ log = logging.getLogger(__name__)
 
 IDLE_AFTER_S = 60.0
 REPLY_TIMEOUT_S = 2.0
-ADOPT_TIMEOUT_S = 10.0  # it waits for commits
+WAKE_TIMEOUT_S = 1.0
 REPORT_S = 0.5
 ASK_S = 5.0  # between two calls that only ask for permits
 LEAVE_TIMEOUT_S = 1.0
@@ -45,7 +47,6 @@ UNSUPPORTED_RETRY_S = 5.0
 # So many misses are reported without waiting for the next renewal. The number doubles as long as they go on, since a
 # cold epoch has nothing but misses.
 MISSES_MIN, MISSES_MAX = 4, 128
-SPARE_BYTES = 256 << 20  # for the pages that a transaction copies
 _DATAGRAM_BYTES_MAX = 256 << 10
 _DISCARDED = "Discarding the saved table of leases, so the leader fills it again: %s"
 
@@ -64,9 +65,13 @@ class Renewals:
     call  makes one attempt to call the leader, with a timeout
     """
 
-    def __init__(self, table: LeaseTable, call: Callable[[Method, Any, float], Awaitable[Any]]) -> None:
+    def __init__(
+        self, table: LeaseTable, catalog: Catalog, call: Callable[[Method, Any, float], Awaitable[Any]]
+    ) -> None:
         self.shared: Shared | None = None
-        self.are_tickets_due = asyncio.Event()  # set by a recall of them
+        self.catalog = catalog
+        self._declared_to = (0, 0)  # the holder, and the leadership that knows where it owns objects
+        self._is_renewed = asyncio.Event()
         self._table = table
         self.call = call
         self._tenure = Tenure()
@@ -78,6 +83,7 @@ class Renewals:
         self._holder_count = 0
         self._limits = dict(REPORTED_MAX)
         self._replied_s = (0.0, -math.inf)  # when the last reply arrived, and the leader's time in it
+        self._leader_replied_s = self._woken_s = -math.inf  # the first is no later than that time
         self._miss_count = 0
         self._misses_due = MISSES_MIN
         self._read_s = self._missed_s = self._reported_s = self._asked_s = -math.inf
@@ -102,14 +108,17 @@ class Renewals:
         self._files.enter_context(self._notes)
         self._files.enter_context(sending)
         self._files.callback(os.close, lock := memfd_create("lease-readers"))
-        shared = Shared(data, lock, sending.fileno())
-        environment = self._files.enter_context(open_environment(shared, size_bytes + SPARE_BYTES))
+        if self.catalog.environment is None:
+            self.catalog.open(size_bytes)
+            self.catalog.resume(State(), ObjectsHead())
+        shared = Shared(data, lock, sending.fileno(), *self.catalog.descriptors)
+        environment = self._files.enter_context(open_environment(data, lock, size_bytes + SPARE_BYTES))
         label = None if saved_data is None else saved_table.take_label(environment)
         self._writer = TableWriter(environment, size_bytes, None if label is None else label.writer)
         if label is not None:
             self._tenure, self._worker = Tenure(label.renewal), label.worker
         self.shared, self._environment = shared, environment
-        self._table.attach(shared, environment)
+        self._table.attach(shared, environment, self.catalog.environment)
 
     async def run(self, worker_id: Callable[[], int]) -> None:
         """Hold leases until cancelled."""
@@ -139,7 +148,7 @@ class Renewals:
             with suppress(AlluxioError, TimeoutError):
                 async with asyncio.timeout(LEAVE_TIMEOUT_S):
                     await self.call(method(SERVICE, "RenewLease"), request, LEAVE_TIMEOUT_S)
-            if folder is not None and self._environment.stat()["entries"] > 1:
+            if folder is not None and (self._environment.stat()["entries"] > 1 or self.catalog.row_count):
                 await self._save(folder, last, suspended, timeout_s)
 
     # --- restarts --------------------------------------------------------------------------------------------------
@@ -186,15 +195,19 @@ class Renewals:
         return Moment(now_s, leaders_s + (now_s - arrived_s) * CLOCK_RATE_MIN, self._tenure.last.leadership)
 
     def confirmed(self, file: Expired, asked: Moment, *, has_waited: bool) -> None:
-        """Extend the age of a status. The leader learns of it, so that a listing can take over where that pays."""
+        """Extend the age of a status."""
         self._write(self._writer.confirm, file.path, file.leased.file_id, asked.own_s)
+        self.note_check(file.path.decode(), asked, has_waited=has_waited, is_owned=False)
+
+    def note_check(self, path: str, asked: Moment, *, has_waited: bool, is_owned: bool) -> None:
+        """Let the leader learn of a HEAD, so that a listing can take over where that pays."""
         reads = self._reads
         if reads.leadership != asked.leadership:
             reads.leadership = asked.leadership
             del reads.checked[:]
         reads.checkCount += 1
         if len(reads.checked) < self._limits["checked"]:
-            reads.checked.add(path=file.path.decode(), askedS=asked.leaders_s, hasWaited=has_waited)
+            reads.checked.add(path=path, askedS=asked.leaders_s, hasWaited=has_waited, isOwned=is_owned)
         self._count(self._limits["checked"] == REPORTED_MAX["checked"])  # a sample is not worth a call of its own
 
     def _write(self, change: Callable[..., None], *arguments: Any) -> None:
@@ -204,11 +217,29 @@ class Renewals:
             except lmdb.Error as error:
                 self._give_up_table(error)
 
-    async def adopt(self, request: Any) -> Any:
-        """Return the leader's AdoptResponse, or raise the error of one attempt."""
-        request.workerId = self._worker_id()
+    @property
+    def last(self) -> Renewal:
+        """The latest renewal that this process has applied; an empty one if its tables do not count."""
+        return Renewal() if self._tenure.is_saved else self._tenure.last
+
+    async def is_running(self) -> bool:
+        """Note a reader, and return whether the lease has time left. An idle worker renews it first."""
         self._count(0)
-        return await self.call(method(SERVICE, "ReturnTickets"), request, ADOPT_TIMEOUT_S)
+        if self._tenure.until_s <= (now_s := boot_time_s()) < self._woken_s + WAKE_TIMEOUT_S:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._woken_s + WAKE_TIMEOUT_S - now_s):
+                    while boot_time_s() >= self._tenure.until_s:
+                        self._is_renewed.clear()
+                        await self._is_renewed.wait()
+        return boot_time_s() < self._tenure.until_s
+
+    def add_permits(self, permits: Iterable[Any], asked_s: float) -> None:
+        self._write(self._writer.add_permits, permits, asked_s)
+
+    def own_time_of(self, leaders_s: float) -> float:
+        """Return a time on this worker's clock that is no later than one of the last renewal's leader."""
+        passed_s = leaders_s - self._replied_s[1]
+        return self._leader_replied_s + (passed_s * CLOCK_RATE_MIN if passed_s > 0 else passed_s / CLOCK_RATE_MIN)
 
     # --- the lease -------------------------------------------------------------------------------------------------
 
@@ -239,16 +270,19 @@ class Renewals:
         request = pb.RenewRequest(
             holder=last.holder, leadership=last.leadership, number=last.number, waitS=wait_s, reads=reads
         )
+        if self._declared_to != (last.holder, last.leadership) and self.catalog.state.trees:
+            request.owned.CopyFrom(self.catalog.declaration())
         if is_saved := self._tenure.is_saved:
             request, self._read_s, self._is_idle = _naming_saved(last), asked_s, False  # its readers will return
             wait_s = 0
         reply = await self.call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
         self._replied_s = boot_time_s(), reply.nowS
-        self._holder_count = reply.holderCount
+        self._leader_replied_s = asked_s + reply.heldS * CLOCK_RATE_MIN
+        self._holder_count, self._declared_to = reply.holderCount, (request.holder, request.leadership)
         for kind in ("used", "opened", "checked"):
             self._limits[kind] = min(REPORTED_MAX[kind], pace.share(pace.HIT_PATHS, reply.holderCount))
         tenure, self._tenure = self._tenure, Tenure()  # a table must not be saved with half of a reply
-        if tenure.accept(Renewal(*(getattr(reply.renewal, name) for name in Renewal._fields)), asked_s):
+        if is_void := tenure.accept(Renewal(*(getattr(reply.renewal, name) for name in Renewal._fields)), asked_s):
             self._writer.clear()
             if is_saved:
                 log.warning(
@@ -256,10 +290,10 @@ class Renewals:
                 )
         elif is_saved:
             log.info("Keeping the saved table of leases; %d paths have changed", len(reply.renewal.recalled))
+        self.catalog.renewed(tenure.last, reply.clusterId, is_void=is_void)
         self._writer.apply(reply, asked_s, tenure.until_s)
         self._tenure = tenure
-        if any(scope.endswith(OPEN) for scope in reply.renewal.recalled):
-            self.are_tickets_due.set()
+        self._is_renewed.set()
         if reply.statuses:
             self._read_s = boot_time_s()  # readers follow a load
         if self._writer.has_work:
@@ -303,6 +337,8 @@ class Renewals:
 
     def _count(self, miss_count: int) -> None:
         """Note that this worker has readers, and have their reads reported if that is due."""
+        if boot_time_s() > self._read_s + IDLE_AFTER_S:
+            self._woken_s = boot_time_s()
         self._read_s, reads = boot_time_s(), self._reads
         if miss_count:
             if self._read_s > self._missed_s + REPORT_S:

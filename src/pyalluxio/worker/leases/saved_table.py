@@ -23,7 +23,7 @@ from pyalluxio.worker.leases.table_writer import STEP_KEYS, Suspended
 
 FORMAT: Final = 1  # of records and templates. A field that is added at the end of `Leased` needs no new one
 _LABEL: Final = b"$"
-_SAME_BOOT_S: Final = 5.0
+SAME_BOOT_S: Final = 5.0
 
 
 class Label(Struct):
@@ -44,7 +44,7 @@ class Label(Struct):
 
 def save(folder: SavedFolder, environment: Any, worker: str, renewal: Renewal, writer: Suspended) -> None:
     """Write a suspended table. Raises OSError and lmdb.Error."""
-    label = Label(FORMAT, table.Leased.__struct_fields__, worker, renewal._replace(recalled=()), writer, *_boot())
+    label = Label(FORMAT, table.Leased.__struct_fields__, worker, renewal._replace(recalled=()), writer, *this_boot())
     with environment.begin(write=True) as tx:
         tx.put(_LABEL, msgpack.encode(label))
     try:
@@ -76,13 +76,13 @@ def take_label(environment: Any) -> Label:
         raise DataLoss(f"its format is unknown: {error}") from error
     if label.format != FORMAT or label.fields != table.Leased.__struct_fields__[: len(label.fields)]:
         raise DataLoss("it has the format of another version")
-    boot_id, booted_s = _boot()
-    if boot_id != label.boot_id or abs(booted_s - label.booted_s) > _SAME_BOOT_S:
+    boot_id, booted_s = this_boot()
+    if boot_id != label.boot_id or abs(booted_s - label.booted_s) > SAME_BOOT_S:
         _change_clock(environment, label.booted_s - booted_s)
     return label
 
 
-def _boot() -> tuple[str, float]:
+def this_boot() -> tuple[str, float]:
     return Path("/proc/sys/kernel/random/boot_id").read_text(), time.time() - table.boot_time_s()
 
 

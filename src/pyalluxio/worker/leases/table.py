@@ -23,11 +23,13 @@ from functools import lru_cache, partial
 from hashlib import blake2b
 from pathlib import Path
 from typing import Any, Final, NamedTuple
+from zlib import crc32
 
 import lmdb
 from msgspec import Struct, msgpack
 
 from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.ids import SEQUENCE_MAX
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import GrantKey
 from pyalluxio.wire.auth.sasl import Identity
@@ -42,12 +44,12 @@ from pyalluxio.wire.blocks.read_frames import (
 )
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.gen.grant_pb2 import Grant
-from pyalluxio.wire.leases import PATH_BYTES_MAX, Standing
+from pyalluxio.wire.leases import PATH_BYTES_MAX
+from pyalluxio.worker.leases.object_table import HEAD as OBJECTS_HEAD
+from pyalluxio.worker.leases.object_table import Form, Row, decode_head, decode_row, form_in
 from pyalluxio.worker.leases.templates import Template
-from pyalluxio.worker.leases.tenure import is_honoured
 
 HEAD: Final = b"#"
-_NO_TICKETS: Final = Standing()
 NOTES_MAX: Final = 100  # in one datagram
 USES_MAX: Final = 64
 NOTE_MISSES_S: Final = 0.002
@@ -56,6 +58,8 @@ PERMIT_AHEAD_S: Final = 10.0
 GUEST_AHEAD_S: Final = 2.0
 # An announced file is confirmed in this last part of its age. Listings of busy trees come earlier.
 AHEAD_SHARE: Final = 0.05
+# The leader hears of the uses of an object from this last part of its age on, as `busy_trees.py` expects.
+EXPIRING_SHARE: Final = 0.25
 PARSED_TEMPLATES_MAX: Final = 4096
 
 # Unlike the monotonic clock, it goes on while the host is suspended.
@@ -68,6 +72,8 @@ class Shared(NamedTuple):
     data: int
     lock: int
     notes: int
+    objects_data: int
+    objects_lock: int
 
 
 class Head(Struct, array_like=True, gc=False):
@@ -75,7 +81,7 @@ class Head(Struct, array_like=True, gc=False):
 
     hidden      prefixes of recalled paths that are not all deleted yet
     loss_count  how often changes that need no recall, such as the time of a folder, may have been missed
-    tickets     see `tenure.standing_after`
+    holder      0 until the first renewal
     """
 
     until_s: float = -math.inf
@@ -84,7 +90,7 @@ class Head(Struct, array_like=True, gc=False):
     grant_expires_ms: int = 0
     loss_count: int = 0
     cluster_id: bytes = b""
-    tickets: Standing = _NO_TICKETS
+    holder: int = 0
 
 
 class Leased(Struct, array_like=True, gc=False):
@@ -125,6 +131,30 @@ class Expired(NamedTuple):
     leased: Leased
 
 
+class Owned(Struct, gc=False):
+    """An object of this worker that the caller may read. Most hits need no status, so that is made on demand."""
+
+    path: bytes
+    row: Row
+    form: Form
+    places: tuple[tuple[bytes, bool], ...]
+    head: Head
+
+    def stamp(self, directory: int | None) -> int:
+        """directory  the number of the one that has the whole block"""
+        place = 0 if directory is None else crc32(self.places[directory][0])
+        return hash((self.row.block_id, self.row.stamp, place, self.head.grant_expires_ms)) | 1
+
+    def leased(self, directory: int | None, identity: Identity, *, with_status: bool = True) -> Leased:
+        row, form, head, status = self.row, self.form, self.head, b""
+        if with_status:
+            path = self.path.decode()
+            status = form.status(path, row, None if directory is None else self.places[directory])
+            status += _signed(form.grant(path, row), head, identity) if head.grant_key else b""
+        file_id, stamp = row.block_id | SEQUENCE_MAX, self.stamp(directory)
+        return Leased(file_id, row.length, form.block_size, (row.block_id,), False, stamp, status, False, form.mount_id)
+
+
 decode_leased = msgpack.Decoder(Leased).decode
 _decode_head = msgpack.Decoder(Head).decode
 _grant_key = lru_cache(maxsize=2)(GrantKey)
@@ -132,15 +162,15 @@ _grant_key = lru_cache(maxsize=2)(GrantKey)
 _templates: BoundedMap[bytes, Template] = BoundedMap(PARSED_TEMPLATES_MAX)
 
 
-def open_environment(shared: Shared, size_bytes: int = 0) -> Any:
+def open_environment(data: int, lock: int, size_bytes: int = 0) -> Any:
     """Open the table, once in a process; without a size, for reading. Raises OSError and lmdb.Error."""
     try:
         links = tempfile.TemporaryDirectory()
     except OSError:  # the disk is full or read-only
         links = tempfile.TemporaryDirectory(dir="/dev/shm")
     with links as folder:  # LMDB opens its files by name
-        Path(folder, "data.mdb").symlink_to(f"/proc/self/fd/{shared.data}")
-        Path(folder, "lock.mdb").symlink_to(f"/proc/self/fd/{shared.lock}")
+        Path(folder, "data.mdb").symlink_to(f"/proc/self/fd/{data}")
+        Path(folder, "lock.mdb").symlink_to(f"/proc/self/fd/{lock}")
         return lmdb.open(folder, map_size=size_bytes, readonly=not size_bytes, sync=False, max_readers=512)
 
 
@@ -166,21 +196,23 @@ class LeaseTable:
 
     def __init__(self) -> None:
         self._environment: Any = None
+        self._objects: Any = None
         self._socket = -1
         self._notes: list[tuple[str, Any]] = []  # each with the name of its field in `Reads`
         self._used: set[bytes] = set()
         self._is_sending_soon = False
 
-    def attach(self, shared: Shared, environment: Any = None) -> None:
-        """Read the shared table from now on; the main process passes the `environment` that it writes."""
-        self._environment = open_environment(shared) if environment is None else environment
+    def attach(self, shared: Shared, environment: Any = None, objects: Any = None) -> None:
+        """Read the shared tables from now on; the main process passes the environments that it writes."""
+        self._environment = environment or open_environment(shared.data, shared.lock)
+        self._objects = objects or open_environment(shared.objects_data, shared.objects_lock)
         self._socket = shared.notes
 
     def detach(self) -> None:
         self._send_notes()
         self._environment, self._socket = None, -1
 
-    def find(self, subject: bytes, identity: Identity, flags: int) -> Leased | Expired | None:
+    def find(self, subject: bytes, identity: Identity, flags: int) -> Leased | Owned | Expired | None:
         """Return the file at a path; None if the leader has to answer. Call it on the event loop.
 
         subject, flags  of a PATH in `read_frames`. Only CHECKS finds an `Expired`; after FETCHES, `note_miss` is due
@@ -194,6 +226,8 @@ class LeaseTable:
                 return None
             record, now_s = tx.get(path), boot_time_s()
             if record is None or path.startswith(head.hidden):
+                if (owned := self._find_owned(tx, head, path, identity, flags)) is not None:
+                    return owned
                 if not flags & FETCHES:
                     self._note_miss("missed", path)
                 return None
@@ -222,16 +256,50 @@ class LeaseTable:
             _add_grant(leased, head, identity)
         return leased
 
+    def _find_owned(self, tx: Any, head: Head, path: bytes, identity: Identity, flags: int) -> Owned | None:
+        """The lease is read before the row: a renewal applies its claims first."""
+        with self._objects.begin() as objects:
+            if (record := objects.get(path)) is None:
+                return None
+            row, state = decode_row(record), decode_head(objects.get(OBJECTS_HEAD))
+            form, now_s = form_in(objects, row), boot_time_s()
+        spent = (now_s + state.shift_s - row.confirmed_s) / form.age_s
+        if (
+            now_s >= head.until_s
+            or not spent < (1 - AHEAD_SHARE if flags & IS_AHEAD else 1)
+            or state.is_void(path, row)
+        ):
+            return None
+        if row.length > form.length_max or (row.xattr is None and flags & WITH_ATTRIBUTES):
+            return None
+        if is_access_due(row, form, flags) or not self._may_read(tx, identity, path, form.acls, now_s):
+            return None
+        if (spent > 1 - EXPIRING_SHARE or row.is_listed) and len(self._used) < USES_MAX and path not in self._used:
+            self._note("used", path)
+            self._remember(path)
+        elif not self._used:  # so that the lease is renewed
+            self._note("used", b"/")
+            self._remember(b"/")
+        return Owned(path, row, form, state.places, head)
+
+    def may_read(self, identity: Identity, path: bytes, acls: bytes) -> bool:
+        """Return whether a caller has a permit for some ACLs, and a credential that reaches a path."""
+        with self._environment.begin() as tx:
+            return self._may_read(tx, identity, path, acls, boot_time_s())
+
+    def _may_read(self, tx: Any, identity: Identity, path: bytes, acls: bytes, now_s: float) -> bool:
+        is_within = not identity.paths or _is_within_limits(identity, path.decode())
+        return is_within and (not acls or self._has_permit(tx, identity, acls, now_s))
+
+    def has_object(self, path: bytes) -> bool:
+        with self._objects.begin() as objects:
+            return objects.get(path) is not None
+
     def head(self) -> Head:
         if self._environment is None:
             return Head()
         with self._environment.begin() as tx:
             return _decode_head(tx.get(HEAD))
-
-    def honours(self, ticket: Standing) -> bool:
-        """Return whether nothing has changed at the path of a leased ticket."""
-        head = self.head()
-        return boot_time_s() < head.until_s and is_honoured(ticket, head.tickets)
 
     def note_miss(self, path: bytes) -> None:
         """Note that a path had no status, although its file may be cached."""
@@ -300,10 +368,17 @@ def _expires_soon(leased: Leased, now_s: float) -> bool:
     return bool(leased.same_upto_ms) and now_s >= leased.fresh_s - leased.age_s * AHEAD_SHARE
 
 
+def is_access_due(row: Row, form: Form, flags: int) -> bool:
+    is_open = flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS
+    return is_open and time.time() * 1000 > row.accessed_ms + max(1000.0, form.access_precision_ms)
+
+
 def _add_grant(leased: Leased, head: Head, identity: Identity) -> None:
-    """Sign a grant in the leader's name, with which the caller can read the blocks at any worker."""
-    grant = Grant.FromString(leased.grant)
-    grant.expiresMs = head.grant_expires_ms
-    signed = _grant_key(head.grant_key).signed(grant, users.holder_of(identity))
-    leased.status += FileInfo(grant=signed).SerializeToString()
+    leased.status += _signed(Grant.FromString(leased.grant), head, identity)
     leased.stamp ^= head.grant_expires_ms << 1
+
+
+def _signed(grant: Any, head: Head, identity: Identity) -> bytes:
+    """Sign a grant in the leader's name, with which the caller can read the blocks at any worker; as a FileInfo."""
+    grant.expiresMs = head.grant_expires_ms
+    return FileInfo(grant=_grant_key(head.grant_key).signed(grant, users.holder_of(identity))).SerializeToString()

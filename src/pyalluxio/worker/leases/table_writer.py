@@ -16,10 +16,9 @@ from msgspec import Struct, msgpack
 
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
-from pyalluxio.wire.leases import OPEN, PATH_BYTES_MAX, folder_of
+from pyalluxio.wire.leases import PATH_BYTES_MAX, claimed_by, folder_of
 from pyalluxio.worker.leases import templates
 from pyalluxio.worker.leases.table import HEAD, Head, Leased, decode_leased, permit_key, template_key
-from pyalluxio.worker.leases.tenure import standing_after
 
 log = logging.getLogger(__name__)
 
@@ -130,10 +129,7 @@ class TableWriter:
                     self._put(tx, key, msgpack.encode(leased), is_transient=not status.ageS)
                 else:
                     tx.delete(key)
-            for permit in reply.permits:
-                self._put(
-                    tx, permit_key(permit.user, permit.acls), b"%a" % (asked_s + permit.untilS), is_transient=True
-                )
+            self._put_permits(tx, reply.permits, asked_s)
             for scope in reply.renewal.recalled:
                 self._recall(tx, scope)
             for each in reply.listings:
@@ -142,10 +138,17 @@ class TableWriter:
                 self._listings.append(
                     _Sweep(prefix, start, each.isRecursive, upto, each.mountId, asked_s + each.askedS)
                 )
-            tickets = standing_after(reply.renewal, self._head.tickets)
             self._head = Head(until_s, (), reply.grantKey, reply.grantExpiresMs, loss_count, reply.clusterId.encode())
-            self._head.tickets = tickets
+            self._head.holder = reply.renewal.holder
             self._step(tx)
+
+    def add_permits(self, permits: Iterable[Any], asked_s: float) -> None:
+        with self._environment.begin(write=True) as tx:
+            self._put_permits(tx, permits, asked_s)
+
+    def _put_permits(self, tx: Any, permits: Iterable[Any], asked_s: float) -> None:
+        for permit in permits:
+            self._put(tx, permit_key(permit.user, permit.acls), b"%a" % (asked_s + permit.untilS), is_transient=True)
 
     def step(self) -> None:
         """Continue the recalls and listings."""
@@ -160,8 +163,7 @@ class TableWriter:
                 tx.put(path, msgpack.encode(leased))
 
     def _has_room(self) -> bool:
-        facts = self._environment.stat()
-        used_bytes: int = facts["psize"] * (facts["branch_pages"] + facts["leaf_pages"] + facts["overflow_pages"])
+        used_bytes = bytes_in(self._environment)
         if used_bytes >= self._size_bytes and not self._has_warned:
             self._has_warned = True
             log.warning("Leased statuses fill %d MB, so the leader answers for more. Raise %s", used_bytes >> 20, SIZE)
@@ -190,7 +192,7 @@ class TableWriter:
                 tx.delete(self._transient.popitem(last=False)[0])
 
     def _recall(self, tx: Any, scope: str) -> None:
-        if scope.endswith(OPEN):
+        if claimed_by(scope):
             return
         folder = folder_of(scope)
         if folder is None and len(key := scope.encode()) <= PATH_BYTES_MAX:
@@ -213,6 +215,11 @@ class TableWriter:
                     _confirm(tx, key, sweep)
         self._head.hidden = tuple({sweep.prefix for sweep in self._recalls})
         tx.put(HEAD, msgpack.encode(self._head))
+
+
+def bytes_in(environment: Any) -> int:
+    facts = environment.stat()
+    return int(facts["psize"] * (facts["branch_pages"] + facts["leaf_pages"] + facts["overflow_pages"]))
 
 
 def _scattered(status: Any) -> int:

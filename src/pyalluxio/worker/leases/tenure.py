@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import math
 
-from pyalluxio.wire.leases import OPEN, Renewal, Standing
+from pyalluxio.wire.leases import Renewal
 
 CLOCK_RATE_MIN = 0.97  # of this host against the leader's
 WAIT_S = 0.7
@@ -41,14 +41,3 @@ class Tenure:
         is_rolled_back = renewal.leadership != last.leadership and renewal.first_sequence < last.sequence
         is_other_table = (renewal.predecessor or renewal.holder) != last.holder
         return is_other_table or renewal.settings != last.settings or is_rolled_back
-
-
-def standing_after(renewal: Renewal, before: Standing) -> Standing:
-    """Return the standing of the oldest ticket that still counts. The recall of one ticket ends all earlier ones."""
-    now = Standing(renewal.holder, renewal.leadership, renewal.number)
-    return now if now[:2] != before[:2] or any(scope.endswith(OPEN) for scope in renewal.recalled) else before
-
-
-def is_honoured(ticket: Standing, oldest: Standing) -> bool:
-    """Return whether a ticket was not recalled. It travels apart from the renewals, so its recall may come first."""
-    return ticket[:2] == oldest[:2] and ticket.number >= oldest.number

@@ -259,7 +259,7 @@ class MasterReporter:
         """Return the messages; each block id is in one of them, unless the master knows the kept blocks."""
         store = self._blocks.store
         # Changes while they are sent are in the change log.
-        batches = _batches(store.parts(), min(self._settings.blocks_per_message_max, BLOCKS_PER_MESSAGE_MAX))
+        batches = _batches(store.reported_parts(), min(self._settings.blocks_per_message_max, BLOCKS_PER_MESSAGE_MAX))
         capacity, used = self._space()
         self._reported_lost.clear()
         first = pb.RegisterWorkerPRequest(
@@ -286,7 +286,7 @@ class MasterReporter:
         for batch in () if kept_digests and replies[0].knowsBlocks else batches:
             yield pb.RegisterWorkerPRequest(workerId=self.worker_id, currentBlocks=batch)
         if store.partial_count:
-            parts = store.parts(with_partial=True)
+            parts = store.reported_parts(with_partial=True)
             ids = (block.block_id for part in parts for block in part if isinstance(block, PartialBlock))
             while some := list(islice(ids, BLOCKS_PER_MESSAGE_MAX)):
                 yield pb.RegisterWorkerPRequest(workerId=self.worker_id, **self._partial_fields(some))

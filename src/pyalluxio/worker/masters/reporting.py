@@ -160,6 +160,8 @@ class Reporting:
         must know the block's location, too: official clients ask for the locations of a file's blocks only once, when
         they open it, and fail after five minutes if there are none.
         """
+        if block.block_id in self._blocks.store.unreported:
+            return
         leader, reports = self._known.address, self._report_to_standbys()
         await self._commit_at_leader(block)
         if self._known.address != leader:
@@ -184,6 +186,8 @@ class Reporting:
 
         Nothing waits for it, and its readers find it meanwhile, because they ask its owner anyway.
         """
+        if block.block_id in self._blocks.store.unreported:
+            return
         now_s = self._clock()
         is_burst = len(self._fetched_s) == BURST_BLOCKS and now_s - self._fetched_s[0] < SOON_S
         self._fetched_s.append(now_s)

@@ -121,7 +121,6 @@ class ReadStreams:
         block_id = BlockId(request.block_id)
         options = request.open_ufs_block_options
         end, may_cache = request.offset + request.length, not (options.no_cache or options.block_in_ufs_tier)
-        await self.fetches.until_named(options.ufs_path)
         if self.fetches.is_loading(block_id) and options.ufs_path and may_cache:
             await self.fetches.until_loaded(block_id)
         # If the under storage has a copy, a block that is shorter than the client expects is not read.

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import aclosing, asynccontextmanager, closing
 from functools import partial
 from typing import Any
+
+from msgspec import msgpack
 
 from pyalluxio.errors import AlluxioError, TooManyOpenFiles
 from pyalluxio.ufs.digest import Digest
@@ -25,7 +27,7 @@ from pyalluxio.worker.disk.block_io import Extent, FetchedSource, ReadFile, desp
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.page_file import page_bytes
 from pyalluxio.worker.hits.replies import Replies
-from pyalluxio.worker.rpc.arrivals import Arrival
+from pyalluxio.worker.objects.wishes import Answer, Get, Getter, Wish
 from pyalluxio.worker.rpc.receiving import Target, first_command, receive_block
 from pyalluxio.worker.rpc.sending import FileRange, Source, send_block
 from pyalluxio.worker.rpc.stream_calls import SERVICE, for_stream
@@ -33,9 +35,9 @@ from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link, Message
 from pyalluxio.worker.serving.messages import LentFile, Progress, opening, packed, unpacked
 from pyalluxio.worker.serving.transfers import COUNTED_BYTES, HostedTransfers
-from pyalluxio.worker.ufs.late_objects import LateObject, ObjectPlace
 from pyalluxio.worker.uploads.transfer import Transfer
 
+_decode_step = msgpack.Decoder(Get | Answer | None).decode
 _READ_BLOCK, _WRITE_BLOCK = method(SERVICE, "ReadBlock"), method(SERVICE, "WriteBlock")
 
 
@@ -46,7 +48,6 @@ class Borrower:
         self._transfers = transfers
         self.disks: dict[str, Disk] = {}  # by directory
         self._link = link
-        self._arrivals: Exchange | None = None
         self._chunk_bytes_max = chunk_bytes_max
 
     def handlers(self, calls: Iterable[tuple[str, str, bool]], replies: Replies) -> list[Handler]:
@@ -98,19 +99,19 @@ class Borrower:
     async def check(self, call: Call, subject: bytes, flags: int) -> None:
         await self._ask(messages.PATH, packed((subject, flags)), call)
 
-    def hand_over(self, arrival: Arrival) -> None:
-        self._arrivals = self._arrivals or self._link.begin(opening(messages.ARRIVALS, Call(ANONYMOUS)))
-        self._arrivals.post(packed(arrival if self._link.may_queue else arrival._replace(content=b"")))
-        self._link.flush()  # before the reader can come back for its block
-
-    async def adopt(self, call: Call, arrival: Arrival) -> bytes:
-        return await self._ask(messages.ADOPT, packed(arrival), call)
-
-    async def share_late(self, place: ObjectPlace, request: Awaitable[LateObject]) -> None:
-        with closing(self._link.begin(opening(messages.LATE, Call(ANONYMOUS)))) as exchange:
-            exchange.post(packed(place))
-            await exchange.pass_on(packed(await request))
-            await exchange.receive()
+    async def find(self, call: Call, path: str, wish: Wish, get: Getter) -> Answer | None:
+        with closing(self._link.begin(opening(messages.FIND, call))) as exchange:
+            exchange.post(packed((path, tuple(wish))))
+            while (message := await exchange.receive()) is not None:
+                step: Get | Answer | None = _decode_step(message.payload)
+                if not isinstance(step, Get):
+                    return step
+                try:
+                    got = await get(step), 0, ""
+                except AlluxioError as error:
+                    got = None, error.status.value, str(error)
+                await exchange.pass_on(msgpack.encode(got))
+            return None
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         return float(unpacked(await self._ask(messages.RIGHT, packed((block_id, grant)), call))[0])

@@ -19,12 +19,14 @@ from __future__ import annotations
 import os
 import socket
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager, suppress
 from functools import partial
 from typing import Any
 
-from pyalluxio.errors import TooManyOpenFiles
+from msgspec import msgpack
+
+from pyalluxio.errors import Status, TooManyOpenFiles, from_status
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.blocks.read_frames import IS_AHEAD
@@ -45,19 +47,20 @@ from pyalluxio.worker.leases.checks import Checks
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import Expired, LeaseTable
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.rpc.arrivals import Arrival, Arrivals
+from pyalluxio.worker.objects.lookups import Lookups
+from pyalluxio.worker.objects.wishes import Answer, Get, Getter, Version, Wish
 from pyalluxio.worker.rpc.read_stream import ReadStreams
 from pyalluxio.worker.rpc.sending import Source, send_block
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.messages import opening, packed, unpacked
-from pyalluxio.worker.ufs.late_objects import LateObject, ObjectPlace
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 # So many links may be on their way to one process.
 LINKS_AHEAD = 16
 # They wait at most until a stuck process is killed. Further clients use gRPC.
 WAITING_LINKS_MAX = 256
+_decode_got = msgpack.Decoder(tuple[Version | None, int, str]).decode
 
 
 class SharedHits:
@@ -79,12 +82,12 @@ class SharedHits:
         self._guard = guard
         self._leases = leases
         self._checks = Checks(renewals, reads.fetches)
-        self.arrivals = Arrivals(leases, renewals, reads.fetches)
+        self.lookups = Lookups(leases, renewals, mounts, reads)
         self._folders = folders_of(blocks)
         self._on_close = ExitStack()
         log = HitLog(self._on_close.enter_context(self.counter.new_log()))
         cached = CachedBlocks(blocks.index, self._folders)
-        misses = Misses(leases, renewals.call, mounts, self)
+        misses = Misses(leases, mounts, self)
         self._on_close.callback(misses.close)
         self.replies = Replies(cached, log, leases, self, misses, is_secure=guard is not None)
         self._turns: deque[Exchange | None] = deque([None])  # None: this process
@@ -187,22 +190,22 @@ class SharedHits:
         if isinstance(file := self._leases.find(subject, call.identity, flags), Expired):
             await self._checks.check(file, has_reader=not flags & IS_AHEAD)
 
-    def hand_over(self, arrival: Arrival) -> None:
-        self.arrivals.add(arrival)
+    async def find(self, call: Call, path: str, wish: Wish, get: Getter) -> Answer | None:
+        return await self.lookups.find(call.identity, path, wish, get)
 
-    async def adopt(self, call: Call, arrival: Arrival) -> bytes:
-        return await self.arrivals.adopt(arrival)
+    async def find_for(self, exchange: Exchange, call: Call, path: str, wish: tuple[int, int, int]) -> None:
+        """Answer FIND."""
 
-    async def take_arrivals(self, exchange: Exchange, call: Call, *, is_awaited: bool) -> None:
-        """Answer ADOPT or ARRIVALS."""
-        while (message := await exchange.receive()) is not None:
-            if is_awaited:
-                exchange.post(await self.adopt(call, Arrival(*unpacked(message.payload))))
-                return
-            self.hand_over(Arrival(*unpacked(message.payload)))
+        async def get(request: Get) -> Version | None:
+            exchange.post(msgpack.encode(request))
+            message = await exchange.receive()
+            assert message is not None, "a serving process cancels an exchange that it does not complete"
+            version, status, text = _decode_got(message.payload)
+            if status:
+                raise from_status(Status(status), text)
+            return version
 
-    async def share_late(self, place: ObjectPlace, request: Awaitable[LateObject]) -> None:
-        await self._reads.fetches.ufs_blocks.late.receive(place, request)
+        exchange.post(msgpack.encode(await self.find(call, path, Wish(*wish), get)))
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         assert self._guard is not None, "only secure mode has rights"

@@ -29,7 +29,6 @@ from pyalluxio.worker.serving.logins import AllLogins
 from pyalluxio.worker.serving.messages import LentFile, Progress, packed, unpacked
 from pyalluxio.worker.serving.ranges import RangeHosts
 from pyalluxio.worker.serving.transfers import TransferHosts
-from pyalluxio.worker.ufs.late_objects import LateObject
 from pyalluxio.worker.uploads.part_file import PartFile
 from pyalluxio.worker.uploads.ufs_file import UfsFile
 
@@ -91,10 +90,8 @@ class Lender:
         elif subject == messages.PATH and self._hits is not None:
             await self._hits.check(call, *unpacked(await _next(exchange)))
             exchange.post(b"")
-        elif subject in (messages.ADOPT, messages.ARRIVALS) and self._hits is not None:
-            await self._hits.take_arrivals(exchange, call, is_awaited=subject == messages.ADOPT)
-        elif subject == messages.LATE and self._hits is not None:
-            await self._hits.share_late(unpacked(await _next(exchange)), _late_object(exchange))
+        elif subject == messages.FIND and self._hits is not None:
+            await self._hits.find_for(exchange, call, *unpacked(await _next(exchange)))
         elif subject == messages.HITS and self._hits is not None:
             await self._hits.share(exchange)
         elif subject == messages.WRITE:
@@ -258,10 +255,6 @@ class _Stream(NamedTuple):
             self.exchange.end()
         else:
             self.exchange.fail(status, text)
-
-
-async def _late_object(exchange: Exchange) -> LateObject:
-    return LateObject(*unpacked(await _next(exchange)))
 
 
 async def _next(exchange: Exchange) -> bytes:

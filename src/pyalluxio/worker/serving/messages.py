@@ -7,9 +7,7 @@
     PART     a READ that does not wait for the commit of its block
     RIGHT    S: block id, grant    M: until when the caller may read it
     PATH     S: subject, flags     M: an empty message, when the bucket was asked for an expired status
-    ADOPT    S: an Arrival         M: the status of its file
-    ARRIVALS S: an Arrival …       for which no reader waits
-    LATE     S: a mount's id and a path, later a LateObject    M ends the exchange
+    FIND     S: a path, a Wish     M: a Get  S: its Version or error  …  M: the Answer; see `objects/wishes.py`
     HITS     see `hit_sharing`
     WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
     STORE    S: its pid, command   M: the number of a transfer S: COUNT or COPY  M: nothing  …  S: COMMIT  M: a hash
@@ -38,8 +36,7 @@ from pyalluxio.wire.server.handlers import Call
 READ, PART, PATH, WRITE, UPKEEP = "read", "part", "path", "write", "upkeep"
 LOGIN, WHO, MEND, RIGHT, HITS, SILENT = "login", "who", "mend", "right", "hits", "silent"
 STORE, TRANSFERS, MOUNT, COUNT, COPY = "store", "transfers", "mount", "count", "copy"
-ADOPT, ARRIVALS, LATE = "adopt", "arrivals", "late"
-RANGES = "ranges"
+FIND, RANGES = "find", "ranges"
 RESERVE, CLEAR, CHUNK, COMMIT, DISCARD = "reserve", "clear", "chunk", "commit", "discard"
 
 

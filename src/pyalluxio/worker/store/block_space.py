@@ -69,6 +69,7 @@ class BlockSpace:
         self.master_pins = FileIds()  # changed by `change_master_pins` only
         self.waived_pins = FileIds()  # those of them that do not count; changed by `waive_pins` only
         self._creation_pins = FileIds()
+        self.unreported = FileIds()  # the blocks of objects without inodes, cached or not; see `withhold`
         self.knows_pins = True  # if not, any block may have a writer's pin, and none is evicted
         self._new_pins: list[InodeId] = []  # see `take_new_pins`
         # Files that the master reports as incomplete; `writers_pins` keeps this up to date.
@@ -309,12 +310,16 @@ class BlockSpace:
                 self.on_readable(block, difference > 0)
             return
         self.on_readable(block, difference > 0)
-        self._note(block.block_id)
+        if block.block_id not in self.unreported:
+            self._note(block.block_id)
+            self._digest(block, difference)
+
+    def _digest(self, block: CommittedBlock, difference: int) -> None:
         count, marks = self._digests[block.location.tier_alias]
         self._digests[block.location.tier_alias] = (count + difference, marks ^ block_mark(block.block_id))
 
     def _note(self, block_id: BlockId, *, is_partial: bool = False) -> None:
-        for log in self._change_logs:
+        for log in () if block_id in self.unreported else self._change_logs:
             if log.of_partial is is_partial:
                 log.note(block_id)
 

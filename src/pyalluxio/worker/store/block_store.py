@@ -21,7 +21,7 @@ its file stays pinned until `release_creation_pins`, whatever the master's list 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from functools import reduce
 from operator import attrgetter, xor
 
@@ -627,6 +627,30 @@ class BlockStore(BlockSpace):
 
     # --- reports ------------------------------------------------------------------------------------------------
 
+    def withhold(self, block_id: BlockId) -> None:
+        """Keep a block out of all reports, before the first of them could name it."""
+        if block_id not in self.unreported:
+            self.unreported.add_all((block_id,))
+            if (block := self.committed(block_id)) is not None:
+                self._digest(block, -1)
+
+    def disclose(self, block_id: BlockId) -> bool:
+        """End `withhold`; return whether there is something to report."""
+        if block_id not in self.unreported:
+            return False
+        self.unreported.remove_all((block_id,))
+        if (block := self._committed.get(block_id)) is not None:
+            self._note(block_id, is_partial=type(block) is PartialBlock)
+            if type(block) is not PartialBlock:
+                self._digest(block, 1)
+        return block is not None
+
+    def reported_parts(self, *, with_partial: bool = False) -> Iterator[list[CommittedBlock]]:
+        """Like `parts`, without the blocks that are withheld."""
+        for part in self.parts(with_partial=with_partial):
+            withheld = set(self.unreported.among(block.block_id for block in part))
+            yield [block for block in part if block.block_id not in withheld] if withheld else part
+
     def open_change_log(self, *, of_partial: bool = False) -> ChangeLog:
         """Return a log of changes from now on, for one master."""
         log = ChangeLog(of_partial=of_partial)
@@ -675,7 +699,8 @@ class BlockStore(BlockSpace):
         sessions = {block_id for blocks in self._sessions.values() for block_id in blocks}
         _claim(sessions == self._temporary.keys(), "store", "sessions")
         for tier_alias, digest in self._digests.items():
-            ids = [block.block_id for block in self.blocks() if block.location.tier_alias == tier_alias]
+            reported = (block for part in self.reported_parts() for block in part)
+            ids = [block.block_id for block in reported if block.location.tier_alias == tier_alias]
             _claim(digest == (len(ids), reduce(xor, map(block_mark, ids), 0)), tier_alias, "count and marks")
         ids = [block.block_id for block in self._committed]
         of_files = {block_id for each in ids for block_id in self._committed.of_file(file_id_of_block(each))}

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import Any
 
 from pyalluxio.background import BackgroundTasks
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
-from pyalluxio.shielding import wait_for, wait_for_event
+from pyalluxio.shielding import wait_for_event
+from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.page_file import Pages
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -22,8 +23,6 @@ from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.whole_objects import WholeObjects
 
 LOAD_WAIT_S = 5.0
-NAME_WAIT_S = 2.0
-REPORT_LATER_S = 0.25
 # Each request opens its block, and loading the record of its pages would take longer than a small read. So those of
 # the latest blocks stay in memory: about 30 kB for each block of 64 MB.
 REMEMBERED_MAX = 256
@@ -33,6 +32,8 @@ Commit = Callable[[CommittedBlock], Awaitable[None]]  # reports the block to the
 
 class Load(asyncio.Event):
     """A block that `CacheRequests` is writing as a whole; it is set at the end."""
+
+    wait_s: float
 
 
 class FetchTable:
@@ -54,9 +55,6 @@ class FetchTable:
         self._report_soon = report_soon
         self.metrics = metrics
         self.running: dict[BlockId, object] = {}  # a MemoryFetch, PageFetch or Load
-        # By their paths in the storage: objects whose block has no id yet, each with what waits for that.
-        self.unnamed: dict[str, Callable[[], Awaitable[object]]] = {}
-        self._report_s = 0.0
         self.budget = Budget()
         self.borrowed_count = 0  # connections; see rule 5 of `shared_fetch`
         self.refused: dict[BlockId, list[Any]] = {}  # the Followers of blocks that were not admitted
@@ -71,22 +69,9 @@ class FetchTable:
     def ranges_of(self, block: StoredBlock) -> StoredRanges:
         return StoredRanges(self.ufs_blocks, self.metrics, block)
 
-    async def until_named(self, ufs_path: str) -> None:
-        """Wait until the fetch of an object can be joined by the id of its block, if there is one."""
-        if (wait := self.unnamed.get(ufs_path)) is not None:
-            with suppress(TimeoutError):
-                await wait_for(wait(), NAME_WAIT_S)
-
-    async def report_later(self, block: CommittedBlock) -> None:
-        """A `Commit` for a block that comes with many others."""
-        loop = asyncio.get_running_loop()
-        if loop.time() >= self._report_s:
-            self._report_s = loop.time() + REPORT_LATER_S
-            loop.call_at(self._report_s, self._report_soon)
-
     def report_partial(self, block: PartialBlock, held_bytes: int) -> None:
         """Let the masters count so many bytes of a block as cached."""
-        if self.blocks.store.report_partial(block, held_bytes):
+        if self.blocks.store.report_partial(block, held_bytes) and block.block_id not in self.blocks.store.unreported:
             self._report_soon()
 
     def start(self, work: Coroutine[Any, Any, Any], name: str) -> asyncio.Task[Any]:
@@ -94,9 +79,10 @@ class FetchTable:
         return self._tasks.start(work, name)
 
     @contextmanager
-    def loading(self, block_id: BlockId) -> Iterator[None]:
-        """List a block while the caller writes it as a whole."""
+    def loading(self, block_id: BlockId, *, is_patient: bool = False) -> Iterator[None]:
+        """List a block while the caller gets it as a whole. is_patient  a request of a reader would be no faster"""
         self.running.setdefault(block_id, load := Load())
+        load.wait_s = BUCKET_STEP_MAX_S if is_patient else LOAD_WAIT_S
         try:
             yield
         finally:
@@ -109,4 +95,4 @@ class FetchTable:
     async def until_loaded(self, block_id: BlockId) -> None:
         """Wait a few seconds for a block that is being loaded, instead of fetching it a second time."""
         if isinstance(load := self.running.get(block_id), Load):
-            await wait_for_event(load, LOAD_WAIT_S)
+            await wait_for_event(load, load.wait_s)

@@ -14,9 +14,8 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.shielding import wait_for
-from pyalluxio.ufs.attributes import as_xattr
 from pyalluxio.ufs.fingerprint import written_hash
-from pyalluxio.ufs.objects.objects import Fetched
+from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.wire.gen.fetched_object_pb2 import ReportAttributesRequest
 
 log = logging.getLogger(__name__)
@@ -33,7 +32,7 @@ class FetchedAttributes:
 
     def __init__(self, send: Callable[[Any, float], Awaitable[object]]) -> None:
         self._send = send
-        self._waiting: dict[int, tuple[int, str, Fetched, float]] = {}  # by file id
+        self._waiting: dict[int, tuple[int, str, Stored, dict[str, bytes], float]] = {}  # by file id
         self._has_more = asyncio.Event()
         self._sending = asyncio.Lock()
         self._unsupported_until_s = 0.0
@@ -42,8 +41,10 @@ class FetchedAttributes:
         has_room = file_id not in self._waiting and len(self._waiting) < WAITING_MAX
         return has_room and time.monotonic() >= self._unsupported_until_s
 
-    def add(self, file_id: int, mount_id: int, ufs_path: str, fetched: Fetched, asked_at_s: float) -> None:
-        self._waiting[file_id] = mount_id, ufs_path, fetched, asked_at_s
+    def add(
+        self, file_id: int, mount_id: int, ufs_path: str, found: Stored, xattr: dict[str, bytes], asked_at_s: float
+    ) -> None:
+        self._waiting[file_id] = mount_id, ufs_path, found, xattr, asked_at_s
         self._has_more.set()
 
     async def run(self) -> None:
@@ -66,17 +67,16 @@ class FetchedAttributes:
                     self._unsupported_until_s = time.monotonic() + UNSUPPORTED_FOR_S
 
 
-def _request(batch: list[tuple[int, tuple[int, str, Fetched, float]]]) -> Any:
+def _request(batch: list[tuple[int, tuple[int, str, Stored, dict[str, bytes], float]]]) -> Any:
     request = ReportAttributesRequest()
-    for file_id, (mount_id, ufs_path, fetched, asked_at_s) in batch:
-        assert fetched.attributes is not None
+    for file_id, (mount_id, ufs_path, found, xattr, asked_at_s) in batch:
         request.objects.add(
             fileId=file_id,
             mountId=mount_id,
             ufsPath=ufs_path,
-            contentHash=written_hash(fetched.found.content_hash or ""),
-            lastModifiedMs=fetched.found.last_modified_ms,
+            contentHash=written_hash(found.content_hash or ""),
+            lastModifiedMs=found.last_modified_ms,
             ageMs=int((time.monotonic() - asked_at_s) * 1000),
-            xattr=as_xattr(fetched.attributes),
+            xattr=xattr,
         )
     return request

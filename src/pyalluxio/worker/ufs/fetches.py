@@ -1,11 +1,11 @@
 """A block is fetched once, whoever wants it: reads, hints and loads join its entry in one table.
 
-    a ticket, a hint, a read of a whole small object ──────────> MemoryFetch ─> cached afterwards, if it is admitted
+    a lookup, a hint, a read of a whole small object ──────────> MemoryFetch ─> cached afterwards, if it is admitted
     any other read ────────────────────────────────────────────> PageFetch: the file of its pages is the buffer
     a load, or a copy from another worker ─────────────────────> Load: readers wait for the whole block
 
 Rule 1: the first to want a block chooses the kind of its fetch. A block that has pages never gets a MemoryFetch.
-Rule 2: a block's id stands for one version of its file. The leader makes the block from the report of a ticket, and
+Rule 2: a block's id stands for one version of its file. A lookup makes the block from the version that it finds, and
         all other fetches compare the version (`ufs_blocks.py`).
 Rule 3: a reader that names another place in the storage than the running fetch, as after a rename, reads on its own.
 Rule 4: all memory comes from one `Budget`. Without any, readers use pages.
@@ -14,6 +14,7 @@ Rule 4: all memory comes from one `Budget`. Without any, readers use pages.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterable
 
 from pyalluxio.errors import BlockAlreadyExists, OutOfSpace, Unavailable
 from pyalluxio.ids import BlockId
@@ -69,10 +70,10 @@ class Fetches(FetchTable):
         has_room = is_new and self.budget.take(use, block.length_bytes + OVERHEAD_BYTES)
         return MemoryFetch(self, block, use) if has_room else None
 
-    async def until_kept(self) -> None:
-        """Wait for the blocks that are being cached from memory now, at most for HELD_S."""
-        await asyncio.gather(*map(self.until_named, list(self.unnamed)))
-        if tasks := [each.keeping for each in self.running.values() if isinstance(each, MemoryFetch) and each.keeping]:
+    async def until_kept(self, block_ids: Iterable[BlockId] | None = None) -> None:
+        """Wait for the blocks that are being cached from memory now, or for some of them, at most for HELD_S."""
+        running = self.running.values() if block_ids is None else map(self.running.get, block_ids)
+        if tasks := [each.keeping for each in running if isinstance(each, MemoryFetch) and each.keeping]:
             await asyncio.wait(tasks, timeout=HELD_S)
 
     async def close(self) -> None:
@@ -136,7 +137,6 @@ class Fetches(FetchTable):
 
     async def keep_from_memory(self, block: StoredBlock) -> CommittedBlock | None:
         """Cache a block that is in memory, admitted or not; None if the caller has to write it. Raises as `read`."""
-        await self.until_named(block.ufs_path)
         if block.ufs_path and (fetch := self.in_memory(block)):
             held = await fetch.read(0, 0, may_cache=False)
             keeping = fetch.keep()

@@ -1,6 +1,6 @@
 """Bytes that a miss has fetched but could not give to its reader, so that they are not requested a second time.
 
-A miss sends its GET before the length of the object is known, and has only seconds (`hits/misses.py`). If the line is
+A miss sends its GET before the object's length is known, and has only seconds (`objects/lookups.py`). If the line is
 slow, or the object longer than the GET, the reader opens the file at the leader and comes back for the block. That read
 then takes its first bytes from here, if `UfsBlocks` finds that they are of the very version that the leader knows.
 """
@@ -39,7 +39,7 @@ class _Held:
 
 
 class LateObjects:
-    """Those of one worker. `Misses` bounds the number of requests that are under way."""
+    """Those of one worker. `Lookups` bounds the number of requests that are under way."""
 
     def __init__(self) -> None:
         self._objects: dict[ObjectPlace, _Held] = {}
@@ -86,6 +86,7 @@ class LateObjects:
         await held.has_arrived.wait()
         late = held.late
         if 0 < len(late.content) == late.length_bytes:
+            held.read_until = max(held.read_until, offset + length)
             return _MemoryReader(late, offset)
         # A part of an object was not compared with its MD5. It is used once, so that a repair gets new bytes.
         if not held.read_until <= offset < len(late.content):

@@ -1,6 +1,6 @@
 """Fetches a whole block into memory, so that its readers wait neither for the cache nor for a master.
 
-Rule 1: only a read, a hint or a load has the content cached; the GET for a ticket alone does not.
+Rule 1: only a read, a hint or a load has the content cached; the GET for a lookup alone does not.
 Rule 2: this is not a second cache. The content leaves memory when it is cached, was read as a whole, or has expired.
 Rule 3: after a hint it stays until its reader has had all of it, so a block that was not admitted is fetched once.
 Rule 4: content that only waits gives way to new fetches, unless a reader was announced that would fetch it again.
@@ -43,7 +43,6 @@ class MemoryFetch:
         self.is_announced = False
         self.keeping: asyncio.Task[None] | None = None
         self._table = table
-        self._commit = table.commit_small
         self._ranges = table.ranges_of(block)
         self._use, self._counted_bytes = use, block.length_bytes + OVERHEAD_BYTES
         self._user_count = 1  # its request, its readers, and the write to the cache
@@ -57,8 +56,8 @@ class MemoryFetch:
         self._request.add_done_callback(self._on_reply)
 
     def hold(self, content: bytes) -> None:
-        """Take content that has come with a ticket; `leave` it."""
-        self._table.running[self.block.block_id], self.content, self._commit = self, content, self._table.report_later
+        """Take content that has come with a lookup; `leave` it."""
+        self._table.running[self.block.block_id], self.content = self, content
 
     async def _download(self, content_hash: str) -> None:
         self.content = await self._ranges.read_whole(content_hash)
@@ -119,7 +118,7 @@ class MemoryFetch:
                 self.leave()
             if self._ranges.first is not None:
                 table.whole_objects.add(self.block, self._ranges.first)
-            await self._commit(committed)
+            await table.commit_small(committed)
         except BlockAlreadyExists:
             return  # a writer has it
         except AlluxioError as error:  # if only the report has failed, the next heartbeat repeats it

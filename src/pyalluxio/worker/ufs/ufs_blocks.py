@@ -15,6 +15,7 @@ from pyalluxio.client.read.overflowed import open_verified
 from pyalluxio.errors import BlockDoesNotExist, UfsFileChanged, UfsFileDoesNotExist
 from pyalluxio.ids import BlockId, InodeId, file_id_of_block, sequence_number
 from pyalluxio.ufs import Ufs, UfsReader
+from pyalluxio.ufs.attributes import as_xattr
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Stored
@@ -48,7 +49,7 @@ class UfsBlocks:
     ) -> None:
         self.late = LateObjects()
         self._open_hosted = open_hosted
-        self._attributes = attributes
+        self.attributes = attributes
         self._mounts = mounts
         self._files = files
 
@@ -85,7 +86,7 @@ class UfsBlocks:
         """
         mount = await self._mounts.get(mount_id)
         path = mount.path_below(ufs_path) if ufs_path else mount.block_path(block_id)
-        opened_at_s, file_id, reports = self._files.clock(), file_id_of_block(block_id), self._attributes
+        opened_at_s, file_id, reports = self._files.clock(), file_id_of_block(block_id), self.attributes
         if ufs_path and mount.ufs.is_object_store and not content_hash:
             self._files.ask_ahead(file_id, path)
         try:
@@ -98,8 +99,8 @@ class UfsBlocks:
                 wanted = StoredRange(mount_id, path, offset_in_file, length, describes)
                 open_hosted = self._open_hosted if may_host and length >= HOSTED_BYTES_MIN else None
                 source, described = (await open_hosted(wanted) if open_hosted else None) or await wanted.open(mount.ufs)
-                if described is not None and reports:
-                    reports.add(file_id, mount_id, path, described, opened_at_s)
+                if described is not None and described.attributes is not None and reports:
+                    reports.add(file_id, mount_id, path, described.found, as_xattr(described.attributes), opened_at_s)
         except UfsFileDoesNotExist as error:
             if ufs_path:
                 # Otherwise it would always fail: a file whose metadata the master has is not checked elsewhere.

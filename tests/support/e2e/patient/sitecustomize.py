@@ -17,8 +17,8 @@ OF_CLIENTS = {
 }
 WAITS = OF_CLIENTS | {
     "pyalluxio.wire.blocks.read_frames": {"STORAGE_WAIT_S": 30},
-    "pyalluxio.wire.leases": {"FETCHED_WITHIN_S": 30, "RETURNED_WITHIN_S": 60},
-    "pyalluxio.worker.leases.questions": {"TIMEOUT_S": 30},
+    "pyalluxio.master.leases.owned_objects": {"HANGING_S": 30.0},
+    "pyalluxio.worker.objects.questions": {"TIMEOUT_S": 30},
     "pyalluxio.master.rpc.files.openings": {"BUCKET_WAIT_S": 20},
 }
 

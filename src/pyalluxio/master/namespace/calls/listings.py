@@ -126,7 +126,7 @@ class Listing(Children):
         with self._master.view() as context:
             tree = self._tree_of(context, path, context.mounts.mount_of(path))
         if wanted.loading is Loading.NEVER:
-            await metadata.until_returned(path, True)
+            await metadata.take_over(path, wanted, self._descendants)
         if is_whole and tree.ages.is_interval and not tree.only_new:
             was_synced = await metadata.access(path, wanted, Descendants.NONE if tree.has_pages else self._descendants)
             if not tree.has_pages:

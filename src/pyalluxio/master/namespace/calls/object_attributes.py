@@ -21,7 +21,7 @@ from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs, attributes, fingerprint
-from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE, HEADERS, TAGS, WRITTEN
+from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE, HEADERS, TAGS, WRITTEN, as_of
 
 log = logging.getLogger(__name__)
 
@@ -95,7 +95,7 @@ class ObjectAttributes:
         text = "" if status is None else fingerprint.text_of(found.ufs.type_name, status)
         if status is None or not fingerprint.is_same_content(found.inode.ufs_fingerprint, text):
             return  # they belong to another version, which the next comparison loads
-        xattr = {**status.xattr, AS_OF: rules.as_of(status.last_modified_ms, self._master.clock.now_ms())}
+        xattr = {**status.xattr, AS_OF: as_of(status.last_modified_ms, self._master.clock.now_ms())}
         if any((found.inode.xattr or {}).get(name, b"") != value for name, value in xattr.items()):
             await self._master.write(None, lambda context: rules.record(context, found.inode, xattr))
 

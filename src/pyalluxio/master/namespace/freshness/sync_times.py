@@ -223,12 +223,14 @@ class SyncTimes:
         """Record that inodes of a directory were forgotten. The evidence about those that remain is still valid."""
         self._forgotten.add(paths.join(directory, "?"), self.stamp(now_s))  # one mark stands for all; no name has a "?"
 
-    def changed(self, path: str, top: str, asked_s: float) -> None:
+    def changed(self, path: str, top: str, asked_s: float, *, is_listed: bool = False) -> None:
         """Record that a request found a path changed, which proves older listings of it wrong.
 
         Otherwise a program could see a new `_SUCCESS`, and then get a listing from before the files that it announces.
+
+        is_listed  a page reaches the path, although it may confirm nothing
         """
-        if self.confirmed_s(path, top) != NEVER_S:
+        if is_listed or self.confirmed_s(path, top) != NEVER_S:
             self._invalid.add(path, math.nextafter(asked_s, NEVER_S))
 
     def declare_stale(self, path: str, now_s: float) -> None:

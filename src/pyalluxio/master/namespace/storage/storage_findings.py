@@ -30,14 +30,12 @@ class Reader(Struct):
     """A caller that is about to read the file whose status it asks for; see `key_lookups`.
 
     needs_attributes  its status has the attributes of the object
-    is_looking        it expects a file, but may only want the status
-    has_asked_worker  in vain, so it does not wait for the return of a ticket
+    has_asked_worker  in vain, so that worker may hang
     """
 
     path: str
     user: str
     needs_attributes: bool = False
-    is_looking: bool = False
     has_asked_worker: bool = False
 
 

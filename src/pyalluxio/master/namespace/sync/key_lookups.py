@@ -5,31 +5,28 @@ A key implies the directories above it. They are loaded without a request, and a
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from functools import partial
 
-from msgspec import Struct, field
+from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
-from pyalluxio.errors import AlluxioError, InvalidPath
+from pyalluxio.errors import AlluxioError
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Reader, found_status
 from pyalluxio.master.namespace.sync.tree_sync import TreeSync
-from pyalluxio.master.ops import load_metadata, object_attributes
+from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs import UfsStatus
-from pyalluxio.ufs.attributes import AS_OF
+from pyalluxio.ufs.attributes import dated
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
 from pyalluxio.ufs.objects.unusual_keys import is_path
 
-LENGTHS_KEPT = 4
 MOUNTS_MAX = 1000
 
 
@@ -37,13 +34,11 @@ class Bucket(Struct, frozen=True):
     """What the objects of a mount have in common.
 
     folder, implied  the status of any folder, with the owner and mode of all objects
-    lengths          of the last files that were loaded for readers, which predict the next one
     """
 
     ufs: ObjectUfs
     folder: UfsStatus
     implied: FoundStatus
-    lengths: deque[int] = field(default_factory=lambda: deque(maxlen=LENGTHS_KEPT))
 
 
 class LookedUp(Struct, frozen=True):
@@ -126,17 +121,8 @@ class KeyLookups:
             await self._master.write(None, add, (path,), lock)
             return LookedUp(below, exists=True, asked_s=asked_s)
 
-    def note_loaded(self, path: str) -> None:
-        """Record the length of a file that was loaded for a reader."""
-        with suppress(InvalidPath), self._master.view() as context:
-            inode, bucket = lookup(context.tx, path).inode, self._buckets.get(context.mounts.mount_of(path).mount_id)
-            if inode is not None and not inode.is_directory and bucket is not None:
-                bucket.lengths.append(inode.length_bytes)
-
-    def found(self, ufs: ObjectUfs, status: UfsStatus, age_ms: int = 0) -> FoundStatus:
-        """Convert a status; attributes get the time at which they were read, `age_ms` ago."""
+    def found(self, ufs: ObjectUfs, status: UfsStatus) -> FoundStatus:
+        """Convert a status that has just been read."""
         if status.xattr:
-            as_of = object_attributes.as_of(status.last_modified_ms, self._master.clock.now_ms() - age_ms)
-            xattr = {name: value for name, value in status.xattr.items() if value}
-            status = replace(status, xattr={**xattr, AS_OF: as_of})
+            status = replace(status, xattr=dated(status.xattr, status.last_modified_ms, self._master.clock.now_ms()))
         return found_status(ufs, status, status.name)

@@ -74,8 +74,6 @@ class Loader:
             is_there = await self._load_by_key(reader, wanted, is_sync=is_sync)
         if is_there is None:
             is_there = await self._load_by_status(path, wanted, even_if_absent=even_if_absent, is_sync=is_sync)
-        if is_there and not reader.is_looking:
-            self._keys.note_loaded(path)
         return is_there
 
     async def _load_by_key(self, reader: Reader, wanted: Wanted, *, is_sync: bool) -> bool | None:

@@ -144,12 +144,12 @@ class Revalidation:
             self._use(path, top, ages, self._freshness.now_s(), NEVER_S)
 
     def confirmed_by_workers(
-        self, context: ReadContext, checks: Collection[tuple[str, float, bool]], left_out_count: int = 0
+        self, context: ReadContext, checks: Collection[tuple[str, float | None, bool]], left_out_count: int = 0
     ) -> None:
         """Record that workers have found known files unchanged, with one request each. It reads no inode.
 
         checks  a path, whose inode must still be the version that was compared; a time on this master's monotonic
-                clock, no later than the request; and whether a reader has waited for the answer
+                clock, no later than the request, or None if the path has no inode; and whether a reader has waited
         left_out_count  further checks, of which these are a sample
         """
         rules, now_s = self._freshness.rules_of(context), self._freshness.now_s()
@@ -160,7 +160,8 @@ class Revalidation:
             if not ages.is_interval:
                 self._charge(paths.parent(path), requests=weight, waits=weight * has_waited)
                 self._use(path, top, ages, now_s, self._times.confirmed_s(path, top))
-            self._times.checked(path, min(asked_s, now_s), by_worker=True)
+            if asked_s is not None:
+                self._times.checked(path, min(asked_s, now_s), by_worker=True)
 
     def _charge(self, folder: str, *, requests: int = 0, waits: int = 0) -> None:
         if (rules := self._freshness.rules) is not None:
@@ -350,10 +351,11 @@ class Revalidation:
         await self._once(segment.span, NEVER_S, load)
 
     async def load_listed(self, path: str, wanted: Wanted, descendants: Descendants = Descendants.NONE) -> None:
-        """Load what kept pages have of a path and its `descendants` in its mount. Raises like `ensure`.
+        """Load what workers and kept pages have of a path and its `descendants`. Raises like `ensure`.
 
         The inodes are as old as their pages, so from here on a call proceeds as if the listing had loaded them.
         """
+        await self._trees.take_over(path, wanted, descendants)
         if not self._times.page_bytes:
             return
         with self._master.view() as context:
@@ -512,11 +514,14 @@ class Revalidation:
     async def _list_ahead(self, account: Account, area: Area, after: str) -> str:
         """List a page and pay for it; return its last position."""
         tally, began_s = SyncTally(), self._freshness.now_s()
+        if self._master.inode_at(area.path) is None:  # workers own all that was read in it
+            await self.ensure(area.path, Wanted(), Descendants.NONE)
         spans = await self._compare(area, after, Wanted(), tally)
         upto, pause_s = spans[-1].upto, 0.0
         request_count = 1 if self.lists_pages(area.path) else 1 + tally.directory_count
         self.counts.ahead_pages += request_count
         known_count = tally.file_count + tally.directory_count - tally.new_count - tally.relisted_count
+        known_count += tally.owned_count
         # Lookups that find names which no page has follow another program's writes, and a listing cannot keep up.
         is_useful = tally.new_count > 0
         if isinstance(account, Tree):

@@ -55,6 +55,7 @@ class SyncTally(Struct):
     change_count: int = 0
     deleted_count: int = 0
     unloaded_count: int = 0
+    owned_count: int = 0  # objects without inodes that workers have found unchanged
     relisted_count: int = 0  # paths without an inode that an earlier page had, too
     failed_count: int = 0
     failures: list[tuple[str, str]] = field(default_factory=list)

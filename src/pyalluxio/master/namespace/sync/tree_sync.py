@@ -30,6 +30,7 @@ from pyalluxio.master.namespace.freshness.paths_in_use import PathsInUse
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segment, Span, SyncTimes, segment_of
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted, found_status
+from pyalluxio.master.namespace.sync.owners import GetOwners
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of, place_of
 from pyalluxio.master.ops import load_metadata, sync_tree
 from pyalluxio.master.ops.context import OpContext
@@ -80,7 +81,9 @@ class TreeSync:
         times: SyncTimes,
         options_of: Callable[[Wanted], LoadOptions],
         compare_path: Callable[[str, Wanted], Awaitable[PathResult]],
+        owners: GetOwners,
     ) -> None:
+        self._owners = owners
         self._master = master
         self._times = times
         self.options_of = options_of
@@ -101,6 +104,12 @@ class TreeSync:
         for listing in self._listings:
             listing.loaded.append(loaded)
         return functools.partial(self._loading.pop, id(loaded))
+
+    async def take_over(self, path: str, wanted: Wanted, descendants: Descendants) -> None:
+        """Load what workers own of a path and its `descendants`. Raises NotLeader; Busy."""
+        await self._owners().take_over(path, may_hang=bool(wanted.reader and wanted.reader.has_asked_worker))
+        if descendants and ((inode := self._master.inode_at(path)) is None or inode.is_directory):
+            await self._owners().take_over_all(Area(path, descendants is Descendants.ALL), "", END)
 
     async def until_visible(self) -> None:
         """Wait until the paths that listings have added so far are committed; at once, unless one is adding some."""
@@ -352,6 +361,10 @@ class TreeSync:
     ) -> None:
         """Compare a part, and record it as evidence if that has succeeded."""
         failed_count, began_ms = tally.failed_count, self._master.clock.now_ms()
+        if area.loads:
+            await self._owners().take_over_all(area, span.after, span.upto)
+        elif not area.only_new:
+            tally.owned_count += await self._owners().compare(area, span)
         # A comparison that keeps no page may still replace pages, whose names callers have seen.
         has_page = spans is not None or span.page is not None or (listing.is_current and not part.found)
         differences, new = await self._compare_part(area, part, wanted, listing, has_page=has_page)
@@ -520,6 +533,7 @@ class TreeSync:
     async def _load_page(self, segment: Segment, wanted: Wanted) -> None:
         span, page, area = segment.span, segment.span.page, Area(segment.directory, segment.recursive, only_new=True)
         assert page is not None
+        await self._owners().take_over_all(area, span.after, span.upto)
         with self._master.view() as context:
             top = context.mounts.mount_of(area.path).path
         contested: set[str] = set()  # listed as an object and as a directory, perhaps at different times

@@ -20,10 +20,11 @@ from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.storage_findings import Loading, StorageFailed, Wanted
+from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted
 from pyalluxio.master.namespace.sync.absences import Absences
 from pyalluxio.master.namespace.sync.key_lookups import KeyLookups
 from pyalluxio.master.namespace.sync.loader import Loader, health_at, load_options
+from pyalluxio.master.namespace.sync.owners import GetOwners
 from pyalluxio.master.namespace.sync.path_sync import PathSync
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.namespace.sync.stale_marks import StaleMarks
@@ -55,20 +56,20 @@ class Needs(Enum):
 
 
 class Metadata:
-    """Has paths loaded or compared as far as a call needs that; `until_returned` is that of `Recalls`."""
+    """Has paths loaded or compared as far as a call needs that."""
 
-    def __init__(
-        self, master: FileSystemMaster, conf: Configuration, until_returned: Callable[[str, bool], Awaitable[None]]
-    ) -> None:
+    def __init__(self, master: FileSystemMaster, conf: Configuration, owners: GetOwners) -> None:
         self._master = master
         self._known = KnownNames(conf.integer("alluxio.master.ufs.path.cache.capacity"))
         self.freshness, self.times = master.freshness, master.freshness.times
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
         options_of = load_options(conf, is_secure=master.settings.is_secure)
         # The comparisons of a path and of the tree below it call each other.
-        trees = TreeSync(master, self.times, options_of, lambda path, wanted: self.path_sync.compare_path(path, wanted))
+        trees = TreeSync(
+            master, self.times, options_of, lambda path, wanted: self.path_sync.compare_path(path, wanted), owners
+        )
         self.in_use, self.begin_loading = trees.in_use, trees.begin_loading
-        self.keys, self.until_returned = KeyLookups(master, trees), until_returned
+        self.keys, self.take_over = KeyLookups(master, trees), trees.take_over
         self.absences = Absences(master, trees, self._known)
         self.loader = Loader(master, trees, self.keys, self.absences)
         self.path_sync: PathSync = PathSync(master, conf, trees, self.loader)
@@ -120,7 +121,6 @@ class Metadata:
         lists  False: descendants come only from kept pages, see `Needs.SHOWN`
         Raises:   StorageFailed, after a wait.
         """
-        await self.until_returned(path, True)
         await self.revalidation.load_listed(path, Wanted(), descendants)
         if self.absences.may_be_forgotten(path) or self.may_be_object(path):
             with suppress(FileDoesNotExist, InvalidPath):  # the call reports these in its own words
@@ -173,8 +173,6 @@ class Metadata:
     async def _access(self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool) -> bool | None:
         """Return whether the storage has answered; None if a sync interval has not passed."""
         needed = descendants if lists else Descendants.NONE
-        if not (wanted.reader and wanted.reader.has_asked_worker):
-            await self.until_returned(path, bool(needed) or wanted.loading is Loading.NEVER)
         await self.revalidation.load_listed(path, wanted, needed)
         with self._master.view() as context:
             ages, _ = self.freshness.ages_at(context, path, wanted, needed)

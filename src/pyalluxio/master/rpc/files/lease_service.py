@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import math
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice
@@ -12,30 +11,34 @@ from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidPath, NotLeader, ResourceExhausted
+from pyalluxio.errors import AlluxioError, InvalidPath, NotLeader, ResourceExhausted
 from pyalluxio.fairness.token_bucket import TokenBucket
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.leases import statuses
-from pyalluxio.master.leases.ledger import Holder
+from pyalluxio.master.leases.ledger import HOLDERS_MAX, Holder
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.supply import Outbox, Supply
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
-from pyalluxio.master.ops import object_attributes
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.persist_done import cluster_id
-from pyalluxio.master.rpc.files.openings import Openings
+from pyalluxio.master.rpc.files.folder_leases import CHECKED_FROM_S
+from pyalluxio.master.rpc.files.openings import Openings, same_upto_ms
 from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.inode_tree import inode_at, lookup
-from pyalluxio.master.state.object_times import known_upto_ms
-from pyalluxio.wire.auth import users
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import IDLE_WAIT_S, PATH_BYTES_MAX, REPORTED_MAX, SECURE_STATUS_FORMAT, STATUS_FORMAT
+from pyalluxio.wire.leases import (
+    IDLE_WAIT_S,
+    PATH_BYTES_MAX,
+    REPORTED_MAX,
+    SECURE_STATUS_FORMAT,
+    STATUS_FORMAT,
+    TREES_MAX,
+)
 from pyalluxio.wire.server.handlers import Call
 
-HOLDERS_MAX = 20_000
 STATUSES_MAX = 512  # in one reply
 TURN_WAIT_S = 1.0
 LISTINGS_MAX = 256
@@ -45,8 +48,6 @@ STEP_BYTES = 32 << 10  # of statuses, between two turns of the event loop
 GUEST_S = 3.0
 # Each new access time costs a journal entry and a new status. Further ones stay due, for a later open.
 ACCESS_TIMES_PER_S, ACCESS_TIMES_SAVED_MS = 100, 100_000
-# Under a shorter maximum age, a status might expire again before the bucket has confirmed it to a worker.
-CHECKED_FROM_S = 1.0
 
 
 class LeaseService:
@@ -99,6 +100,8 @@ class LeaseService:
             await self._master.pipeline.submit(recalls.complete)  # or the next leader would wait for it
             return reply
         if holder in ledger.holders:
+            for top in map(paths.parse, request.owned.trees[:TREES_MAX]):
+                ledger.lend(holder, top, request.owned.slots)
             recalls.acknowledge(holder, request.leadership, request.number)
             state, outbox = ledger.holders[holder], self._supply.outbox(request.reads.workerId, holder)
             await self._take(request.reads)
@@ -108,7 +111,8 @@ class LeaseService:
                 await self._await_turn(holder, arrived_s + min(request.waitS, TURN_WAIT_S))
             fence.check()
             reply.serial = outbox.serial = outbox.serial + 1
-            self._add_permits(reply, outbox, arrived_s)
+            while outbox.questions:
+                self._openings.add_permit(reply, *outbox.questions.popleft(), arrived_s)
             self._add_listings(reply, outbox, arrived_s)
             await self._add_statuses(reply, request.reads.workerId, outbox, arrived_s)
         elif len(ledger.holders) < HOLDERS_MAX:
@@ -128,6 +132,7 @@ class LeaseService:
         )
         reply.renewal.CopyFrom(pb.Renewal(**renewal._asdict()))
         reply.nowS = self._now_s()
+        reply.heldS = reply.nowS - arrived_s
         if self._grants is not None:
             reply.grantKey, reply.grantExpiresMs = self._grants.for_holders()
         return reply
@@ -149,9 +154,9 @@ class LeaseService:
         self._check_serving()
         return await self._openings.open(request)
 
-    async def return_tickets(self, request: Any, call: Call) -> Any:
+    async def get_page(self, request: Any, call: Call) -> Any:
         self._check_serving()
-        return await self._openings.adopt(request)
+        return await self._openings.page(request)
 
     async def _take(self, reads: Any) -> None:
         """Do for the reads at a worker what GetStatus does for those at the leader."""
@@ -171,7 +176,11 @@ class LeaseService:
                     supply.demand.used(path, self._now_s())
                     self._metadata.revalidation.use_leased(context, path)
         if reads.checked and reads.leadership == self._recalls.ledger.leadership:
-            checks = [(each.path, each.askedS, each.hasWaited) for each in reads.checked if paths.is_plain(each.path)]
+            checks = [
+                (each.path, None if each.isOwned else each.askedS, each.hasWaited)
+                for each in reads.checked
+                if paths.is_plain(each.path)
+            ]
             del checks[REPORTED_MAX["checked"] :]
             with self._master.view() as context:
                 self._metadata.revalidation.confirmed_by_workers(
@@ -185,16 +194,6 @@ class LeaseService:
             with self._master.view() as context:
                 if (inode := inode_at(context.tx, path)) is not None:
                     self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)
-
-    def _add_permits(self, reply: Any, outbox: Outbox, arrived_s: float) -> None:
-        while outbox.questions:
-            text, acls = outbox.questions.popleft()
-            with suppress(InvalidArgument):
-                user = users.from_text(text)
-                until_s = self._now_s() + self._master.groups.refresh(str(user)) - arrived_s
-                with self._master.view(user) as context:
-                    may_read = statuses.may_read(context, acls)
-                reply.permits.add(user=text, acls=acls, untilS=until_s if may_read else -math.inf)
 
     def _add_listings(self, reply: Any, outbox: Outbox, arrived_s: float) -> None:
         while outbox.listings and len(reply.listings) < LISTINGS_MAX:
@@ -259,8 +258,7 @@ class LeaseService:
                 and ages.known_s >= CHECKED_FROM_S
                 and self._openings.is_object(context, path, inode)
             ):
-                known_ms = known_upto_ms(inode.last_modified_ms, inode.xattr)
-                status.sameUptoMs = min(known_ms, object_attributes.current_upto_ms(inode))
+                status.sameUptoMs = same_upto_ms(inode)
         else:
             status.freshS = min(fresh_s, now_s + GUEST_S) - arrived_s
         self._openings.describe(status, context, found, arrived_s, is_volatile=not ages.may_reuse)

@@ -1,40 +1,43 @@
 """The leader's side of a miss: a worker opens files for its readers, many in one call.
 
-A question gets the status that GetStatus would return at once, or else a ticket. Everything that takes time or has to
-be explained, such as a refusal or a missing name, gets an empty answer: that reader then calls GetStatus.
+A question gets the status that GetStatus would return at once, or a folder lease if its path has no inode. Everything
+that takes time or has to be explained, such as a refusal, gets an empty answer: that reader then calls GetStatus.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sized
 from contextlib import suppress
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, InvalidArgument, Unimplemented
+from pyalluxio.errors import AlluxioError, DiskFull, InvalidArgument, InvalidPath, Unimplemented
 from pyalluxio.master.leases import statuses
-from pyalluxio.master.leases.adoption import Adoption
+from pyalluxio.master.leases.pages import Pages
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
-from pyalluxio.master.leases.tickets import Tickets
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
+from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, StorageFailed, Wanted
 from pyalluxio.master.ops import checks, object_attributes
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import file_info
 from pyalluxio.master.ops.forget_vanished import is_under_way
 from pyalluxio.master.rpc.files.file_messages import file_info_message
+from pyalluxio.master.rpc.files.folder_leases import FolderLeases, Offer
 from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state import features
 from pyalluxio.master.state.acl import READ
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
+from pyalluxio.master.state.object_times import known_upto_ms
 from pyalluxio.shielding import wait_for
 from pyalluxio.wire.auth import users
-from pyalluxio.wire.blocks.read_frames import KEEPS_ACCESS_TIME, OPENS, STORAGE_WAIT_S, WITH_ATTRIBUTES
+from pyalluxio.wire.blocks.read_frames import FETCHES, KEEPS_ACCESS_TIME, OPENS, WITH_ATTRIBUTES
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import TICKETS_PER_CALL, may_be_fetched
+from pyalluxio.wire.leases import QUESTIONS_PER_CALL, may_be_fetched
 
 BUCKET_WAIT_S = 0.5  # for the owner and mode of a bucket, at its first use
 STEP_FILES = 32  # between two turns of the event loop
@@ -58,87 +61,105 @@ class Openings:
         self._recalls = recalls
         self._supply = supply
         self._grants = grants
-        self._block_size_bytes = block_size_bytes
         self._objects = ObjectAttributes(master)
-        self._tickets = Tickets(master, metadata, recalls, block_size_bytes)
+        self._folders = FolderLeases(master, metadata, recalls, supply, block_size_bytes)
+        self._pages = Pages(master, metadata)
         self._now_s = master.clock.monotonic_s
 
     async def open(self, request: Any) -> Any:
         """Return the OpenResponse. Raises NotLeader; Unimplemented: only GetStatus opens files in this cluster."""
         _check_count(request.questions)
         fence, reply, budget, size_bytes = self._master.pipeline.fence(), pb.OpenResponse(), LoopBudget(STEP_FILES), 0
-        if request.waits and request.questions:
-            await self._recalls.until_returned(request.questions[0].path, False)
+        arrived_s, reply.leadership = self._now_s(), self._recalls.ledger.leadership
         with self._master.view() as context:
-            if not (self._supply.is_enabled and features.is_on(context.tx, features.Feature.TICKETS)):
+            if not (self._supply.is_enabled and features.is_on(context.tx, features.Feature.OPENINGS)):
                 raise Unimplemented("This cluster has no leases. Readers have to ask the leader.")
             mounts = context.mounts
+            request.ownsObjects &= features.is_on(context.tx, features.Feature.FOLDER_LEASES)
+        offers: dict[str, Offer] = {}
+        permits = {(each.user, each.acls) for each in request.questions if each.acls}
         for question in request.questions:
-            opening = reply.openings.add()
-            if may_be_fetched(path := question.path) and size_bytes < REPLY_BYTES:
+            opening = reply.openings.add(isLeased=bool(question.acls))
+            if may_be_fetched(path := question.path) and size_bytes < REPLY_BYTES and not question.acls:
                 await budget.spend(path)
                 with suppress(AlluxioError, TimeoutError):
                     if self._metadata.keys.is_new(mount_id := mounts.mount_of(path).mount_id):
                         await wait_for(self._metadata.keys.bucket(mount_id), BUCKET_WAIT_S)
                     with self._master.view(users.from_text(question.user)) as context:
-                        self._open(opening, context, question, request.holder)
+                        self._open(opening, context, question, request, offers)
                 size_bytes += len(opening.status.info)
+        if request.ownsObjects and (worker_id := self._supply.worker_ids.get(request.holder)):
+            with suppress(DiskFull):
+                if offers:
+                    await self._folders.grant(reply, offers, request.holder, worker_id)
+                if request.holder in self._recalls.ledger.loans:
+                    reply.containers.extend(await self._folders.containers(worker_id, request.wantedIds))
+        permits |= {(user, one.form.acls) for one in reply.leases if one.form.acls for user in offers[one.top].users}
+        for user, acls in sorted(permits):
+            self.add_permit(reply, user, acls, arrived_s)
         await fence.confirm()
         return reply
 
-    def _open(self, opening: Any, context: ReadContext, question: Any, holder: int) -> None:
-        path, supply, found = question.path, self._supply, lookup(context.tx, question.path)
-        outbox = supply.outboxes.get(worker_id := supply.worker_ids.get(holder, 0))
-        if outbox is None or outbox.holder != holder:
+    async def page(self, request: Any) -> Any:
+        """Return the Page for a PageRequest. Raises NotLeader."""
+        fence, loans = self._master.pipeline.fence(), self._recalls.ledger.loans.get(request.holder)
+        if loans is None or not may_be_fetched(request.path):
+            return pb.Page()
+        page = pb.Page()
+        with suppress(StorageFailed, InvalidPath, DiskFull):  # the reader learns the reason from GetStatus
+            page = await self._pages.around(request.path, loans.slots, may_list=request.mayList)
+        await fence.confirm()
+        return page
+
+    def add_permit(self, reply: Any, text: str, acls: bytes, arrived_s: float) -> None:
+        """Say in a reply until when a user may read what has some ACLs."""
+        with suppress(InvalidArgument):
+            user = users.from_text(text)
+            until_s = self._now_s() + self._master.groups.refresh(str(user)) - arrived_s
+            with self._master.view(user) as context:
+                may_read = statuses.may_read(context, acls)
+            reply.permits.add(user=text, acls=acls, untilS=until_s if may_read else -math.inf)
+
+    def _open(self, opening: Any, context: ReadContext, question: Any, request: Any, offers: dict[str, Offer]) -> None:
+        path, supply = question.path, self._supply
+        if question.HasField("seen"):
+            opening.wasNews = self._pages.seen(context, path, question.seen)
             return
-        checks.check_traversal(context, found)
+        outbox = supply.outboxes.get(worker_id := supply.worker_ids.get(request.holder, 0))
+        if outbox is None or outbox.holder != request.holder:
+            return
+        checks.check_traversal(context, found := lookup(context.tx, path))
         if (inode := found.inode) is None:
-            is_owner = supply.owners.of(path) == worker_id and self._tickets.will_be_readable(context, path)
-        elif _may_open(context, found):
-            is_cold = len(inode.block_ids) == 1 and not context.locations(inode.block_ids[0])
-            is_cold = (
-                is_cold and not context.partly_cached(inode.block_ids[0])[0] and self.is_object(context, path, inode)
-            )
-            is_owner = is_cold and supply.owners.of_block(inode.block_ids[0]) == worker_id
-        else:
+            if request.ownsObjects and supply.owners.of(path) == worker_id:
+                opening.isLeased = self._folders.offer(offers, context, found, request.holder, question.user)
             return
-        if (other := self._recalls.ledger.tickets.get(path)) is not None and is_owner:
-            self._recalls.hurry([path])
-            opening.isBusy = other.holder == holder and self._now_s() < other.issued_s + STORAGE_WAIT_S
-        elif inode is not None and self._is_known(context, question, inode):
-            self._answer(opening.status, context, found)
-            opening.isOwner = is_owner
-            context.settings.note_use(inode.id)
-            if question.flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
-                self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)
-        elif is_owner:
-            self._tickets.issue(opening.ticket, context, found, holder, question)
-        if opening.isOwner or opening.HasField("ticket"):
+        if not (question.flags & FETCHES and _may_open(context, found)):
+            return
+        is_cold = len(inode.block_ids) == 1 and not context.locations(inode.block_ids[0])
+        is_cold = is_cold and not context.partly_cached(inode.block_ids[0])[0] and self.is_object(context, path, inode)
+        is_owner = is_cold and supply.owners.of_block(inode.block_ids[0]) == worker_id
+        if not self._is_known(context, question, inode):
+            if not (is_owner and request.ownsObjects and self._can_fetch_confirm(context, path)):
+                return
+            opening.isUnconfirmed, opening.status.sameUptoMs = True, same_upto_ms(inode)
+        self._answer(opening.status, context, found)
+        opening.isOwner = is_owner
+        if question.flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
+            self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)
+        if is_owner:
             supply.read_cold(outbox, path)
+
+    def _can_fetch_confirm(self, context: ReadContext, path: str) -> bool:
+        """Return whether one GET may take the place of a HEAD and a GET. A sync interval compares more than that."""
+        ages, _ = self._metadata.freshness.ages_at(context, path, Wanted())
+        is_away = self._master.under_storages.health(context.mounts.mount_of(path).mount_id).is_away
+        return not is_away and (ages is IMMUTABLE or (ages.may_reuse and not ages.is_interval))
 
     def _is_known(self, context: ReadContext, question: Any, inode: Inode) -> bool:
         """Return whether a status needs no request to its storage."""
         if question.flags & WITH_ATTRIBUTES and self._objects.are_due_for(context, question.path, inode, again=False):
             return False
         return self._metadata.use_status(context, question.path, Wanted()) is not None
-
-    async def adopt(self, request: Any) -> Any:
-        """Return the AdoptResponse. Raises NotLeader; Busy; DiskFull."""
-        _check_count(request.objects)
-        fence, budget = self._master.pipeline.fence(), LoopBudget(STEP_FILES)
-        reply = await Adoption(self._master, self._metadata, self._recalls, self._block_size_bytes).run(request.objects)
-        for fetched, adoption in zip(request.objects, reply.adoptions, strict=True):
-            self._recalls.counts.adoptions += bool(adoption.blockId)
-            if fetched.wantsStatus and may_be_fetched(path := fetched.question.path):
-                await budget.spend(path)
-                with suppress(AlluxioError), self._master.view(users.from_text(fetched.question.user)) as context:
-                    checks.check_traversal(context, found := lookup(context.tx, path))
-                    if not fetched.HasField("found"):
-                        self._tickets.note_in_vain(found)
-                    elif found.inode and found.inode.block_ids[:1] == (adoption.blockId,) and _may_open(context, found):
-                        self._answer(adoption.status, context, found)
-        await fence.confirm()
-        return reply
 
     def _answer(self, status: Any, context: ReadContext, found: Lookup) -> None:
         ages, _ = self._metadata.freshness.ages_at(context, found.path, Wanted())
@@ -167,6 +188,11 @@ class Openings:
         status.info = info.SerializeToString(deterministic=True)
 
 
+def same_upto_ms(inode: Inode) -> int:
+    """Return the latest time that an object with the hash of a file may have, if it is to confirm its status."""
+    return min(known_upto_ms(inode.last_modified_ms, inode.xattr), object_attributes.current_upto_ms(inode))
+
+
 def _may_open(context: ReadContext, found: Lookup) -> bool:
     """Return whether a worker may answer a user, who may pass the folders above, for an existing path."""
     path, inode = found.path, found.deepest
@@ -177,5 +203,5 @@ def _may_open(context: ReadContext, found: Lookup) -> bool:
 
 
 def _check_count(files: Sized) -> None:
-    if len(files) > TICKETS_PER_CALL:
-        raise InvalidArgument(f"The call names {len(files)} files; send at most {TICKETS_PER_CALL} at once.")
+    if len(files) > QUESTIONS_PER_CALL:
+        raise InvalidArgument(f"The call names {len(files)} files; send at most {QUESTIONS_PER_CALL} at once.")

@@ -110,7 +110,7 @@ class ReadCalls:
         reader = _reader(path, options, call)
         if reader is None and (options.confirmsAbsence or options.withObjectAttributes):
             needs_attributes = options.withObjectAttributes and not options.withObjectTags
-            reader = Reader(path, call.user, needs_attributes=needs_attributes, is_looking=True)
+            reader = Reader(path, call.user, needs_attributes=needs_attributes)
         return self._synced_status(path, replace(wanted, reader=reader), options, call)
 
     def _status(self, path: str, options: Any, call: Call, if_young: Wanted | None = None) -> Any:

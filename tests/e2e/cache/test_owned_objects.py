@@ -31,6 +31,8 @@ AGE = "alluxio.underfs.metadata.max.age"
 
 def backdated(request, answer):
     """A change in the second of an upload would not show in its time, so only older objects can be confirmed."""
+    if "young" in request.path:
+        return answer
     old = {name: "Wed, 01 Jan 2020 00:00:00 GMT" for name in answer.headers if name.lower() == "last-modified"}
     body = re.sub(rb"<LastModified>.{19}", b"<LastModified>2020-01-01T00:00:00", answer.body)
     return replace(answer, headers={**answer.headers, **old}, body=body)
@@ -38,7 +40,7 @@ def backdated(request, answer):
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("tickets")
+    folder = tmp_path_factory.mktemp("objects")
     with (
         s3_server() as service,
         odd_service(service.endpoint) as aged,
@@ -85,7 +87,7 @@ class Tree(Front):
         wait_until(lambda: None not in [self.ann._run(look_up(path, 0)) for path in paths], what="leases")
 
     def open(self):
-        """Read until the worker has a lease here, and so answers before it returns its tickets."""
+        """Read until the worker has a lease here."""
         paths = [self.put() for _ in range(8)]
         assert set(map(self.ann.read_bytes, paths)) == {b"stored"}
         self.until_leased(paths[-1:])
@@ -120,7 +122,7 @@ def tree(shared):
 
 
 @pytest.mark.parametrize("way", ["read_bytes", "open", "announced"])
-def test_new_files_take_one_request_and_share_their_calls(shared, way):
+def test_new_files_take_one_request_and_no_call(shared, way):
     """The leader would limit the misses of the whole cluster, or the files would not be cached."""
     (tree := Tree(shared)).open()
     paths, fs, master = [tree.put() for _ in range(40)], tree.ann, tree.servers.master
@@ -132,37 +134,26 @@ def test_new_files_take_one_request_and_share_their_calls(shared, way):
             assert file.status.has_id
             return file.read()
 
-    def in_step(request):  # tickets share a call if their objects arrive together, however slow the bucket is
-        answer = tree.recorder.forwarded(request)
-        together.wait(30)
-        return answer
-
-    if way == "read_bytes":
-        together = threading.Barrier(8)
-        tree.recorder.serve(lambda request: request.path in paths, in_step, times=len(paths))
     tree.requests()
-    before, adopted = calls(master), metric(master, "Master_AdoptedObjects")
+    before, paths_before = calls(master), metric(master, "Master_TotalPaths")
     with fs.prefetch(paths if way == "announced" else ()), ThreadPoolExecutor(8) as threads:
         assert set(threads.map(read, paths)) == {b"stored"}
-    assert not (calls(master) - before)["GetStatus"], "a reader has asked the leader"
-    wait_until(lambda: metric(master, "Master_AdoptedObjects") >= adopted + len(paths))
     counted = calls(master) - before
-    assert not counted.keys() & {"GetStatus", "CommitBlock", "Authorize"}, counted
-    assert counted["OpenFiles"] <= len(paths) * (4 if way == "announced" else 1)  # the hint and its reader may meet
-    assert counted["ReturnTickets"] <= len(paths) / (2 if way == "read_bytes" else 1)  # each is one commit
+    assert not counted.keys() & {"GetStatus", "CommitBlock", "Authorize", "OpenFiles"}, counted
+    assert metric(master, "Master_TotalPaths") == paths_before
     tree.until_cached(paths)
     assert set(map(read, paths)) == {b"stored"}
     assert tree.of_objects() == {"GET": len(paths)}
     assert tree.fs.get_status(paths[0]).last_access_time_ms > 1.7e12 or way == "announced"
 
 
-def test_the_first_file_of_a_bucket_takes_one_request_and_two_calls(shared, tree):
+def test_the_first_file_of_a_bucket_takes_one_request_and_one_call(shared, tree):
     new, master = Tree(shared), tree.servers.master
     path, before, _ = new.put(), calls(master), new.requests()
     assert new.at_worker(path) == b"stored"
     assert [each for each in new.requests() if "set" in each] == [f"GET {path.split('/', 2)[2]}"]
     counted = calls(master) - before
-    assert (counted["OpenFiles"], counted["ReturnTickets"], counted["GetStatus"]) == (1, 1, 0)
+    assert (counted["OpenFiles"], counted["GetStatus"]) == (1, 0)
 
 
 def test_a_crowd_shares_one_request_across_the_processes_of_a_worker(tree):
@@ -192,6 +183,7 @@ def test_the_namespace_wins_over_the_bucket(tree):
     assert tree.at_worker(tree.put("file.alluxio.0x0123456789ABCDEF.tmp")) is None
     token = tree.site.token("ann", paths=[f"{tree.top}/allowed"])
     with FileSystem(properties=tree.site.with_token(token.secret) | REMOTE) as limited:
+        assert tree.at_worker(tree.put(), limited) is None  # the first request on its link
         wait_until(lambda: tree.at_worker(tree.put("allowed/file"), limited))
         assert tree.at_worker(tree.put(), limited) is None
 
@@ -237,7 +229,7 @@ def test_a_fetch_counts_for_the_user_who_has_caused_it(tree):
 
 
 @pytest.mark.parametrize("change", ["chmod", "chmod above", "create", "rename into", "delete"])
-def test_a_change_recalls_the_ticket_first(shared, change):
+def test_a_change_voids_the_request_first(shared, change):
     """A request under way would deliver a private file, or bring a deleted one back."""
     tree, has_arrived, may_go_on = Tree(shared), threading.Event(), threading.Event()
     fs, path, source = tree.fs, f"{tree.top}/file", f"/{tree.name}/source"
@@ -268,7 +260,7 @@ def test_a_change_recalls_the_ticket_first(shared, change):
     assert tree.at_worker(path) is None
 
 
-def test_a_late_report_brings_no_deleted_file_back(shared):
+def test_a_hand_over_brings_no_deleted_file_back(shared):
     """A job that reads its input and then deletes it would find it again."""
     tree = Tree(shared, **{AGE: "immutable"})
     deleted, kept = tree.put(), tree.put()
@@ -279,16 +271,19 @@ def test_a_late_report_brings_no_deleted_file_back(shared):
     assert not tree.fs.exists(deleted)
 
 
-def test_missing_and_large_files_go_back_to_the_leader(shared):
+def test_a_listing_answers_for_many_missing_names(shared):
     """Each missing chunk of a sparse array would cost a request."""
     tree = Tree(shared)
     tree.open()
     assert tree.ann.read_bytes(tree.put("large", bytes(2 << 20))) == bytes(2 << 20)
     tree.requests()
-    for number in range(20):
+    before, began_s = calls(tree.servers.master), time.monotonic()
+    for number in range(200):
         with pytest.raises(NotFound):
             tree.ann.read_bytes(f"{tree.top}/missing{number}")
-    assert tree.of_objects()["GET"] <= 3
+    ages = 1 + (time.monotonic() - began_s) // 5
+    assert len(tree.requests()) <= ages * (32 + 16)
+    assert (calls(tree.servers.master) - before)["GetStatus"] <= ages * 4
 
 
 @pytest.mark.parametrize("way", ["read_bytes", "open", "damaged"])

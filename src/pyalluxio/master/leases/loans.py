@@ -1,0 +1,84 @@
+"""Where one holder may own objects, as its leader has to assume. Pure.
+
+A tree is *lent* with a folder lease, and a name or a tree in it is taken back by a *claim*. The later one counts.
+The holder keeps the same record (`worker/leases/folder_leases.py`), with this difference: it dates a lease from before
+its request, and a claim from its arrival. So wherever it believes that it may own an object, the leader does, too.
+
+Forgetting a claim, or widening a tree, only costs a further claim. That keeps this record small.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Generic, NamedTuple, TypeVar
+
+from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.client.ownership import PATH_SLOTS
+from pyalluxio.path import is_below, upwards
+from pyalluxio.wire.leases import Trees, claim_of, joined_slots
+
+CLAIMS_MAX = 2048
+ALL_SLOTS = b"\xff" * (PATH_SLOTS // 8)
+
+Wait = TypeVar("Wait")
+
+
+class Claim(NamedTuple, Generic[Wait]):
+    """wait  for the holder's acknowledgement; None if it has answered already"""
+
+    number: int
+    wait: Wait | None
+
+
+class Loans(Generic[Wait]):
+    """assumed  the journaled trees of an earlier leader's holder, which count as lent until it has called"""
+
+    def __init__(self, assumed: Iterable[str] = ()) -> None:
+        self._assumed = dict.fromkeys(assumed, 1)
+        self._lent = Trees()
+        self._slots = b""
+        self._claims: BoundedMap[str, Claim[Wait]] = BoundedMap(CLAIMS_MAX)
+        self._number = 1
+
+    @property
+    def slots(self) -> bytes:
+        """All that the holder has ever had: it keeps its objects when another worker joins."""
+        return ALL_SLOTS if self._assumed else self._slots
+
+    @property
+    def is_assumed(self) -> bool:
+        return bool(self._assumed)
+
+    @property
+    def tops(self) -> list[str]:
+        return [*self._assumed, *self._lent]
+
+    def next_number(self) -> int:
+        self._number += 1
+        return self._number
+
+    def stop_assuming(self) -> None:
+        self._assumed = {}
+
+    def lend(self, top: str, slots: bytes) -> str:
+        """Count a tree as lent; return the top that contains it."""
+        self._slots = joined_slots(self._slots, slots)
+        return self._lent.add(top, self.next_number())
+
+    def claimed(self, path: str, claim: Claim[Wait], *, is_tree: bool) -> None:
+        """Record a claim, whose number was drawn before it was sent."""
+        earlier = self._claims.get(scope := claim_of(path, is_tree=is_tree))
+        if earlier is None or earlier.number < claim.number:
+            self._claims[scope] = claim
+
+    def claim_at(self, path: str, *, is_tree: bool) -> Claim[Wait] | None:
+        """Return the claim that has taken a name or a whole tree back; None if the holder may own something there."""
+        chain, lent = upwards(path), self._assumed | self._lent if self._assumed else self._lent
+        numbers = [lent[above] for above in chain if above in lent]
+        if is_tree:
+            numbers += [number for top, number in lent.items() if is_below(top, path)]
+        if not numbers:
+            return Claim(0, None)
+        scopes = [claim_of(path, is_tree=is_tree), *(claim_of(above, is_tree=True) for above in chain)]
+        claims = filter(None, map(self._claims.use, reversed(scopes)))
+        return next((claim for claim in claims if claim.number > max(numbers)), None)

@@ -1,0 +1,208 @@
+"""Gives a worker what it needs to own objects: folder leases, and ids.
+
+Rule 1: a tree is lent, and journaled for its holder, before it is surveyed. All earlier batches are committed by then.
+Rule 2: a path that the cluster may be changing in the bucket is an exception.
+Rule 3: a bucket has one owner and mode for all its objects, so their permissions are known before they are.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from pyalluxio import path as paths
+from pyalluxio.errors import InvalidPath
+from pyalluxio.journal.entries import PERSISTED, LeaseEntry
+from pyalluxio.master.leases import statuses
+from pyalluxio.master.leases.changes import unsettled_paths
+from pyalluxio.master.leases.id_stock import RANGE_CONTAINERS
+from pyalluxio.master.leases.recalls import Recalls
+from pyalluxio.master.leases.supply import Supply
+from pyalluxio.master.leases.survey import NAMES_BYTES_MAX, Look, Survey
+from pyalluxio.master.leases.widening import Widening
+from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage.under_storages import fingerprint_text
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.ops import load_metadata
+from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.file_info import file_info
+from pyalluxio.master.rpc.files.file_messages import file_info_message
+from pyalluxio.master.state import loaded
+from pyalluxio.master.state.inode import NO_TTL
+from pyalluxio.master.state.inode_tree import Lookup, lookup
+from pyalluxio.master.state.tx import PATH_PROPERTIES
+from pyalluxio.passwords import shown_uri
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.leases import IDS_PER_CALL, OWNED_BYTES_MAX
+
+# Under a shorter maximum age, a status might expire again before the bucket has confirmed it to a worker.
+CHECKED_FROM_S = 1.0
+DRAWING_STEPS_MAX = 64  # for one call
+
+
+class Offer(Struct):
+    """A lease that is about to be made. is_name  it covers only the object at its top"""
+
+    budget: int
+    is_name: bool
+    users: set[str] = field(default_factory=set)
+
+
+class FolderLeases:
+    """Call `offer` for each question of a worker, and then `grant`."""
+
+    def __init__(
+        self, master: FileSystemMaster, metadata: Metadata, recalls: Recalls, supply: Supply, block_size_bytes: int
+    ) -> None:
+        self._master = master
+        self._metadata = metadata
+        self._recalls = recalls
+        self._supply = supply
+        self._options = load_metadata.LoadOptions(block_size_bytes)
+        self._widening = Widening()
+
+    def offer(self, offers: dict[str, Offer], context: ReadContext, found: Lookup, holder: int, user: str) -> bool:
+        """Add a lease for a path without an inode, unless one of the others contains it; return whether it has one."""
+        path, metadata = found.path, self._metadata
+        top = next((above for above in paths.upwards(path) if above in offers), None)
+        if top is None:
+            ages, mount = metadata.freshness.ages_at(context, path, Wanted())[0], context.mounts.mount_of(path)
+            bucket = metadata.keys.known_bucket(mount.mount_id)
+            if bucket is None or not self._is_worth_a_request(context, found, ages):
+                return False
+            if not load_metadata.will_be_readable(context, path, bucket.implied, self._options):
+                return False
+            chain = self._chain(context, found, Survey(mount, bucket.implied, opens_ask=ages.opens_ask))
+            top, budget = self._widening.choose(holder, chain, self._master.clock.monotonic_s())
+            inside = [offers.pop(each) for each in list(offers) if paths.is_below(each, top)]
+            offers[top] = Offer(budget, top == path, {each for offer in inside for each in offer.users})
+        offers[top].users.add(user)
+        return True
+
+    def _is_worth_a_request(self, context: ReadContext, found: Lookup, ages: Ages) -> bool:
+        mount, metadata = context.mounts.mount_of(found.path), self._metadata
+        if not _allows_leases(ages) or self._supply.ids.is_exhausted or found.deepest.persistence_state != PERSISTED:
+            return False
+        if self._master.under_storages.health(mount.mount_id).is_away:
+            return False
+        if metadata.times.is_absent(found.path_of(len(found.inodes)), mount.mount_id):  # a program polls for it
+            return False
+        is_final = not ages.opens_ask and metadata.absences.has_lacked(found, mount)
+        return not is_final or metadata.freshness.is_due(context, found.path, Wanted(), Descendants.NONE)
+
+    def _chain(self, context: ReadContext, found: Lookup, survey: Survey) -> list[tuple[str, int]]:
+        """Return a missing path, and the folders whose lease would cover it, with their numbers of children."""
+        chain, inodes, borders = [(found.path, 0)], found.inodes, _borders(context)
+        near, far = survey.look(context, found, 0), survey.look(context, found, 2)
+        if near.file.acl != far.file.acl or not statuses.may_read(context, far.acls):
+            return chain
+        for depth in reversed(range(len(found.names))):
+            is_plain = depth + 1 >= len(inodes) or survey.is_plain(context, inodes[depth], inodes[depth + 1])
+            if not is_plain or chain[-1][0] in borders:
+                break
+            chain.append((found.path_of(depth), inodes[depth].child_count if depth < len(inodes) else 0))
+        return chain
+
+    async def grant(self, reply: Any, offers: dict[str, Offer], holder: int, worker_id: int) -> None:
+        """Add the leases to an OpenResponse. Raises NotLeader; Busy; DiskFull."""
+        ledger, owners, size_bytes = self._recalls.ledger, self._supply.owners, 0
+        while (slots := owners.slots_of(worker_id)) is None:  # noqa: ASYNC110 - each call does a part of the work
+            await asyncio.sleep(0)
+        if holder not in ledger.holders:
+            return
+        folders = [paths.parent(top) if offer.is_name else top for top, offer in offers.items()]
+        trees = sorted({ledger.lend(holder, folder, slots) for folder in folders})
+
+        def journal(context: OpContext) -> None:
+            for tree in trees:
+                if not ledger.covers(holder, tree):
+                    context.emit(LeaseEntry(holder, tree, True))
+
+        await self._master.write(None, journal)
+        for tree in trees:  # a mounted folder also needs the statuses of the folders
+            self._supply.demand.want(tree, self._master.clock.monotonic_s())
+        reply.slots = slots
+        for top, offer in offers.items():
+            if size_bytes < NAMES_BYTES_MAX and ledger.covers(holder, top):
+                with suppress(InvalidPath):  # a file has taken the place of a folder above it
+                    if (lease := await self._lease(top, offer, slots)) is not None:
+                        reply.leases.append(lease)
+                        size_bytes += lease.ByteSize()
+
+    async def _lease(self, top: str, offer: Offer, slots: bytes) -> Any:
+        with self._master.view() as context:
+            found, mount = lookup(context.tx, top), context.mounts.mount_of(top)
+            ages, _ = self._metadata.freshness.ages_at(context, top, Wanted())
+            bucket, changing = self._metadata.keys.known_bucket(mount.mount_id), unsettled_paths(context.tx)
+            changing += [each.entry.path for each in self._master.published.open.values()]
+            if bucket is None or not _allows_leases(ages) or shown_uri(mount.ufs_uri) != mount.ufs_uri:
+                return None
+            if not found.deepest.is_directory or any(paths.has_prefix(top, each) for each in changing):
+                return None
+            survey = Survey(mount, bucket.implied, opens_ask=ages.opens_ask)
+            look = survey.look(context, found, len(found.missing) - 1 if offer.is_name else 2)
+            if found.is_complete if offer.is_name else look.file.acl != survey.look(context, found, 0).file.acl:
+                return None
+            lease = pb.FolderLease(top=top, isName=offer.is_name, listingAgeS=ages.listing_s, opensAsk=ages.opens_ask)
+            lease.base = found.path_of(len(found.inodes) - 1)
+            lease.stableId = loaded.stable_id(context.tx, found.deepest.id) or found.deepest.id
+            self._describe(lease.form, context, found, look, ages)
+            lease.form.fingerprint = fingerprint_text(bucket.ufs, replace(bucket.folder, is_directory=False))
+            special = [each for each in (*changing, *_borders(context)) if paths.is_below(each, top)]
+        if found.inode is not None:
+            walk = partial(survey.walk, top=top, inode=found.inode, slots=slots, budget=offer.budget)
+            if not await self._master.read_in_parts(None, walk):
+                return None
+        lease.exceptions.extend([*survey.exceptions, *(paths.relative(each, top) for each in special)])
+        lease.folders.extend(survey.folders)
+        return lease
+
+    def _describe(self, form: Any, context: ReadContext, found: Lookup, look: Look, ages: Ages) -> None:
+        info = file_info_message(file_info(context, look.file, found.path))
+        for name in ("fileId", "name", "path", "ufsPath", "stableId", "ufsFingerprint"):
+            info.ClearField(name)
+        info.blockSizeBytes = self._options.block_size_bytes
+        info.cacheable = f"{found.path}/".startswith(context.settings.whitelist)
+        info.ttlAction = self._options.ttl_action
+        if not ages.may_reuse:
+            info.isVolatile = True
+        mount = context.mounts.mount_of(found.path)
+        form.info, form.acls, form.ageS = info.SerializeToString(deterministic=True), look.acls, ages.known_s
+        form.mountPoint, form.mountUri = mount.path, mount.ufs_uri
+        form.accessPrecisionMs = self._master.access_times.due_ms(0)
+        needs_inodes = look.file.pinned or any(folder.ttl_ms != NO_TTL for folder in found.inodes)
+        form.lengthMax = 0 if needs_inodes else min(OWNED_BYTES_MAX, self._options.block_size_bytes)
+
+    async def containers(self, worker_id: int, count: int) -> list[int]:
+        """Return up to so many containers for a worker. Raises NotLeader; Busy; DiskFull."""
+        stock, count = self._supply.ids, min(count, IDS_PER_CALL)
+        for _ in range(DRAWING_STEPS_MAX):
+            if stock.count_for(worker_id) >= count or stock.is_exhausted:
+                break
+            if not stock.unused:
+                stock.unused = await self._master.write(None, _reserve)
+            stock.sort_some()
+            await asyncio.sleep(0)
+        return stock.take(worker_id, count)
+
+
+def _reserve(context: OpContext) -> range:
+    return context.ids.containers(context.tx, context.emit, RANGE_CONTAINERS)
+
+
+def _allows_leases(ages: Ages) -> bool:
+    """A sync interval compares more than a worker can."""
+    return ages is IMMUTABLE or (not ages.is_interval and ages.known_s >= CHECKED_FROM_S)
+
+
+def _borders(context: ReadContext) -> set[str]:
+    """Return the paths at which other settings begin, whether or not they have inodes."""
+    cached = (prefix.rstrip("/") for prefix in context.settings.whitelist)
+    return {*context.mounts.mounts, *filter(None, cached), *(path for path, _ in context.tx.scan(PATH_PROPERTIES))}

@@ -1,0 +1,258 @@
+"""Writes the table of the objects that a worker owns (`object_table.py`), and applies claims to it.
+
+Rule 1: an id stands for one version of one object. Masters hear of its block only once its row has been handed over.
+Rule 2: a claimed name loses its row. The rows in a claimed tree become void, and keep their bytes.
+Rule 3: all rows are void when the holder changes, since it may have missed claims.
+Rule 4: a row outlives its block for a while, so that the eviction policy recognizes an object that returns.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack
+from itertools import islice, takewhile
+from typing import Any
+
+from msgspec import Struct, field, msgpack
+from msgspec.structs import replace
+
+from pyalluxio.ids import BlockId, InodeId
+from pyalluxio.path import ROOT, parent, upwards
+from pyalluxio.system_calls import memfd_create
+from pyalluxio.ufs.key_order import END
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.leases import PATH_BYTES_MAX, Renewal, Trees, claimed_by, joined_slots
+from pyalluxio.worker.leases import table
+from pyalluxio.worker.leases.folder_leases import FolderLease, FolderLeases
+from pyalluxio.worker.leases.object_table import HEAD, IDS, Form, ObjectsHead, Row, decode_row, form_in, id_key
+from pyalluxio.worker.leases.table_writer import bytes_in
+from pyalluxio.worker.store import BlockStore
+
+SPARE_BYTES = 256 << 20  # for the pages that a transaction copies
+STEP_ROWS = 500
+ROWS_PER_BLOCK, ROWS_MIN = 3, 150_000  # as far as the policy remembers
+UNSAVED_MAX = 200_000
+
+Change = tuple[bytes, bytes | None]
+
+
+class State(Struct):
+    """What a catalog knows beside its rows.
+
+    trees, slots  where it may have rows, which it tells each leader
+    holder        under which its rows count
+    """
+
+    cluster_id: str = ""
+    holder: int = 0
+    stamp: int = 0
+    trees: list[str] = field(default_factory=list)
+    slots: bytes = b""
+
+
+class Catalog:
+    """`open` it in the main process, and `close` it. Its methods raise lmdb.Error.
+
+    containers  for the ids of new rows
+    unwanted    blocks whose rows are gone; remove and `disclose` them
+    unsaved     the changes for the log; None if there were too many, so that all has to be saved
+    """
+
+    def __init__(self, store: BlockStore) -> None:
+        self.environment: Any = None
+        self.head, self.state, self.leases = ObjectsHead(), State(), FolderLeases()
+        self.containers: deque[int] = deque()
+        self.unwanted: deque[BlockId] = deque()
+        self.unsaved: list[Change] | None = []
+        self._store = store
+        self._files = ExitStack()
+        self._swept_key = IDS
+
+    def open(self, size_bytes: int, data: int | None = None) -> None:
+        """Begin with an empty table, or with the saved one in `data`; then call `resume`. Raises OSError, too."""
+        self._files.callback(os.close, data := memfd_create("objects") if data is None else data)
+        self._files.callback(os.close, lock := memfd_create("object-readers"))
+        self.environment = self._files.enter_context(table.open_environment(data, lock, 2 * size_bytes + SPARE_BYTES))
+        self.descriptors, self._size_bytes = (data, lock), size_bytes
+
+    def resume(self, state: State, head: ObjectsHead) -> None:
+        self.state, self.leases = state, FolderLeases(state.stamp)
+        self._write_head(head)
+        with self.environment.begin() as tx:
+            for key, _ in _following(tx, IDS, IDS):
+                self._store.withhold(BlockId(int.from_bytes(key[1:])))
+
+    def close(self) -> None:
+        self.environment = None
+        self._files.close()
+
+    def now_s(self) -> float:
+        return table.boot_time_s() + self.head.shift_s
+
+    def set_places(self, places: Sequence[tuple[bytes, bool]]) -> None:
+        if tuple(places) != self.head.places:
+            self._write_head(replace(self.head, places=tuple(places)))
+
+    # --- reading ----------------------------------------------------------------------------------------------------
+
+    @property
+    def row_count(self) -> int:
+        """A few too many, if there are many forms."""
+        return 0 if self.environment is None else int(self.environment.stat()["entries"] - 1) // 2
+
+    @property
+    def is_full(self) -> bool:
+        return bytes_in(self.environment) >= self._size_bytes
+
+    def get(self, path: str) -> Row | None:
+        with self.environment.begin() as tx:
+            return None if (record := tx.get(path.encode())) is None else decode_row(record)
+
+    def form_of(self, row: Row) -> Form:
+        with self.environment.begin() as tx:
+            return form_in(tx, row)
+
+    def path_of(self, block_id: int) -> str | None:
+        if block_id not in self._store.unreported or self.environment is None:
+            return None
+        with self.environment.begin() as tx:
+            return None if (path := tx.get(id_key(block_id))) is None else str(path.decode())
+
+    def is_void(self, path: str, row: Row) -> bool:
+        return self.head.is_void(path.encode(), row)
+
+    def rows(
+        self, folder: str, after: str = "", upto: str = END, *, recursive: bool = True, count_max: int = STEP_ROWS
+    ) -> list[tuple[str, Row]]:
+        """Return the first paths and rows behind a position in a folder."""
+        prefix = folder.rstrip("/").encode() + b"/"
+        start, last, found = prefix + after.encode() + b"\0", prefix + upto.encode(), list[tuple[str, Row]]()
+        with self.environment.begin() as tx, tx.cursor() as cursor:
+            while len(found) < count_max and cursor.set_range(start[: PATH_BYTES_MAX + 1]):
+                if not (key := cursor.key()).startswith(prefix) or key > last:
+                    break
+                if (slash := -1 if recursive else key.find(b"/", len(prefix))) < 0:
+                    found.append((key.decode(), decode_row(cursor.value())))
+                start = key + b"\0" if slash < 0 else key[:slash] + b"0"  # "0" follows the slash
+        return found
+
+    def declaration(self) -> Any:
+        return pb.Owned(trees=self.state.trees, slots=self.state.slots)
+
+    # --- writing ----------------------------------------------------------------------------------------------------
+
+    def put(self, path: str, row: Row, form: Form) -> None:
+        """Add or replace a row. The caller has a lease for it, and no claim has come since it asked the bucket."""
+        key, row.stamp, row.form = path.encode(), self.leases.next_stamp(), form.key
+        changes: list[Change] = [(key, msgpack.encode(row))]
+        with self.environment.begin(write=True) as tx:
+            old = None if (record := tx.get(key)) is None else decode_row(record).block_id
+            if tx.get(form.key) is None:
+                changes.insert(0, (form.key, form.serialized))
+            if old != row.block_id:
+                changes += [(id_key(row.block_id), key), *([] if old is None else [(id_key(old), None)])]
+            apply(tx, changes)
+        self._log(changes)
+        self._store.withhold(row.block_id)
+        if old is not None and old != row.block_id:
+            self.unwanted.append(old)
+
+    def update(self, rows: Iterable[tuple[str, Row]]) -> None:
+        """Write the ages of rows, or that they are void. That is not logged, since a crash voids them all."""
+        with self.environment.begin(write=True) as tx:
+            apply(tx, [(path.encode(), msgpack.encode(row)) for path, row in rows])
+
+    def remove(self, rows: Sequence[tuple[str, Row]], *, keeps_blocks: bool = False) -> None:
+        """Delete rows. With `keeps_blocks`, the caller has to `disclose` these."""
+        changes: list[Change] = [(key, None) for path, row in rows for key in (path.encode(), id_key(row.block_id))]
+        with self.environment.begin(write=True) as tx:
+            apply(tx, changes)
+        self._log(changes)
+        self.unwanted += [] if keeps_blocks else [row.block_id for _, row in rows]
+
+    def sweep(self) -> bool:
+        """Drop some rows without blocks, the oldest first, if there are too many; return whether to go on."""
+        store = self._store
+        if self.row_count <= max(ROWS_MIN, ROWS_PER_BLOCK * store.block_count) and not self.is_full:
+            return False
+        with self.environment.begin() as tx:
+            found = list(islice(_following(tx, self._swept_key, IDS), STEP_ROWS))
+            uncached = (path for key, path in found if not store.has_blocks_of(InodeId(int.from_bytes(key[1:]))))
+            rows = [(path.decode(), decode_row(tx.get(path))) for path in uncached]
+        self._swept_key = found[-1][0] + b"\0" if len(found) == STEP_ROWS else IDS
+        self.remove(rows)
+        return self._swept_key != IDS
+
+    def _log(self, changes: list[Change]) -> None:
+        if self.unsaved is not None:
+            self.unsaved += changes
+            if len(self.unsaved) > UNSAVED_MAX:
+                self.unsaved = None
+
+    def _write_head(self, head: ObjectsHead) -> None:
+        with self.environment.begin(write=True) as tx:
+            tx.put(HEAD, msgpack.encode(head))
+        self.head = head
+
+    # --- leases and claims ------------------------------------------------------------------------------------------
+
+    def take_leases(self, reply: Any, stamp: int, asked_s: float) -> None:
+        """Apply an OpenResponse of the leadership that has renewed this holder last, which knows of its leases."""
+        self.containers += reply.containers
+        trees, slots = Trees(dict.fromkeys(self.state.trees, 0)), reply.slots
+        slots = self.state.slots if slots == self.state.slots else slots  # one copy for all leases
+        for message in reply.leases:
+            self.leases.add(FolderLease(message, slots, stamp, asked_s))
+            if trees.keys().isdisjoint(upwards(top := parent(message.top) if message.isName else message.top)):
+                trees.add(top, 0)
+        if reply.leases:
+            self.state.trees, self.state.slots = list(trees), joined_slots(self.state.slots, slots)
+
+    def renewed(self, renewal: Renewal, cluster_id: str, *, is_void: bool) -> None:
+        """Apply the claims of a renewal, before its lease counts."""
+        self.environment.reader_check()
+        state = self.state
+        if state.cluster_id != cluster_id:  # its ids mean something else
+            while rows := self.rows(ROOT):
+                self.remove(rows)
+            state.cluster_id, state.trees = cluster_id, []
+        if is_void or (renewal.predecessor or renewal.holder) != state.holder:
+            self.claim(ROOT, is_tree=True)
+            self.containers.clear()
+        state.holder = renewal.holder
+        for path, is_tree in filter(None, map(claimed_by, renewal.recalled)):
+            self.claim(path, is_tree=is_tree)
+
+    def claim(self, path: str, *, is_tree: bool) -> None:
+        if len(path.encode()) > PATH_BYTES_MAX:
+            return
+        self.leases.claim(path, is_tree=is_tree)
+        rows = [] if (row := self.get(path)) is None else [(path, row)]
+        if rows and not is_tree:
+            self.remove(rows)
+        elif is_tree and (rows := rows + self.rows(path)):
+            self.update((each, replace(row, stamp=0)) for each, row in rows)
+            if len(rows) >= STEP_ROWS:
+                self._void_tree(path)
+
+    def _void_tree(self, top: str) -> None:
+        tops = (tree.decode().removesuffix("/") or ROOT for tree in self.head.void_trees)
+        trees = Trees(zip(tops, self.head.void_stamps, strict=True))
+        trees.add(top, self.leases.stamp)
+        prefixes = tuple(each.rstrip("/").encode() + b"/" for each in trees)
+        self._write_head(replace(self.head, void_trees=prefixes, void_stamps=tuple(trees.values())))
+
+
+def apply(tx: Any, changes: Iterable[Change]) -> None:
+    for key, value in changes:
+        if value is None:
+            tx.delete(key)
+        else:
+            tx.put(key, value)
+
+
+def _following(tx: Any, start: bytes, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+    cursor = tx.cursor()
+    return takewhile(lambda item: item[0].startswith(prefix), cursor if cursor.set_range(start) else ())

@@ -1,0 +1,108 @@
+"""Which objects a worker may take from their bucket without asking the leader. Pure.
+
+Rule 1: a lease covers the paths of its slots below its top, less its exceptions.
+Rule 2: a claim wins over every lease that was requested before it arrived: the two travel apart, in any order.
+Rule 3: a claim also voids the requests to the bucket that are under way, so that their results are not used.
+Rule 4: a claim may be forgotten only together with all older leases.
+
+Events are ordered by *stamps*, which rise. `master/leases/loans.py` is the leader's side.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from typing import Any
+
+from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.client.ownership import slot_of
+from pyalluxio.ufs.fingerprint import stable_id
+from pyalluxio.wire.leases import claim_of, has_slot
+from pyalluxio.worker.leases.object_table import Form
+
+LEASES_MAX = 20_000
+NAMES_MAX = 300_000  # of all leases together; about 30 MB
+CLAIMS_MAX = 100_000
+
+
+class FolderLease:
+    """A message with this name. stamp, asked_s  from before its request"""
+
+    def __init__(self, message: Any, slots: bytes, stamp: int, asked_s: float) -> None:
+        self.top: str = message.top
+        self.stamp, self.asked_s, self.form = stamp, asked_s, Form(message.form.SerializeToString())
+        self.listing_age_s, self.opens_ask = float(message.listingAgeS), bool(message.opensAsk)
+        self._slots, self._is_name = slots, message.isName
+        self._exceptions, self._folders = frozenset(message.exceptions), frozenset(message.folders)
+        self._base, self._base_id = message.base, message.stableId
+        self.name_count = len(self._exceptions) + len(self._folders)
+
+    def covers(self, path: str) -> bool:
+        """path  at or below the top"""
+        if self._is_name != (path == self.top) or not has_slot(self._slots, slot_of(path.encode())):
+            return False
+        if (rest := paths.relative(path, self.top)) in self._folders:
+            return False
+        while rest and rest not in self._exceptions:
+            rest = rest.rpartition("/")[0]
+        return not rest
+
+    def stable_id(self, path: str, content_hash: str, length: int) -> int:
+        """Return the one that a version gets with its inode; see `master/state/loaded.py`."""
+        *folders, name = paths.relative(path, self._base).split("/")
+        number = self._base_id
+        for folder in folders:
+            number = stable_id(number, folder, "", 0)
+        return stable_id(number, name, self.form.fingerprint(content_hash), length)
+
+
+class FolderLeases:
+    """requests  those under way, by path, each with what voids it"""
+
+    def __init__(self, stamp: int = 0) -> None:
+        self.stamp = self._oldest = stamp
+        self.requests: dict[str, Callable[[], object]] = {}
+        self._leases: BoundedMap[str, FolderLease] = BoundedMap(LEASES_MAX, self._dropped)
+        self._name_count = 0
+        self._asked_s: BoundedMap[str, float] = BoundedMap(LEASES_MAX)
+        self._claims: BoundedMap[str, int] = BoundedMap(CLAIMS_MAX, self._forgotten)
+
+    def next_stamp(self) -> int:
+        self.stamp += 1
+        return self.stamp
+
+    def add(self, lease: FolderLease) -> None:
+        if (earlier := self._leases.get(lease.top)) is not None:
+            self._dropped(lease.top, earlier)
+        self._leases[lease.top] = lease
+        self._asked_s.update(dict.fromkeys(paths.upwards(lease.top), lease.asked_s))
+        self._name_count += lease.name_count
+        self._leases.evict_while(lambda _: self._name_count > NAMES_MAX)
+
+    def asked_s(self, top: str) -> float:
+        """Return when a lease at or below a path was last asked for."""
+        return self._asked_s.get(top, -math.inf)
+
+    def covering(self, path: str) -> FolderLease | None:
+        """Return the oldest lease under which this worker may own the object at a path."""
+        chain, claims = paths.upwards(path), self._claims
+        claimed = max(self._oldest, claims.get(claim_of(path, is_tree=False), 0))
+        for above in chain:
+            claimed = max(claimed, claims.get(claim_of(above, is_tree=True), 0))
+        leases = (each for each in map(self._leases.use, chain) if each and each.stamp > claimed and each.covers(path))
+        return min(leases, key=lambda lease: lease.stamp, default=None)
+
+    def claim(self, path: str, *, is_tree: bool) -> None:
+        self._claims[claim_of(path, is_tree=is_tree)] = self.next_stamp()
+        for each in self.requests_in(path) if is_tree else self.requests.keys() & {path}:
+            self.requests.pop(each)()
+
+    def requests_in(self, top: str) -> list[str]:
+        return [each for each in self.requests if paths.has_prefix(each, top)]
+
+    def _dropped(self, top: str, lease: FolderLease) -> None:
+        self._name_count -= lease.name_count
+
+    def _forgotten(self, scope: str, stamp: int) -> None:
+        self._oldest = stamp

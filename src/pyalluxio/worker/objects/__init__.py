@@ -1,0 +1,14 @@
+"""The main process finds, checks and gives up the small objects that it owns; see docs/internals/leases.md.
+
+| module | contains |
+| --- | --- |
+| `wishes` | what a reader wants of a path, and what it gets |
+| `lookups` | the answer for a path that the tables lack |
+| `questions` | asks the leader for folder leases, and for files with inodes |
+| `loaded_files` | the answer for such a file |
+| `versions` | records what the bucket has said about an object |
+| `contents` | counts and caches the bytes that a lookup has fetched |
+| `pages` | answers lookups from the leader's listings |
+| `owner_service` | the leader's calls |
+| `own_files` | answers for these objects where other parts would ask the leader about an id |
+"""

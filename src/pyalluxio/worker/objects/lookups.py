@@ -1,0 +1,379 @@
+"""The answer for a path that the tables lack, or have only with an expired or void row.
+
+    no lease covers it ──OpenFiles──> leader ─> a folder lease, or the status of an inode
+    a lease covers it ─┬─ its bytes are wanted, and not here ──> one GET brings version and content
+                       └─ otherwise ──> a page of the leader's listing, or else one HEAD
+
+Rule 1: the bucket is asked only under a folder lease, and for a user who may read the object.
+Rule 2: one request is under way for a path. Further readers wait for it, and share its content.
+Rule 3: its result counts only if no claim has come meanwhile, and a reader gets it only while the lease runs.
+Rule 4: a version that the leader's listings may lack is reported before a reader gets it.
+Rule 5: after any doubt the reader asks the leader, which has the rules for outages, folders and large files. It takes
+        the row over, and a slow GET goes on for the read of the block. So no request is sent twice.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections import deque
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+import lmdb
+
+from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError
+from pyalluxio.obs.request_id import count_for
+from pyalluxio.retry import now_s
+from pyalluxio.shielding import quiet_task
+from pyalluxio.ufs.patience import briefly
+from pyalluxio.ufs.reserved_paths import is_backup
+from pyalluxio.wire.auth import users
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.blocks.read_frames import (
+    CONFIRMS_ABSENCE,
+    FETCHES,
+    IS_AHEAD,
+    LOOKS,
+    OPENS,
+    STORAGE_WAIT_S,
+    WITH_ATTRIBUTES,
+    WITH_STATUS,
+)
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.worker.leases.folder_leases import FolderLease
+from pyalluxio.worker.leases.object_table import Row
+from pyalluxio.worker.leases.renewals import Renewals
+from pyalluxio.worker.leases.table import AHEAD_SHARE, LeaseTable, Owned, is_access_due
+from pyalluxio.worker.objects import versions
+from pyalluxio.worker.objects.contents import Contents, block_of
+from pyalluxio.worker.objects.loaded_files import LoadedFiles
+from pyalluxio.worker.objects.pages import Pages
+from pyalluxio.worker.objects.questions import Questions
+from pyalluxio.worker.objects.wishes import Answer, Get, Getter, Version, Wish
+from pyalluxio.worker.rpc.read_stream import ReadStreams
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+
+log = logging.getLogger(__name__)
+
+QUESTIONS_MAX = 3  # for a lease; the first may bring one in which the path is an exception
+STEPS_MAX = 10  # of one lookup; each has waited for something
+LENGTHS_KEPT = 4
+MOUNTS_MAX, FOLDERS_MAX = 1000, 10_000
+HEAD_TIMEOUT_S = STORAGE_WAIT_S - 1
+PAUSE_S = 2.0
+# Of the GETs under way. Most objects are far shorter than what is requested, and take no more than their length.
+REQUESTED_BYTES_MAX = 1 << 30
+LOOKS_MIN = 4  # in a folder, before lookups without reads are worth a lease
+
+
+class _Declined(Exception):
+    """The reader has to ask the leader."""
+
+
+class _Request:
+    """A request to the bucket, and afterwards its result. block_id  of the `content`"""
+
+    def __init__(self, *, is_get: bool) -> None:
+        self.is_get = is_get
+        self.has_news, self.has_ended = asyncio.Event(), asyncio.Event()
+        self.is_void = self.is_missing = False
+        self.block_id, self.content = 0, b""
+
+    def void(self) -> None:
+        self.is_void = True
+        self.has_news.set()
+
+
+class _Lookup:
+    """One reader's way to its answer. last  the request that it has sent (`is_own`), or has waited for"""
+
+    def __init__(self, identity: Identity, path: str, wish: Wish, get: Getter) -> None:
+        self.identity, self.path, self.wish, self.get = identity, path, wish, get
+        self.last: _Request | None = None
+        self.is_own = self.has_tried_page = self.has_asked_permit = False
+        self.question_count = 0
+
+
+class Lookups:
+    """Those of one worker, in its main process."""
+
+    def __init__(self, table: LeaseTable, renewals: Renewals, mounts: UfsMounts, reads: ReadStreams) -> None:
+        self._table = table
+        self._renewals = renewals
+        self._catalog = renewals.catalog
+        self._mounts = mounts
+        self._fetches = reads.fetches
+        self._contents = Contents(reads)
+        self._loaded = LoadedFiles(table, self._contents, reads.fetches, mounts)
+        self._questions = Questions(table, renewals)
+        self.pages = Pages(renewals, self._questions)
+        self._requests: dict[str, _Request] = {}
+        self._requested_bytes = 0
+        self._lengths: BoundedMap[int, deque[int]] = BoundedMap(MOUNTS_MAX)  # of the latest objects, by mount
+        self._failed_s: BoundedMap[int, float] = BoundedMap(MOUNTS_MAX)  # when a mount is tried again
+        self._look_counts: BoundedMap[str, int] = BoundedMap(FOLDERS_MAX)
+
+    async def find(self, identity: Identity, path: str, wish: Wish, get: Getter) -> Answer | None:
+        """Return the answer for a path; None if the leader has to give it. Raises what `ends_with` accepts."""
+        lookup = _Lookup(identity, path, wish, get)
+        count_for(identity.user)
+        try:
+            for _ in range(STEPS_MAX):
+                if (answer := await self._step(lookup)) is not None:
+                    return answer
+        except _Declined:
+            pass
+        except lmdb.Error as error:
+            log.warning("The table of objects cannot be written, so readers ask the leader: %s", error)
+        if wish.flags & FETCHES:
+            self._table.note_miss(path.encode())
+        return None
+
+    async def _step(self, lookup: _Lookup) -> Answer | None:
+        """Return the answer, or wait for one thing that it lacks. Anything may have changed after a wait."""
+        path, catalog, flags = lookup.path, self._catalog, lookup.wish.flags
+        if not await self._renewals.is_running() or is_backup(path):
+            raise _Declined
+        row, lease = catalog.get(path), catalog.leases.covering(path)
+        is_current = row is not None and self._is_current(lookup, row)
+        fetched_bytes = self._bytes_to_fetch(lookup, lease, row)
+        if row is not None and is_current and not fetched_bytes:
+            return await self._answer(lookup, row) if await self._may_read(lookup, catalog.form_of(row).acls) else None
+        if lease is None:
+            return await self._ask_leader(lookup, is_known=row is not None)
+        if not await self._may_read(lookup, lease.form.acls):
+            return None
+        if (other := self._requests.get(path)) is not None:
+            lookup.last, lookup.is_own = other, False
+            await other.has_ended.wait()
+            return None
+        if (row is None and catalog.is_full) or not await self._questions.has_ids():
+            raise _Declined
+        if catalog.leases.covering(path) is not lease or path in self._requests:
+            return None
+        if row is None or catalog.is_void(path, row):
+            is_doubtful = not flags & FETCHES or row is not None or self.pages.has_had_misses(path)
+            if (page := self.pages.kept(lease, path)) is None and is_doubtful and not lookup.has_tried_page:
+                lookup.has_tried_page = True
+                await self.pages.get(lease, path)
+                return None
+            if page is not None and (version := page.versions.get(paths.name(path))) is None:
+                return await self._missing(lookup, lease, fetched_bytes, is_lacking=page.lacks(paths.name(path)))
+            if page is not None and version is not None and lookup.last is None:
+                versions.record(catalog, lease, path, version, page.confirmed_s, flags=flags)
+                return None
+        if lookup.last is not None and (lookup.last.is_missing or (lookup.is_own and not is_current)):
+            raise _Declined
+        await self._ask_bucket(lookup, lease, fetched_bytes)
+        return None
+
+    def _is_current(self, lookup: _Lookup, row: Row) -> bool:
+        flags, catalog = lookup.wish.flags, self._catalog
+        if catalog.is_void(lookup.path, row) or (row.xattr is None and flags & WITH_ATTRIBUTES):
+            return False
+        age_s = catalog.form_of(row).age_s * (1 - AHEAD_SHARE if flags & IS_AHEAD else 1)
+        is_just_found = lookup.is_own and lookup.last is not None and lookup.last.block_id == row.block_id
+        return is_just_found or catalog.now_s() - row.confirmed_s < age_s
+
+    def _bytes_to_fetch(self, lookup: _Lookup, lease: FolderLease | None, row: Row | None) -> int:
+        """Return how much of an object a GET should ask for; 0 if it would probably be wasted."""
+        limit = lookup.wish.fetched_bytes_max
+        if not lookup.wish.flags & FETCHES or (lookup.last is not None and lookup.last.is_get):
+            return 0
+        if row is not None:
+            return 0 if row.length > limit or self._contents.are_here(row.block_id) else row.length
+        return expected_bytes(self._lengths.get(lease.form.mount_id, ()), limit) if lease else 0
+
+    async def _answer(self, lookup: _Lookup, row: Row) -> Answer:
+        path, wish, last, form = lookup.path, lookup.wish, lookup.last, self._catalog.form_of(row)
+        if row.length > form.length_max:
+            raise _Declined
+        if is_access_due(row, form, wish.flags):
+            row.accessed_ms = int(time.time() * 1000)
+            self._catalog.put(path, row, form)
+        owned, part = (
+            Owned(path.encode(), row, form, self._catalog.head.places, self._table.head()),
+            wish.part_of(row.length),
+        )
+        if last is not None and last.content and last.block_id == row.block_id:
+            file = owned.leased(None, lookup.identity, with_status=bool(wish.flags & WITH_STATUS or not part))
+            await self._contents.use(block_of(path, row, form), last.content, wish, lookup.identity.user)
+            return Answer(file, True, b"" if lookup.is_own else last.content[part.start : part.stop], lookup.is_own)
+        file = owned.leased(directory := self._contents.directory_of(row.block_id), lookup.identity)
+        if directory is not None or not wish.flags & FETCHES:
+            return Answer(file)
+        return Answer(file, True, await self._contents.read(file, wish))
+
+    async def _missing(
+        self, lookup: _Lookup, lease: FolderLease, fetched_bytes: int, *, is_lacking: bool
+    ) -> Answer | None:
+        """Go on with a name that is no object in its page."""
+        path, flags, last = lookup.path, lookup.wish.flags, lookup.last
+        if not (is_lacking and flags & LOOKS):
+            raise _Declined
+        is_probed = last is not None and lookup.is_own and last.is_missing and not flags & CONFIRMS_ABSENCE
+        if is_probed or not (flags & (OPENS | CONFIRMS_ABSENCE) and self.pages.must_probe(lease, path)):
+            return Answer(None)
+        if not flags & CONFIRMS_ABSENCE:
+            await self._ask_bucket(lookup, lease, fetched_bytes)
+            return None
+        with suppress(AlluxioError, TimeoutError), briefly():  # it may also be a new folder
+            async with asyncio.timeout(HEAD_TIMEOUT_S):
+                ufs = await versions.bucket_of(self._mounts, lease.form.mount_id)
+                if not await ufs.may_exist(lease.form.ufs_path(path)):
+                    self.pages.note_missing(lease, path)
+                    return Answer(None)  # as it was when the reader asked
+        self.pages.drop(paths.parent(path))
+        raise _Declined
+
+    # --- the leader -------------------------------------------------------------------------------------------------
+
+    async def _question(self, lookup: _Lookup, **fields: Any) -> Any:
+        user = users.holder_of(lookup.identity)
+        question = pb.Question(path=lookup.path, user=user, flags=lookup.wish.flags, **fields)
+        if (opening := await self._questions.ask(question)) is None:
+            raise _Declined
+        return opening
+
+    async def _may_read(self, lookup: _Lookup, acls: bytes) -> bool:
+        """Return True without a wait, or ask for the user's permit."""
+        if self._table.may_read(lookup.identity, lookup.path.encode(), acls):
+            return True
+        if not acls or lookup.has_asked_permit:
+            raise _Declined
+        lookup.has_asked_permit = True
+        await self._question(lookup, acls=acls)
+        return False
+
+    async def _ask_leader(self, lookup: _Lookup, *, is_known: bool) -> Answer | None:
+        wish, lookup.question_count = lookup.wish, lookup.question_count + 1
+        if lookup.last is not None or lookup.question_count > QUESTIONS_MAX:
+            raise _Declined
+        if not (wish.flags & FETCHES or is_known or self._is_worth_a_lease(paths.parent(lookup.path))):
+            raise _Declined
+        if (opening := await self._question(lookup)).isLeased:
+            self._look_counts.pop(paths.parent(lookup.path), None)
+            return None
+        if (answer := await self._loaded.answer(lookup.identity, opening, wish, lookup.get)) is None:
+            raise _Declined
+        return answer
+
+    def _is_worth_a_lease(self, folder: str) -> bool:
+        """Ask ever more seldom in vain: the leader has to answer for an inode anyway."""
+        count = self._look_counts[folder] = self._look_counts.get(folder, 0) + 1
+        return count >= LOOKS_MIN and (count.bit_count() == 1 or count <= 4 * LOOKS_MIN)
+
+    # --- the bucket -------------------------------------------------------------------------------------------------
+
+    async def _ask_bucket(self, lookup: _Lookup, lease: FolderLease, fetched_bytes: int) -> None:
+        """Send a GET, or a HEAD if no bytes are wanted, and record its result."""
+        path, form, requests = lookup.path, lease.form, self._catalog.leases.requests
+        if self._requested_bytes + fetched_bytes > REQUESTED_BYTES_MAX:
+            raise _Declined
+        get = Get(form.mount_id, form.ufs_path(path), fetched_bytes, bool(lookup.wish.flags & WITH_ATTRIBUTES))
+        if form.mount_id in self._failed_s:  # readers do not wait for a bucket that has failed
+            if now_s() >= self._failed_s[form.mount_id]:
+                self._failed_s[form.mount_id] = now_s() + HEAD_TIMEOUT_S + PAUSE_S
+                self._fetches.start(self._try_again(get), "probe-bucket")
+            raise _Declined
+        request = lookup.last = self._requests[path] = _Request(is_get=fetched_bytes > 0)
+        lookup.is_own, requests[path] = True, request.void
+        self._requested_bytes += fetched_bytes
+        try:
+            asked, asked_s = self._renewals.now(), self._catalog.now_s()
+            version = await self._reply_to(lookup, request, get)
+            if await self._record(lookup, lease, request, version, asked_s) and not fetched_bytes:
+                self._renewals.note_check(path, asked, has_waited=not lookup.wish.flags & IS_AHEAD, is_owned=True)
+        finally:
+            self._requested_bytes -= fetched_bytes
+            requests.pop(path, None)
+            del self._requests[path]
+            request.has_ended.set()
+
+    async def _head(self, get: Get) -> Version | None:
+        async with asyncio.timeout(HEAD_TIMEOUT_S):
+            return await versions.head_object(self._mounts, get)
+
+    async def _try_again(self, get: Get) -> None:
+        with suppress(TimeoutError):
+            with suppress(*FINAL_IN_STORAGE):
+                await self._head(get)
+            self._failed_s.pop(get.mount_id, None)
+
+    async def _reply_to(self, lookup: _Lookup, request: _Request, get: Get) -> Version | None:
+        reply = quiet_task(lookup.get(get) if request.is_get else self._head(get))
+        reply.add_done_callback(lambda _: request.has_news.set())
+        try:
+            await request.has_news.wait()
+            if request.is_void:
+                request.has_ended.set()
+                if request.is_get:
+                    await self._contents.share_late(get, reply)
+                raise _Declined
+            return reply.result()
+        except (AlluxioError, TimeoutError) as error:
+            if request.is_get and lookup.wish.ends_with(error):
+                raise
+            log.debug("The leader has to look up %s: %r", get.ufs_path, error)
+            if not isinstance(error, FINAL_IN_STORAGE):
+                self._failed_s[get.mount_id] = now_s()
+            raise _Declined from None
+        finally:
+            reply.cancel()
+
+    async def _record(
+        self, lookup: _Lookup, lease: FolderLease, request: _Request, version: Version | None, asked_s: float
+    ) -> bool:
+        """Write what the bucket has said; return whether that has only confirmed a row."""
+        path, catalog = lookup.path, self._catalog
+        if not self._renewals.last.holder:
+            raise _Declined
+        if is_news := versions.may_be_news(catalog.get(path), version):
+            seen = pb.Version()
+            if version is not None:
+                seen.lengthBytes, seen.modifiedMs, seen.contentHash = (
+                    version.length,
+                    version.modified_ms,
+                    version.content_hash,
+                )
+            if (await self._question(lookup, seen=seen)).wasNews:
+                self.pages.drop(paths.parent(path))
+        if request.is_void or not self._renewals.last.holder:
+            if version is not None and version.content:
+                await self._contents.share_late(
+                    Get(lease.form.mount_id, lease.form.ufs_path(path), 0, False), _ready(version)
+                )
+            raise _Declined
+        old = catalog.get(path)
+        if version is None or not versions.is_usable(version):
+            catalog.remove([] if old is None else [(path, old)])
+            if version is not None:
+                raise _Declined
+            request.is_missing = True
+            self.pages.note_missing(lease, path)
+            return False
+        if (row := versions.record(catalog, lease, path, version, asked_s, flags=lookup.wish.flags)) is None:
+            raise _Declined
+        if lookup.wish.flags & FETCHES:
+            self._lengths.setdefault(lease.form.mount_id, deque(maxlen=LENGTHS_KEPT)).append(row.length)
+        request.block_id = row.block_id
+        form, user = lease.form, lookup.identity.user
+        request.content = self._contents.arrived(
+            block_of(path, row, form), form.mount_uri, version, user, is_wanted=row.length <= form.length_max
+        )
+        return old is not None and not is_news
+
+
+async def _ready(version: Version) -> Version:
+    return version
+
+
+def expected_bytes(latest: Sequence[int], limit: int) -> int:
+    """Return how much to request of a file, by the lengths of the latest ones; 0 if most were beyond the limit."""
+    fitting = [length for length in latest if length <= limit]
+    return min(limit, max(1 << 20, 4 * max(fitting, default=0))) if 2 * len(fitting) >= len(latest) else 0

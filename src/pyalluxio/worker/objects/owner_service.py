@@ -1,0 +1,149 @@
+"""`OwnerService`: the leader's calls about the objects that this worker owns, and the upkeep of their catalog."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Any
+
+from pyalluxio import path as paths
+from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
+from pyalluxio.ids import file_id_of_block
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.leases import PATH_BYTES_MAX
+from pyalluxio.wire.server.handlers import Call
+from pyalluxio.worker.leases.catalog import STEP_ROWS
+from pyalluxio.worker.leases.object_table import Row
+from pyalluxio.worker.leases.renewals import Renewals
+from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
+from pyalluxio.worker.objects import versions
+from pyalluxio.worker.objects.pages import Page, Pages
+from pyalluxio.worker.ufs.fetches import Fetches
+
+UPKEEP_S = 1.0
+SWEEPS_MAX = 40
+REMOVE_TIMEOUT_S = 1.0
+# A tree without objects is given back, so that its writers need no claims; but not so soon after it was asked for.
+KEPT_EMPTY_S = 60.0
+
+
+class OwnerService:
+    """report  tells the leader about the new blocks of this worker"""
+
+    def __init__(
+        self, renewals: Renewals, pages: Pages, fetches: Fetches, report: Callable[[], Awaitable[None]]
+    ) -> None:
+        self._renewals = renewals
+        self._catalog = renewals.catalog
+        self._pages = pages
+        self._fetches = fetches
+        self._report = report
+
+    async def hand_over(self, request: Any, call: Call) -> Any:
+        self._check_holder(request.holder)
+        catalog, wanted, reply = self._catalog, request.range, pb.OwnerResponse()
+        if request.HasField("range"):
+            folder = paths.parse(wanted.folder)
+            rows = catalog.rows(folder, wanted.after, wanted.upto, recursive=wanted.isRecursive)
+            reply.hasMore = len(rows) == STEP_ROWS
+        else:
+            folder = paths.parent(path := paths.parse(request.path))
+            catalog.leases.claim(path, is_tree=False)
+            rows = [(path, row)] if len(path.encode()) <= PATH_BYTES_MAX and (row := catalog.get(path)) else []
+        for path, row in rows:
+            catalog.leases.claim(path, is_tree=False)
+            self._describe(reply.objects.add(path=path), row)
+        catalog.remove(rows, keeps_blocks=True)
+        reply.vacated = self._vacate(folder)
+        block_ids = [row.block_id for _, row in rows]
+        try:
+            await self._fetches.until_kept(block_ids)
+        finally:
+            has_blocks = [self._fetches.blocks.store.disclose(block_id) for block_id in block_ids]
+        if any(has_blocks):
+            await self._report()
+        return reply
+
+    def _describe(self, owned: Any, row: Row) -> None:
+        catalog, version = self._catalog, owned.version
+        owned.ufsPath, owned.fileId = catalog.form_of(row).ufs_path(owned.path), file_id_of_block(row.block_id)
+        version.lengthBytes, version.modifiedMs, version.contentHash = row.length, row.modified_ms, row.content_hash
+        version.isHashOpaque, owned.accessedMs = row.is_hash_opaque, row.accessed_ms
+        version.xattr.update(row.xattr or {})
+        if not catalog.is_void(owned.path, row):
+            owned.ageS = (catalog.now_s() - row.confirmed_s) / CLOCK_RATE_MIN
+
+    async def compare_page(self, request: Any, call: Call) -> Any:
+        """A row that differs becomes void. Its next reader finds out which of the two is right."""
+        self._check_holder(request.holder)
+        catalog, listing, reply = self._catalog, request.listing, pb.OwnerResponse()
+        if (
+            len(
+                {
+                    *map(
+                        len,
+                        (request.names, request.lengths, request.modifiedMs, request.hashes, request.areHashesOpaque),
+                    )
+                }
+            )
+            > 1
+        ):
+            raise InvalidArgument(f"The page has {len(request.names)} names; each of its columns needs as many values.")
+        folder, after, confirmed_s = paths.parse(listing.folder), listing.after, -math.inf
+        if request.leadership == self._renewals.last.leadership:
+            confirmed_s = min(catalog.now_s(), self._renewals.own_time_of(listing.askedS) + catalog.head.shift_s)
+        page = Page(request, confirmed_s)
+        self._pages.drop(folder, after, listing.upto, recursive=listing.isRecursive)
+        while rows := catalog.rows(folder, after, listing.upto, recursive=listing.isRecursive):
+            for path, row in rows:
+                version = page.versions.get(after := paths.relative(path, folder))
+                if version is not None and versions.is_unchanged(row, version):
+                    reply.confirmedCount += 1
+                    row.confirmed_s, row.is_listed = max(row.confirmed_s, confirmed_s), True
+                    row.xattr = versions.attributes_after(row, version)
+                elif page.has_slot_of(path):
+                    row.stamp = 0
+            catalog.update(rows)
+            await asyncio.sleep(0)
+            self._check_holder(request.holder)
+        reply.vacated = self._vacate(folder)
+        return reply
+
+    def _check_holder(self, holder: int) -> None:
+        """Addresses are reused, but the number of a holder is known only to it and its own cluster."""
+        if not holder or holder != self._renewals.last.holder:
+            raise FailedPrecondition(
+                f"This worker is not the holder {holder} of leases. Only its leader may call this."
+            )
+
+    def _vacate(self, folder: str) -> str:
+        """Give back the highest tree around a folder that has no objects, and return it; "" if there is none."""
+        catalog, top, now_s = self._catalog, "", self._renewals.now().own_s
+        for above in paths.upwards(folder) if len(folder.encode()) <= PATH_BYTES_MAX else ():
+            is_new = catalog.leases.asked_s(above) > now_s - KEPT_EMPTY_S
+            if is_new or catalog.get(above) or catalog.rows(above, count_max=1) or catalog.leases.requests_in(above):
+                break
+            top = above
+        if top:
+            catalog.leases.claim(top, is_tree=True)
+        return top
+
+    async def run(self, places: Callable[[], list[tuple[bytes, bool]]]) -> None:
+        """Drop old rows, and the blocks that have none, until cancelled. places  see `ObjectsHead`"""
+        catalog, blocks = self._catalog, self._fetches.blocks
+        while True:
+            if catalog.environment is not None:
+                catalog.set_places(places())
+                for _ in range(SWEEPS_MAX):
+                    if not catalog.sweep():
+                        break
+                    await asyncio.sleep(0)
+            for _ in range(len(catalog.unwanted)):
+                block_id = catalog.unwanted.popleft()
+                if blocks.store.has_blocks_of(file_id_of_block(block_id)):
+                    with suppress(AlluxioError):  # it is in use; the leader will free it as unknown
+                        await blocks.remove(block_id, REMOVE_TIMEOUT_S)
+                blocks.store.disclose(block_id)
+            await asyncio.sleep(UPKEEP_S)

@@ -1,0 +1,165 @@
+"""Answers lookups from pages of the leader's listings, so that many names cost one call and at most one request.
+
+Rule 1: a page counts for a name only under a lease that is older than it. Any later change was then claimed.
+Rule 2: a worker says that a name is missing only with such a page, which also has the names of all inodes.
+Rule 3: lookups pay for pages. The first in a folder may take one that the leader has anyway; a listing costs
+        PRICE_MIN, and twice as many each time that the last page has answered too few.
+Rule 4: an open asks the bucket for a missing name, until PROBES_MAX of them were missing within the age of listings.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from typing import Any
+
+from msgspec import Struct, field
+
+from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.client.ownership import slot_of
+from pyalluxio.ufs.key_order import END
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.leases import has_slot
+from pyalluxio.worker.leases.folder_leases import FolderLease
+from pyalluxio.worker.leases.renewals import Renewals
+from pyalluxio.worker.objects import versions
+from pyalluxio.worker.objects.questions import Questions
+from pyalluxio.worker.objects.wishes import Version
+
+PRICE_MIN, PRICE_MAX = 4, 4096
+USES_MIN = 8
+PROBES_MAX = 32
+KEPT_S = 60.0
+FOLDERS_MAX, PAGES_PER_FOLDER_MAX, NAMES_MAX = 10_000, 256, 200_000
+
+
+class Page:
+    """The message with this name. stamp  from before its request"""
+
+    def __init__(self, message: Any, confirmed_s: float, stamp: int = 0) -> None:
+        self.folder, self.after, self.upto = message.listing.folder, message.listing.after, message.listing.upto
+        self.confirmed_s, self.stamp, self._slots = confirmed_s, stamp, message.slots
+        rows = map(Version, message.lengths, message.modifiedMs, message.hashes, message.areHashesOpaque)
+        self.versions: dict[str, Version] = dict(zip(message.names, rows, strict=True))
+        self._others = frozenset(message.others)
+        self.name_count = 1 + len(self.versions) + len(self._others)
+
+    def has_slot_of(self, path: str) -> bool:
+        return has_slot(self._slots, slot_of(path.encode()))
+
+    def reaches(self, name: str) -> bool:
+        """As a folder, a name would have a later position."""
+        return name in self.versions or bool(self.after < name and f"{name}/" <= self.upto)
+
+    def lacks(self, name: str) -> bool:
+        return name not in self.versions and name not in self._others
+
+
+class _Folder(Struct):
+    """credit  lookups that no page has answered since the last call; `use_count` are the others"""
+
+    ends_s: float
+    pages: list[Page] = field(default_factory=list)
+    price: int = 0
+    credit: int = 0
+    use_count: int = 0
+    calling: asyncio.Event | None = None
+    probed: set[str] = field(default_factory=set)
+    probed_s: float = -math.inf
+
+
+class Pages:
+    """Those of one worker."""
+
+    def __init__(self, renewals: Renewals, questions: Questions) -> None:
+        self._renewals = renewals
+        self._catalog = renewals.catalog
+        self._questions = questions
+        self._folders: BoundedMap[str, _Folder] = BoundedMap(FOLDERS_MAX, lambda _, folder: self._keep(folder, []))
+        self._name_count = 0
+
+    def kept(self, lease: FolderLease, path: str) -> Page | None:
+        """Return a page that is young enough for what it says about a path."""
+        if not self._folders or (folder := self._folders.get(paths.parent(path))) is None:
+            return None
+        name, now_s = paths.name(path), self._catalog.now_s()
+        for page in reversed(folder.pages) if now_s < folder.ends_s else ():
+            if page.stamp > lease.stamp and page.reaches(name) and page.has_slot_of(path):
+                age_s = lease.listing_age_s if page.lacks(name) else lease.form.age_s
+                folder.use_count += 1
+                return page if now_s < page.confirmed_s + age_s else None
+        return None
+
+    def has_had_misses(self, path: str) -> bool:
+        folder = self._folders.get(paths.parent(path)) if self._folders else None
+        return folder is not None and bool(folder.probed) and self._catalog.now_s() < folder.ends_s
+
+    async def get(self, lease: FolderLease, path: str) -> None:
+        """Count a lookup that no page has answered, and ask for one if that is due."""
+        folder = self._folder(path)
+        folder.credit += 1
+        while folder.calling is not None:
+            await folder.calling.wait()
+        has_paid = folder.credit >= folder.price or folder.use_count >= USES_MIN
+        if not has_paid or self.kept(lease, path) is not None:
+            return
+        request = pb.PageRequest(holder=self._renewals.last.holder, path=path)
+        request.mayList = bool(folder.price and lease.listing_age_s)
+        is_useful = folder.use_count >= USES_MIN or not folder.price
+        folder.price = PRICE_MIN if is_useful else min(PRICE_MAX, 2 * folder.price)
+        folder.credit, folder.use_count, folder.calling = 0 if request.mayList else folder.credit, 0, asyncio.Event()
+        try:
+            stamp, asked_s = self._catalog.leases.next_stamp(), self._catalog.now_s()
+            reply = await self._questions.call("GetPage", request)
+            if reply is not None and reply.HasField("listing") and self._renewals.last.holder:
+                self._add(folder, Page(reply, min(asked_s + reply.listing.askedS, self._catalog.now_s()), stamp))
+        finally:
+            folder.calling.set()
+            folder.calling = None
+
+    def _add(self, folder: _Folder, page: Page) -> None:
+        if self._folders.get(page.folder) is folder:
+            others = [each for each in folder.pages if each.upto <= page.after or each.after >= page.upto]
+            self._keep(folder, [*others, page][-PAGES_PER_FOLDER_MAX:])
+            self._folders.evict_while(lambda _: self._name_count > NAMES_MAX)
+        catalog = self._catalog
+        for path, row in catalog.rows(page.folder, page.after, page.upto, recursive=False, count_max=2000):
+            version = page.versions.get(paths.name(path))
+            if version and catalog.is_void(path, row) and versions.is_unchanged(row, version):
+                lease = catalog.leases.covering(path)
+                if lease is not None and lease.stamp < page.stamp and path not in catalog.leases.requests:
+                    versions.record(catalog, lease, path, version, page.confirmed_s)
+                    folder.use_count += 1
+
+    def must_probe(self, lease: FolderLease, path: str) -> bool:
+        folder = self._folder(path)
+        is_probed = len(folder.probed) >= PROBES_MAX and self._catalog.now_s() < folder.probed_s + lease.listing_age_s
+        return lease.opens_ask and not is_probed
+
+    def note_missing(self, lease: FolderLease, path: str) -> None:
+        folder, now_s = self._folder(path), self._catalog.now_s()
+        if now_s >= folder.probed_s + lease.listing_age_s:
+            folder.probed, folder.probed_s = set(), now_s
+        if len(folder.probed) < PROBES_MAX:
+            folder.probed.add(path)
+            if len(folder.probed) == PROBES_MAX:  # a writer that looks before it creates is not probing
+                folder.probed = set(filter(self._catalog.leases.covering, folder.probed))
+
+    def drop(self, top: str, after: str = "", upto: str = END, *, recursive: bool = False) -> None:
+        """Drop the pages in a range of which something newer is known."""
+        below = [path for path in self._folders if paths.is_below(path, top)] if recursive else []
+        for path in [top] * (top in self._folders) + below:
+            folder, at = self._folders[path], "" if path == top else paths.relative(path, top) + "/"
+            self._keep(folder, [page for page in folder.pages if at + page.upto <= after or at + page.after >= upto])
+
+    def _keep(self, folder: _Folder, pages: list[Page]) -> None:
+        self._name_count += sum(page.name_count for page in pages) - sum(page.name_count for page in folder.pages)
+        folder.pages = pages
+
+    def _folder(self, path: str) -> _Folder:
+        now_s = self._catalog.now_s()
+        self._folders.evict_while(lambda folder: now_s >= folder.ends_s)
+        if (folder := self._folders.get(directory := paths.parent(path))) is None:
+            folder = self._folders[directory] = _Folder(now_s + KEPT_S)
+        return folder

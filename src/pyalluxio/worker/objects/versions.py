@@ -1,0 +1,99 @@
+"""Asks the bucket about an object, and turns its answer into a row. An unchanged version keeps its id."""
+
+from __future__ import annotations
+
+import time
+
+from pyalluxio.errors import Unavailable
+from pyalluxio.ids import block_id
+from pyalluxio.ufs.attributes import AS_OF, as_xattr, dated
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.patience import briefly
+from pyalluxio.wire.blocks.read_frames import KEEPS_ACCESS_TIME, OPENS
+from pyalluxio.worker.leases.catalog import Catalog
+from pyalluxio.worker.leases.folder_leases import FolderLease
+from pyalluxio.worker.leases.object_table import Row
+from pyalluxio.worker.leases.table import is_access_due
+from pyalluxio.worker.objects.wishes import Get, Version, version_of
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+
+ROUNDING_MS = 1000  # a HEAD reports whole seconds, and a listing may not
+# No listing that the leader still uses is older, with some room for the bucket's clock.
+RECENT_MS = 70_000
+
+
+async def bucket_of(mounts: UfsMounts, mount_id: int) -> ObjectUfs:
+    if not isinstance(ufs := (await mounts.get(mount_id)).ufs, ObjectUfs):
+        raise Unavailable(f"Mount {mount_id} is not a bucket on this worker.")
+    return ufs
+
+
+async def get_object(mounts: UfsMounts, request: Get) -> Version | None:
+    """A `Getter`. It gives up soon, since the reader then asks the leader, which knows of outages."""
+    ufs = await bucket_of(mounts, request.mount_id)
+    with briefly():
+        fetched = await ufs.fetch(request.ufs_path, request.length_max, with_attributes=request.with_attributes)
+    if fetched is None:
+        return None
+    xattr = None if fetched.attributes is None else as_xattr(fetched.attributes)
+    return version_of(fetched.found, xattr, fetched.content or fetched.start)
+
+
+async def head_object(mounts: UfsMounts, request: Get) -> Version | None:
+    """Like `get_object`, without the content."""
+    ufs = await bucket_of(mounts, request.mount_id)
+    with briefly():
+        described = await ufs.describe(request.ufs_path)
+    return None if described is None else version_of(described, dict(described.xattr))
+
+
+def is_usable(version: Version | None) -> bool:
+    """An empty object may be a folder, and only a hash and a time tell versions apart."""
+    return bool(version and version.length > 0 and version.content_hash and version.modified_ms)
+
+
+def has_content_of(row: Row, version: Version) -> bool:
+    return (row.length, row.content_hash) == (version.length, version.content_hash)
+
+
+def is_unchanged(row: Row, version: Version) -> bool:
+    """A job that writes `_SUCCESS` again changes only its time."""
+    return has_content_of(row, version) and version.modified_ms <= row.modified_ms + ROUNDING_MS
+
+
+def attributes_after(row: Row, version: Version) -> dict[str, bytes] | None:
+    """Return the known attributes of an object, unless they may have been replaced by the time of a version."""
+    return row.xattr if row.xattr and version.modified_ms <= int(row.xattr[AS_OF]) else None
+
+
+def may_be_news(row: Row | None, version: Version | None) -> bool:
+    """Return whether a listing of the leader may contradict an answer of the bucket."""
+    if row is None:
+        return version is not None and version.modified_ms > time.time() * 1000 - RECENT_MS
+    return version is None or not is_unchanged(row, version)
+
+
+def record(
+    catalog: Catalog, lease: FolderLease, path: str, version: Version, confirmed_s: float, *, flags: int = 0
+) -> Row | None:
+    """Write the row of a usable version; None if there is no id for it. See `Catalog.put`.
+
+    flags  of the reader, for the access time
+    """
+    now_ms, form, old = int(time.time() * 1000), lease.form, catalog.get(path)
+    if old and has_content_of(old, version) and catalog.form_of(old).ufs_path(path) == form.ufs_path(path):
+        row = old
+        row.xattr = attributes_after(old, version)
+        row.modified_ms = row.modified_ms if is_unchanged(row, version) else version.modified_ms
+    elif catalog.containers:
+        found = version.length, version.modified_ms, version.content_hash, version.is_hash_opaque
+        row = Row(block_id(catalog.containers.popleft(), 0), *found, None, now_ms, version.modified_ms, 0, b"")
+    else:
+        return None
+    if version.xattr is not None:
+        row.xattr = dated(version.xattr, version.modified_ms, now_ms - int((catalog.now_s() - confirmed_s) * 1000))
+    if is_access_due(row, form, flags) or (row is not old and flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS):
+        row.accessed_ms = max(now_ms, row.modified_ms)
+    row.stable_id, row.confirmed_s = lease.stable_id(path, row.content_hash, row.length), confirmed_s
+    catalog.put(path, row, form)
+    return row
