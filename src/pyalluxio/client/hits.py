@@ -13,6 +13,8 @@ Rule 4: a reader beside a worker asks like any other, and counts what other host
         it can open block files without a request does it take no more than small ranges from its own worker.
 Rule 5: a request names its cluster, since a worker of another one may have taken the address of a listed worker.
 Rule 6: the path's worker may have to ask the leader or the bucket. It says so first; that wait is hedged as cold.
+Rule 7: a worker that has just answered for an object of its own is left only if it stalls, and not if it is merely
+        busy. The leader would have to ask it, too, and would keep an inode of each such object.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.local_copies import UnreportedReads, allows_another_copy, request_copy
 from pyalluxio.client.ownership import owner, slot_of
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, DeadlineExceeded, FileDoesNotExist
-from pyalluxio.hedging.policy import SAMPLES_MAX, STORAGE_AFTER_S
+from pyalluxio.hedging.policy import SAMPLES_MAX, STORAGE_AFTER_S, STORAGE_BYTES_MAX
 from pyalluxio.wire.blocks.read_frames import (
     ASKS_STORAGE,
     DATA_BYTES_MAX,
@@ -42,6 +44,7 @@ from pyalluxio.wire.blocks.read_frames import (
     HAS_REPLICAS,
     IS_ABSENT,
     IS_FETCHED,
+    IS_OWNED,
     LOOKS,
     MOVES,
     NO_CACHE,
@@ -68,6 +71,7 @@ log = logging.getLogger(__name__)
 
 # A worker waits neither for its disks nor for the leader before it answers.
 TIMEOUT_S = 1.0
+OWNER_FACTOR = 3
 ASK_AGAIN_AFTER_S = 1.0
 FIRST_LIST_WAIT_S = 0.25
 # Recent statuses are kept, and sent and parsed again only when they have changed. Parsed, they take ten times as much.
@@ -131,6 +135,8 @@ _NO_STATUS = _Status(0, b"")
 class Hit(FileVersion):
     """A worker's answer for a complete file that this user may read. Its `stamp` changes with the status."""
 
+    is_owned = False  # see IS_OWNED
+
     def __init__(self, length: int, stamp: int, encoded: _Status, is_fetched: bool) -> None:
         self.length, self.stamp, self._encoded, self.is_fetched = length, stamp, encoded, is_fetched
 
@@ -180,6 +186,7 @@ class Hits:
         self._kept: dict[str, _Status] = {}  # by path
         self._kept_bytes = 0
         self._failed: dict[WorkerAddress, float] = {}  # when each is tried again
+        self._is_reading_owned = False  # by the latest answer
         self._unwatched_s: deque[float] = deque(maxlen=SAMPLES_MAX)  # of misses that were answered in time
         self._tasks = BackgroundTasks(expected=AlluxioError)
         self._is_closed = False
@@ -207,7 +214,7 @@ class Hits:
         """status  the one that is kept for the path"""
         address, channel, bytes_max, is_elsewhere = route
         silent, name = self._context.silent, (self._cluster_id + path).encode()
-        if silent.is_suspect(address):
+        if silent.is_suspect(address) and (not self._is_reading_owned or silent.has_stalled(address)):
             return None
         is_counted = is_elsewhere and not flags & NO_CACHE
         if is_counted and self._context.settings_at(path).copies_at_once:
@@ -218,12 +225,15 @@ class Hits:
         if link is None:
             return None
         try:
-            link.timeout_s, link.when_late = TIMEOUT_S, partial(self._watch, path, address)
+            link.timeout_s, link.when_late = self._timeout_s(), partial(self._watch, path, address)
             await link.ask(REQUEST.pack(PATH, flags, 0, len(name), status.stamp, offset, length) + name)
             is_hit = await link.next_frame()
             silent.hit_count += 1
             if link.marks & ASKS_STORAGE:
-                link.timeout_s, link.when_late = STORAGE_WAIT_S + TIMEOUT_S, partial(self._watch_cold, path, address)
+                link.timeout_s, link.when_late = (
+                    STORAGE_WAIT_S + link.timeout_s,
+                    partial(self._watch_cold, path, address),
+                )
                 link.late_s, began_s = STORAGE_AFTER_S, self._context.clock()
                 is_hit = await link.next_frame()
                 if link.marks & MOVES:
@@ -237,6 +247,8 @@ class Hits:
             if link.stamp != status.stamp:
                 status = self._keep(path, _Status(link.stamp, link.text)) if link.text else _NO_STATUS
             hit = Hit(link.file_bytes, link.stamp, status, link.marks & IS_FETCHED != 0)
+            if hit.length:  # not for the folders on its way
+                hit.is_owned = self._is_reading_owned = link.marks & IS_OWNED != 0
             if link.marks & HAS_RANGE:
                 status.has_replicas = bool(link.marks & HAS_REPLICAS)
                 hit.data = await link.whole_frame()
@@ -347,14 +359,22 @@ class Hits:
 
     # --- workers that do not answer at once -------------------------------------------------------------------------
 
+    def _timeout_s(self) -> float:
+        return TIMEOUT_S * OWNER_FACTOR if self._is_reading_owned else TIMEOUT_S
+
+    def _detour_bytes(self, usual: int = 0) -> int:
+        """Return what leaving a worker costs, as so many bytes from the storage."""
+        return STORAGE_BYTES_MAX if self._is_reading_owned else usual
+
     def _watch(self, path: str, address: WorkerAddress) -> AbstractContextManager[object]:
-        return self._context.silent.leaving(path, address, TIMEOUT_S, "path").after(LATE_S)
+        return self._context.silent.leaving(path, address, TIMEOUT_S, "path", self._detour_bytes()).after(LATE_S)
 
     def _watch_cold(self, path: str, address: WorkerAddress) -> AbstractContextManager[object]:
         timeout_s, leaving = STORAGE_WAIT_S + TIMEOUT_S, self._context.silent.leaving
         while self._unwatched_s:
             self._context.silent.hedges.record("miss", self._unwatched_s.popleft())
-        return leaving(path, address, timeout_s, "miss", SMALL_BLOCK_BYTES_MAX, is_cold=True).after(STORAGE_AFTER_S)
+        size_bytes = self._detour_bytes(SMALL_BLOCK_BYTES_MAX)
+        return leaving(path, address, timeout_s, "miss", size_bytes, is_cold=True).after(STORAGE_AFTER_S)
 
     async def _link_to(self, route: _Route, path: str) -> ReadLink | None:
         """Return a link, after a login if necessary; None if the worker fails, or has failed before."""
@@ -368,9 +388,9 @@ class Hits:
                 self._tasks.start(self._try_again(route), "probe-worker")
             return None
         with suppress(AlluxioError, TimeoutError):
-            async with asyncio.timeout(TIMEOUT_S):
-                with context.silent.leaving(path, address, TIMEOUT_S, "link", is_repeated=False):
-                    return await route.channel.read_link()
+            async with asyncio.timeout(self._timeout_s()):
+                with context.silent.leaving(path, address, TIMEOUT_S, "link", self._detour_bytes(), is_repeated=False):
+                    return await route.channel.read_link(is_patient=self._is_reading_owned)
         self._failed.setdefault(address, 0.0)
         return None
 

@@ -146,6 +146,11 @@ class SilentWorkers:
         self._needed_at_s = self._context.clock()
         return True
 
+    def has_stalled(self, address: WorkerAddress) -> bool:
+        """Return whether a suspect has not been heard since it lost its hedge; from any thread."""
+        worker = self._workers.get(address)
+        return address in self._silent or (worker is not None and worker.heard_at_s <= worker.lost_at_s)
+
     def is_worth_the_storage(self, address: WorkerAddress, size_bytes: int, *, is_cold: bool) -> bool:
         """Return whether an avoided worker has not answered for so long that a read this large goes to the storage."""
         now_s = asyncio.get_running_loop().time()

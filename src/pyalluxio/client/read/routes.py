@@ -150,7 +150,7 @@ class Routes:
         """
         flags = frames.WITH_STATUS | frames.IS_AHEAD | (frames.FETCHES if may_fetch else 0)
         hit = await self._ask_worker(path, flags | frames.WITH_ATTRIBUTES if with_attributes else flags, 0, 0)
-        if hit is not None and (not confirm_uncached or hit.is_fetched or hit.is_cached):
+        if hit is not None and (not confirm_uncached or hit.is_fetched or hit.is_owned or hit.is_cached):
             return hit
         request = options.get_status(self._context.defaults_at(path), for_reading=True, update_timestamps=False)
         request.willRead = True

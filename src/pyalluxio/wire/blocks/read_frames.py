@@ -90,6 +90,7 @@ IS_FETCHED: Final = 16  # of the frame after it: the file was not cached
 MOVES: Final = 32  # with IS_FETCHED: close the link after this reply, since a new one may get a less busy process
 
 IS_ABSENT: Final = 64  # of an empty last frame: the path does not exist
+IS_OWNED: Final = 128  # of the frame with a file: it has no inode, so only this worker knows whether it is cached
 STORAGE_WAIT_S: Final = 3.0
 
 _UNUSED: Final = (0,) * _SUMS_MAX

@@ -312,11 +312,11 @@ class Channel:
         except IndexError:
             return None
 
-    async def read_link(self) -> ReadLink | None:
+    async def read_link(self, *, is_patient: bool = False) -> ReadLink | None:
         """Return a read link, a new one if necessary; None if the read has to use gRPC. Raises as `connect`."""
         await self.connect()
         self._check_open()
-        return None if self._read_links is None else await self._read_links.take()
+        return None if self._read_links is None else await self._read_links.take(is_patient=is_patient)
 
     async def _ended(self, stream: Any) -> AlluxioError:
         code, text = await stream.code(), await stream.details()

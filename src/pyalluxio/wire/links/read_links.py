@@ -105,8 +105,8 @@ class ReadLinks:
     def has_calls(self) -> bool:
         return any(link.has_call for link in self._links)
 
-    async def take(self) -> ReadLink | None:
-        """Return an idle link, or a new one; None if the read has to use gRPC."""
+    async def take(self, *, is_patient: bool = False) -> ReadLink | None:
+        """Return an idle link, or a new one; None if the read has to use gRPC. is_patient  as a call, see rule 6"""
         with suppress(IndexError):
             return self.idle.pop()
         async with self._turns:
@@ -116,12 +116,12 @@ class ReadLinks:
                 if not self._may_open():
                     return None
                 task = self._opening.start(self._open(), "read-link", Context())
-                if self._open_at_s or not await self._ends_in_time(task):
+                if self._open_at_s or not await self._ends_in_time(task, is_patient or self._for_calls):
                     self._open_at_s = self._loop.time() + OPEN_TIMEOUT_S
 
-    async def _ends_in_time(self, opening: asyncio.Task[None]) -> bool:
+    async def _ends_in_time(self, opening: asyncio.Task[None], is_patient: bool) -> bool:
         await asyncio.wait([opening], timeout=OPEN_WAIT_S)
-        if self._for_calls and self._places and not opening.done():  # it has connected, so there is no firewall
+        if is_patient and self._places and not opening.done():  # it has connected, so there is no firewall
             await asyncio.wait([opening], timeout=OPEN_TIMEOUT_S)
         return opening.done()
 

@@ -31,7 +31,7 @@ from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks import read_frames as frames
 from pyalluxio.wire.blocks.checksums import PIECE_BYTES, SPAN_BYTES, Bytes, Mismatch
 from pyalluxio.wire.blocks.frames import data_and_checksum
-from pyalluxio.wire.blocks.read_frames import CACHED_ONLY, CHECKED, DATA_BYTES_MAX, HAS_RANGE, LAST
+from pyalluxio.wire.blocks.read_frames import CACHED_ONLY, CHECKED, DATA_BYTES_MAX, HAS_RANGE, IS_OWNED, LAST
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
@@ -54,7 +54,7 @@ LINGER_S: Final = 0.01
 
 _MISS: Final = frames.refusal(frames.MISS)
 _ASKS_STORAGE: Final = frames.head(frames.ASKS_STORAGE)
-_ABSENT: Final = frames.head(LAST | frames.IS_ABSENT)
+_ABSENT: Final = frames.head(LAST | IS_OWNED | frames.IS_ABSENT)
 _EMPTY: Final = frames.head(LAST)
 
 # What the first frame for a path has besides its data: marks, status, length of the file, stamp.
@@ -179,9 +179,9 @@ class Replies:
 
         def send_status() -> None:
             status = b"" if stamp == file.stamp else file.status or owned.leased(directory, link.identity).status
-            _send_status(link, file, status)
+            _send_status(link, file, status, IS_OWNED)
 
-        return self._send_file(link, file, flags, stamp, begin, length, send_status)
+        return self._send_file(link, file, flags, stamp, begin, length, IS_OWNED, send_status)
 
     def _send_file(
         self,
@@ -191,17 +191,18 @@ class Replies:
         stamp: int,
         begin: int,
         length: int,
+        marks: int = 0,
         send_status: Callable[[], None] | None = None,
     ) -> Rest | None:
         """Send a status, or a range of its file if that is cached here."""
         file_bytes, block_size = file.length, file.block_size
         status = b"" if stamp == file.stamp else file.status
-        send_status = send_status or partial(_send_status, link, file, status)
+        send_status = send_status or partial(_send_status, link, file, status, marks)
         if begin < 0:
             begin = max(0, file_bytes + begin)
         end = min(begin + length, file_bytes)
         if length and (end - begin == file_bytes or not flags & frames.ONLY_WHOLE):
-            marks = HAS_RANGE | frames.HAS_REPLICAS if file.has_replicas else HAS_RANGE
+            marks |= HAS_RANGE | frames.HAS_REPLICAS if file.has_replicas else HAS_RANGE
             about = marks, status if file.has_replicas or flags & frames.WITH_STATUS else b"", file_bytes, file.stamp
             if begin >= end:
                 link.send(frames.head(marks | LAST, 0, 0, (), *about[1:]))
@@ -384,10 +385,10 @@ class Replies:
         elif (file := answer.file) is None:
             link.send(_ABSENT)
         elif answer.is_fetched:
-            marks = LAST | frames.IS_FETCHED | (HAS_RANGE if answer.data else 0)
+            marks = answer.marks | LAST | frames.IS_FETCHED | (HAS_RANGE if answer.data else 0)
             marks |= frames.MOVES if answer.data and self._main.leaves_misses() else 0
             link.send(frames.head_for(answer.data, marks, file.status, file.length, file.stamp), answer.data)
-        elif rest := self._send_file(link, file, wish.flags, stamp, wish.begin, wish.length):
+        elif rest := self._send_file(link, file, wish.flags, stamp, wish.begin, wish.length, answer.marks):
             await rest
 
     async def _send_from_main(self, link: ReadLink, request: Any, *, is_checked: bool) -> None:
@@ -512,8 +513,8 @@ class Replies:
         return math.inf  # the reader of a deleted file finishes its block
 
 
-def _send_status(link: ReadLink, file: Leased, status: bytes) -> None:
-    link.send(frames.head(LAST, 0, 0, (), status, file.length, file.stamp))
+def _send_status(link: ReadLink, file: Leased, status: bytes, marks: int) -> None:
+    link.send(frames.head(marks | LAST, 0, 0, (), status, file.length, file.stamp))
 
 
 def _suffices(block: CachedBlock, request: Any, terms: _Terms) -> bool:

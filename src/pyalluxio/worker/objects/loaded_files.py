@@ -45,8 +45,8 @@ class LoadedFiles:
         file = self._table.for_caller(leased_of(status, info, 0.0, 0), identity)
         if not opening.isOwner:
             self._table.note_miss(info.path.encode())
-            return Answer(file)
-        return Answer(file, True, b"" if content else await self._contents.read(file, wish), is_own_get=bool(content))
+            return Answer(file, marks=0)
+        return Answer(file, True, b"" if content else await self._contents.read(file, wish), bool(content), marks=0)
 
     async def _confirm(self, identity: Identity, status: Any, info: Any, wish: Wish, get: Getter) -> bytes | None:
         """Fetch a file, and return its content if the status is still right. That gets the attributes."""

@@ -54,6 +54,7 @@ class Answer(Struct, tag=True, array_like=True):
     is_fetched: bool = False
     data: bytes = b""
     is_own_get: bool = False
+    marks: int = frames.IS_OWNED
 
 
 class Get(Struct, tag=True, array_like=True):
