@@ -133,7 +133,7 @@ class Opening(_message.Message):
     def __init__(self, status: _Optional[_Union[Status, _Mapping]] = ..., isOwner: _Optional[bool] = ..., isLeased: _Optional[bool] = ..., isUnconfirmed: _Optional[bool] = ..., wasNews: _Optional[bool] = ...) -> None: ...
 
 class FolderLease(_message.Message):
-    __slots__ = ("top", "exceptions", "folders", "stableId", "base", "form", "listingAgeS", "opensAsk", "isName")
+    __slots__ = ("top", "exceptions", "folders", "stableId", "base", "form", "listingAgeS", "opensAsk", "isName", "listedBytes")
     TOP_FIELD_NUMBER: _ClassVar[int]
     EXCEPTIONS_FIELD_NUMBER: _ClassVar[int]
     FOLDERS_FIELD_NUMBER: _ClassVar[int]
@@ -143,6 +143,7 @@ class FolderLease(_message.Message):
     LISTINGAGES_FIELD_NUMBER: _ClassVar[int]
     OPENSASK_FIELD_NUMBER: _ClassVar[int]
     ISNAME_FIELD_NUMBER: _ClassVar[int]
+    LISTEDBYTES_FIELD_NUMBER: _ClassVar[int]
     top: str
     exceptions: _containers.RepeatedScalarFieldContainer[str]
     folders: _containers.RepeatedScalarFieldContainer[str]
@@ -152,7 +153,8 @@ class FolderLease(_message.Message):
     listingAgeS: float
     opensAsk: bool
     isName: bool
-    def __init__(self, top: _Optional[str] = ..., exceptions: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., stableId: _Optional[int] = ..., base: _Optional[str] = ..., form: _Optional[_Union[ObjectForm, _Mapping]] = ..., listingAgeS: _Optional[float] = ..., opensAsk: _Optional[bool] = ..., isName: _Optional[bool] = ...) -> None: ...
+    listedBytes: int
+    def __init__(self, top: _Optional[str] = ..., exceptions: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., stableId: _Optional[int] = ..., base: _Optional[str] = ..., form: _Optional[_Union[ObjectForm, _Mapping]] = ..., listingAgeS: _Optional[float] = ..., opensAsk: _Optional[bool] = ..., isName: _Optional[bool] = ..., listedBytes: _Optional[int] = ...) -> None: ...
 
 class ObjectForm(_message.Message):
     __slots__ = ("info", "fingerprint", "mountPoint", "mountUri", "acls", "ageS", "accessPrecisionMs", "lengthMax")

@@ -11,6 +11,7 @@ Events are ordered by *stamps*, which rise. `master/leases/loans.py` is the lead
 from __future__ import annotations
 
 import math
+from collections import deque
 from collections.abc import Callable
 from typing import Any
 
@@ -24,6 +25,7 @@ from pyalluxio.worker.leases.object_table import Form
 LEASES_MAX = 20_000
 NAMES_MAX = 300_000  # of all leases together; about 30 MB
 CLAIMS_MAX = 100_000
+LENGTHS_KEPT = 4
 
 
 class FolderLease:
@@ -36,6 +38,7 @@ class FolderLease:
         self._slots, self._is_name = slots, message.isName
         self._exceptions, self._folders = frozenset(message.exceptions), frozenset(message.folders)
         self._base, self._base_id = message.base, message.stableId
+        self.lengths = deque(filter(None, [message.listedBytes]), LENGTHS_KEPT)  # of its latest objects
         self.name_count = len(self._exceptions) + len(self._folders)
 
     def covers(self, path: str) -> bool:

@@ -45,7 +45,8 @@ from pyalluxio.wire.blocks.read_frames import (
     WITH_STATUS,
 )
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.worker.leases.folder_leases import FolderLease
+from pyalluxio.wire.leases import OWNED_BYTES_MAX
+from pyalluxio.worker.leases.folder_leases import LENGTHS_KEPT, FolderLease
 from pyalluxio.worker.leases.object_table import Row
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import AHEAD_SHARE, LeaseTable, Owned, is_access_due
@@ -62,7 +63,6 @@ log = logging.getLogger(__name__)
 
 QUESTIONS_MAX = 3  # for a lease; the first may bring one in which the path is an exception
 STEPS_MAX = 10  # of one lookup; each has waited for something
-LENGTHS_KEPT = 4
 MOUNTS_MAX, FOLDERS_MAX = 1000, 10_000
 HEAD_TIMEOUT_S = STORAGE_WAIT_S - 1
 PAUSE_S = 2.0
@@ -157,7 +157,7 @@ class Lookups:
         if catalog.leases.covering(path) is not lease or path in self._requests:
             return None
         if row is None or catalog.is_void(path, row):
-            is_doubtful = not flags & FETCHES or row is not None or self.pages.has_had_misses(path)
+            is_doubtful = not fetched_bytes or row is not None or self.pages.has_had_misses(path)
             if (page := self.pages.kept(lease, path)) is None and is_doubtful and not lookup.has_tried_page:
                 lookup.has_tried_page = True
                 await self.pages.get(lease, path)
@@ -165,6 +165,9 @@ class Lookups:
             if page is not None and (version := page.versions.get(paths.name(path))) is None:
                 return await self._missing(lookup, lease, fetched_bytes, is_lacking=page.lacks(paths.name(path)))
             if page is not None and version is not None and lookup.last is None:
+                self._note_length(lookup, lease, version.length)
+                if version.length > lease.form.length_max:
+                    raise _Declined
                 versions.record(catalog, lease, path, version, page.confirmed_s, flags=flags)
                 return None
         if lookup.last is not None and (lookup.last.is_missing or (lookup.is_own and not is_current)):
@@ -187,7 +190,12 @@ class Lookups:
             return 0
         if row is not None:
             return 0 if row.length > limit or self._contents.are_here(row.block_id) else row.length
-        return expected_bytes(self._lengths.get(lease.form.mount_id, ()), limit) if lease else 0
+        return expected_bytes(lease.lengths or self._lengths.get(lease.form.mount_id, ()), limit) if lease else 0
+
+    def _note_length(self, lookup: _Lookup, lease: FolderLease, length: int) -> None:
+        if lookup.wish.flags & FETCHES:
+            lease.lengths.append(length)
+            self._lengths.setdefault(lease.form.mount_id, deque(maxlen=LENGTHS_KEPT)).append(length)
 
     async def _answer(self, lookup: _Lookup, row: Row) -> Answer:
         path, wish, last, form = lookup.path, lookup.wish, lookup.last, self._catalog.form_of(row)
@@ -359,8 +367,7 @@ class Lookups:
             return False
         if (row := versions.record(catalog, lease, path, version, asked_s, flags=lookup.wish.flags)) is None:
             raise _Declined
-        if lookup.wish.flags & FETCHES:
-            self._lengths.setdefault(lease.form.mount_id, deque(maxlen=LENGTHS_KEPT)).append(row.length)
+        self._note_length(lookup, lease, row.length)
         request.block_id = row.block_id
         form, user = lease.form, lookup.identity.user
         request.content = self._contents.arrived(
@@ -376,4 +383,7 @@ async def _ready(version: Version) -> Version:
 def expected_bytes(latest: Sequence[int], limit: int) -> int:
     """Return how much to request of a file, by the lengths of the latest ones; 0 if most were beyond the limit."""
     fitting = [length for length in latest if length <= limit]
-    return min(limit, max(1 << 20, 4 * max(fitting, default=0))) if 2 * len(fitting) >= len(latest) else 0
+    if 2 * len(fitting) < len(latest):
+        return 0
+    # Even beyond the limit: an image that is somewhat larger than the others should not take a second request.
+    return min(OWNED_BYTES_MAX, max(min(limit, 1 << 20), 4 * max(fitting, default=0)))

@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from msgspec import Struct, field
+from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
@@ -52,7 +52,8 @@ class Offer(Struct):
 
     budget: int
     is_name: bool
-    users: set[str] = field(default_factory=set)
+    users: set[str]
+    listed_bytes: int
 
 
 class FolderLeases:
@@ -79,10 +80,14 @@ class FolderLeases:
                 return False
             if not load_metadata.will_be_readable(context, path, bucket.implied, self._options):
                 return False
+            listed = metadata.times.entry(path, mount.path)
+            listed_bytes = listed.status.length_bytes if listed and listed.status else 0
+            if listed and listed.status and not 0 < listed_bytes <= OWNED_BYTES_MAX:
+                return False
             chain = self._chain(context, found, Survey(mount, bucket.implied, opens_ask=ages.opens_ask))
             top, budget = self._widening.choose(holder, chain, self._master.clock.monotonic_s())
             inside = [offers.pop(each) for each in list(offers) if paths.is_below(each, top)]
-            offers[top] = Offer(budget, top == path, {each for offer in inside for each in offer.users})
+            offers[top] = Offer(budget, top == path, {each for offer in inside for each in offer.users}, listed_bytes)
         offers[top].users.add(user)
         return True
 
@@ -151,7 +156,7 @@ class FolderLeases:
             if found.is_complete if offer.is_name else look.file.acl != survey.look(context, found, 0).file.acl:
                 return None
             lease = pb.FolderLease(top=top, isName=offer.is_name, listingAgeS=ages.listing_s, opensAsk=ages.opens_ask)
-            lease.base = found.path_of(len(found.inodes) - 1)
+            lease.base, lease.listedBytes = found.path_of(len(found.inodes) - 1), offer.listed_bytes
             lease.stableId = loaded.stable_id(context.tx, found.deepest.id) or found.deepest.id
             self._describe(lease.form, context, found, look, ages)
             lease.form.fingerprint = fingerprint_text(bucket.ufs, replace(bucket.folder, is_directory=False))
