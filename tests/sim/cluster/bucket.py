@@ -43,7 +43,7 @@ class Object(NamedTuple):
     data: bytes
 
 
-def _hash_of(data: bytes | bytearray) -> str:
+def hash_of(data: bytes | bytearray) -> str:
     return f"{zlib.crc32(data):08x}{len(data):x}"
 
 
@@ -75,7 +75,7 @@ class Bucket:
     def store(self, key: str, data: bytes, *, condition: Condition | None = None) -> str:
         if condition is not None:
             condition.check(key, self.objects[key].stored.content_hash if key in self.objects else None)
-        content_hash = _hash_of(data)
+        content_hash = hash_of(data)
         now_ms = int((EPOCH_S + UPTIME_S + self.skew_s + self._cluster.now_s) * 1000)
         self.objects[key] = Object(Stored(key, len(data), now_ms, content_hash), data)
         self._changed(key, f"stores {key}, {len(data)} bytes")
@@ -280,7 +280,7 @@ class _Upload(UfsWriter):
             await self._bucket.request(tuple)
 
     async def expected_hash(self) -> str | None:
-        return _hash_of(self._data) if self._bucket.has_predictable_hashes else None
+        return hash_of(self._data) if self._bucket.has_predictable_hashes else None
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
         # Like the real writers, it aborts the upload if that cannot be completed.

@@ -15,6 +15,7 @@ from pyalluxio.master.state.tx import BLOCKS, INTENTS, LOCKS, PATH_LOCKS, PUBLIC
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, overflowed_block_of
 from pyalluxio.wire.server.handlers import Handler
 from pyalluxio.worker.store import PartialBlock
+from tests.sim.cluster.bucket import hash_of
 from tests.sim.cluster.process import Process
 from tests.sim.cluster.workload import key_of
 
@@ -63,7 +64,7 @@ def unfinished_work(cluster: Cluster) -> Iterator[str]:
         elif checker.hidden_by_lost_file(path) is not None:
             yield f"the lost file {path} hides its stored version"
     for worker in cluster.workers.values():
-        block_ids = sorted(worker.disk.block_ids())
+        block_ids = [block_id for block_id in sorted(worker.disk.block_ids()) if not worker.owned_path(block_id)]
         yield from (
             f"the leader does not know that {worker.name} has block {block_id}"
             for block_id in block_ids
@@ -78,6 +79,7 @@ def leaks(cluster: Cluster) -> Iterator[str]:
     yield from _of_bucket(cluster)
     for worker in cluster.workers.values():
         yield from _of_worker(cluster, worker)
+        yield from _of_catalog(cluster, worker)
     for process in cluster.processes:
         if process.is_alive:
             yield from _of_process(cluster, process)
@@ -146,7 +148,7 @@ def _of_worker(cluster: Cluster, worker: Worker) -> Iterator[str]:
         if pages.length_bytes != pages.held_bytes:
             yield f"{name} keeps space for pages of block {block_id} that it does not have"
         known = master.block_master.registry.partial.of(block_id) if master is not None else ()
-        if pages.held_bytes not in (each.held_bytes for each in known):
+        if pages.held_bytes not in (each.held_bytes for each in known) and not worker.owned_path(block_id):
             yield f"the leader does not know the pages that {name} has of block {block_id}"
     if any(worker.blocks.unwritten_bytes.values()):
         yield f"{name} expects pages that no fetch brings"
@@ -154,10 +156,32 @@ def _of_worker(cluster: Cluster, worker: Worker) -> Iterator[str]:
         inode = inodes.get(file_id_of_block(block.block_id))
         if block.readers:
             yield f"{name} keeps block {block.block_id} locked"
-        if inode is None or block.block_id not in inode.block_ids:
+        if worker.owned_path(block.block_id):
+            if store.is_pinned(block.block_id):
+                yield f"{name} keeps block {block.block_id} pinned, although it has no inode"
+        elif inode is None or block.block_id not in inode.block_ids:
             yield f"{name} keeps block {block.block_id}, which belongs to no file"
         elif inode.persistence_state == PERSISTED and store.is_pinned(block.block_id):
             yield f"{name} keeps block {block.block_id} pinned, although it is persisted"
+
+
+def _of_catalog(cluster: Cluster, worker: Worker) -> Iterator[str]:
+    """No master knows these blocks. So each needs a row with its version, and no inode may stand for the same."""
+    if worker.blocks is None or not worker.is_ready:
+        return
+    name, catalog, inodes = worker.name, worker.catalog, cluster.data_checker.inodes
+    rows, cached = catalog.rows(paths.ROOT, count_max=catalog.row_count + 1), worker.disk.block_ids()
+    unreported = worker.blocks.store.unreported
+    if len(unreported) != len(rows) or not all(row.block_id in unreported for _, row in rows):
+        yield f"the {len(rows)} rows of {name} differ from its {len(unreported)} unreported blocks"
+    yield from (f"{name} still asks the bucket for {path}" for path in catalog.leases.requests)
+    used = {block_id for inode in inodes.values() for block_id in inode.block_ids}
+    for path, row in rows:
+        if row.block_id in used or (path in inodes and not catalog.is_void(path, row)):
+            yield f"{name} owns {path}, which has an inode"
+        is_intact = row.block_id in cached and cluster.damage.is_intact(worker.disk, row.block_id)
+        if is_intact and hash_of(worker.disk.block(row.block_id)) != row.content_hash:
+            yield f"block {row.block_id} of {name} is another version of {path} than its row"
 
 
 def _of_process(cluster: Cluster, process: Process) -> Iterator[str]:

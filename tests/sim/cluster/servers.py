@@ -44,7 +44,7 @@ from pyalluxio.worker.disk import disk as disk_threads
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.startup import Saved
 from pyalluxio.worker.hits import hit_log
-from pyalluxio.worker.leases import renewals
+from pyalluxio.worker.leases import catalog, renewals, saved_catalog
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
 from pyalluxio.worker.uploads import early_uploads
 from tests.sim.cluster.bucket import SCHEME
@@ -90,6 +90,10 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         blocks = cluster.workers[current().host].blocks = open_blocks(conf, saved)
         return blocks
 
+    def remembering_catalog(*arguments: Any) -> catalog.Catalog:
+        own = cluster.workers[current().host].catalog = catalog.Catalog(*arguments)
+        return own
+
     def announce(**addresses: str) -> None:
         cluster.workers[current().host].is_ready = True
 
@@ -113,8 +117,9 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (open_files, "limit", lambda: 1 << 30),  # above all simulated descriptors
         (read_link.ReadLink, "__hash__", serial),
         (read_port.ReadLink, "__hash__", serial),
-        (renewals, "memfd_create", memory_for_leases),
-        (renewals, "os", StandIn(os, close=_nothing)),
+        *((module, "memfd_create", memory_for_leases) for module in (renewals, catalog, saved_catalog)),
+        *((module, "os", StandIn(os, close=_nothing)) for module in (renewals, catalog, saved_catalog)),
+        (worker_process, "Catalog", remembering_catalog),
         (grpc_after_fork, "keep_in_children", _nothing),
         (tls_trouble, "may_be_tls", lambda text: False),
         (groups, "system_groups", lambda user: (user,)),
@@ -188,6 +193,11 @@ class Worker:
         properties = {f"{tier}.dirs.path": str(disk.path), f"{tier}.dirs.quota": str(quota_bytes)}
         self._conf = configuration(cluster, "worker", name, properties)
         self.process: Process
+        self.catalog: catalog.Catalog
+
+    def owned_path(self, block_id: int) -> str | None:
+        """Return the path of a block that this worker keeps from the masters, since it owns its object."""
+        return self.catalog.path_of(block_id) if self.is_ready else None
 
     def start(self) -> None:
         self._cluster.trace(self.name, "starts")
