@@ -272,15 +272,20 @@ class Supply:
             await asyncio.sleep(ROUND_PAUSE_S * (pace.poll_factor(len(self.outboxes)) - 1))
             await wait_for_event(self._has_work, UPKEEP_S)
 
-    async def _upkeep(self) -> None:
-        """Follow the list of workers, and end the leases of silent holders and of unused trees."""
-        ledger, self._are_owners_old = self._recalls.ledger, False
+    def current_owners(self) -> PathOwners:
+        """Return `owners`, after bringing it up to date with the list of workers."""
         live = self._registry.in_state(WorkerState.LIVE) if self.is_enabled else []
         members = [
             Member(one.id, one.address.host, one.address.rpc_port, one.capacity_bytes, one.holds_leases) for one in live
         ]
         if self.owners.update(members):
             self._report_loss()  # the former worker of a path no longer gets its changes
+        return self.owners
+
+    async def _upkeep(self) -> None:
+        """Follow the list of workers, and end the leases of silent holders and of unused trees."""
+        ledger, self._are_owners_old = self._recalls.ledger, False
+        self.current_owners()
         self._recalls.end_overdue()
         calling = ledger.holders.keys() - ledger.parked.holders
         self.outboxes = {key: outbox for key, outbox in self.outboxes.items() if outbox.holder in calling}

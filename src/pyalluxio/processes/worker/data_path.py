@@ -26,6 +26,7 @@ from pyalluxio.worker.disk.scrub import BackgroundScrub
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.masters.persist import Persister
 from pyalluxio.worker.metrics import BYTES_WRITTEN_PER_UFS, WorkerMetrics
+from pyalluxio.worker.objects.loads import ObjectLoads
 from pyalluxio.worker.objects.own_files import OwnFiles
 from pyalluxio.worker.objects.owner_service import OwnerService
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
@@ -96,7 +97,10 @@ class DataPath:
         self._guard = self._access.guard if self._access else None
         self.hits = SharedHits(blocks, self._reads, metrics, leases, self._guard, masters.renewals, self._mounts)
         on_exit.callback(self.hits.close)
-        self._owner = OwnerService(masters.renewals, self.hits.lookups.pages, self._reads.fetches, self._report_to_all)
+        loads = ObjectLoads(masters.renewals, self.hits.lookups, self._reads.fetches, self.cache_requests)
+        self._owner = OwnerService(
+            masters.renewals, self.hits.lookups.pages, self._reads.fetches, loads, self._report_to_all
+        )
         self.handlers = [*self._guarded_handlers(short_circuit), *handlers_of(OWNERS, self._owner)]
 
     async def _report_to_all(self) -> None:

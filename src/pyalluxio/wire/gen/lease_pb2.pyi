@@ -231,6 +231,52 @@ class Page(_message.Message):
     holder: int
     def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ...) -> None: ...
 
+class LoadObjectsRequest(_message.Message):
+    __slots__ = ("user", "paths", "lengths", "modifiedMs", "hashes", "verifies")
+    USER_FIELD_NUMBER: _ClassVar[int]
+    PATHS_FIELD_NUMBER: _ClassVar[int]
+    LENGTHS_FIELD_NUMBER: _ClassVar[int]
+    MODIFIEDMS_FIELD_NUMBER: _ClassVar[int]
+    HASHES_FIELD_NUMBER: _ClassVar[int]
+    VERIFIES_FIELD_NUMBER: _ClassVar[int]
+    user: str
+    paths: _containers.RepeatedScalarFieldContainer[str]
+    lengths: _containers.RepeatedScalarFieldContainer[int]
+    modifiedMs: _containers.RepeatedScalarFieldContainer[int]
+    hashes: _containers.RepeatedScalarFieldContainer[str]
+    verifies: bool
+    def __init__(self, user: _Optional[str] = ..., paths: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., verifies: _Optional[bool] = ...) -> None: ...
+
+class LoadObjectsResponse(_message.Message):
+    __slots__ = ("holder", "blockIds", "wereCached", "verifiedBytes", "mendedBlocks")
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    BLOCKIDS_FIELD_NUMBER: _ClassVar[int]
+    WERECACHED_FIELD_NUMBER: _ClassVar[int]
+    VERIFIEDBYTES_FIELD_NUMBER: _ClassVar[int]
+    MENDEDBLOCKS_FIELD_NUMBER: _ClassVar[int]
+    holder: int
+    blockIds: _containers.RepeatedScalarFieldContainer[int]
+    wereCached: _containers.RepeatedScalarFieldContainer[bool]
+    verifiedBytes: int
+    mendedBlocks: int
+    def __init__(self, holder: _Optional[int] = ..., blockIds: _Optional[_Iterable[int]] = ..., wereCached: _Optional[_Iterable[bool]] = ..., verifiedBytes: _Optional[int] = ..., mendedBlocks: _Optional[int] = ...) -> None: ...
+
+class CheckLoadedRequest(_message.Message):
+    __slots__ = ("blockIds",)
+    BLOCKIDS_FIELD_NUMBER: _ClassVar[int]
+    blockIds: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, blockIds: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class CheckLoadedResponse(_message.Message):
+    __slots__ = ("holder", "evictedCount", "unownedIds")
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    EVICTEDCOUNT_FIELD_NUMBER: _ClassVar[int]
+    UNOWNEDIDS_FIELD_NUMBER: _ClassVar[int]
+    holder: int
+    evictedCount: int
+    unownedIds: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, holder: _Optional[int] = ..., evictedCount: _Optional[int] = ..., unownedIds: _Optional[_Iterable[int]] = ...) -> None: ...
+
 class HandOverRequest(_message.Message):
     __slots__ = ("holder", "path", "range")
     HOLDER_FIELD_NUMBER: _ClassVar[int]

@@ -9,6 +9,7 @@
 | `versions` | records what the bucket has said about an object |
 | `contents` | counts and caches the bytes that a lookup has fetched |
 | `pages` | answers lookups from the leader's listings |
+| `loads` | caches the objects that a load job has listed |
 | `owner_service` | the leader's calls |
 | `own_files` | answers for these objects where other parts would ask the leader about an id |
 """

@@ -10,6 +10,7 @@ Rule 3: its result counts only if no claim has come meanwhile, and a reader gets
 Rule 4: a version that the leader's listings may lack is reported before a reader gets it.
 Rule 5: after any doubt the reader asks the leader, which has the rules for outages, folders and large files. It takes
         the row over, and a slow GET goes on for the read of the block. So no request is sent twice.
+Rule 6: a load has no better place to wait, so it is patient with the bucket and with the leader.
 """
 
 from __future__ import annotations
@@ -20,15 +21,16 @@ import time
 from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import lmdb
 
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
-from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError
+from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, Unavailable
 from pyalluxio.obs.request_id import count_for
-from pyalluxio.retry import now_s
+from pyalluxio.retry import Retry, RetryPolicy, now_s
 from pyalluxio.shielding import quiet_task
 from pyalluxio.ufs.patience import briefly
 from pyalluxio.ufs.reserved_paths import is_backup
@@ -57,6 +59,7 @@ from pyalluxio.worker.objects.pages import Pages
 from pyalluxio.worker.objects.questions import Questions
 from pyalluxio.worker.objects.wishes import Answer, Get, Getter, Version, Wish
 from pyalluxio.worker.rpc.read_stream import ReadStreams
+from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 log = logging.getLogger(__name__)
@@ -66,6 +69,7 @@ STEPS_MAX = 10  # of one lookup; each has waited for something
 MOUNTS_MAX, FOLDERS_MAX = 1000, 10_000
 HEAD_TIMEOUT_S = STORAGE_WAIT_S - 1
 PAUSE_S = 2.0
+LOAD_RETRIES = RetryPolicy.counted(8, 100, 4000).without_jitter()
 # Of the GETs under way. Most objects are far shorter than what is requested, and take no more than their length.
 REQUESTED_BYTES_MAX = 1 << 30
 LOOKS_MIN = 4  # in a folder, before lookups without reads are worth a lease
@@ -73,6 +77,10 @@ LOOKS_MIN = 4  # in a folder, before lookups without reads are worth a lease
 
 class _Declined(Exception):
     """The reader has to ask the leader."""
+
+
+class _Unanswered(_Declined):
+    """The leader has not answered this worker in time."""
 
 
 class _Request:
@@ -97,6 +105,8 @@ class _Lookup:
         self.last: _Request | None = None
         self.is_own = self.has_tried_page = self.has_asked_permit = False
         self.question_count = 0
+        self.listed: Version | None = None  # only for a load: what the leader's listing has shown
+        self.block: StoredBlock | None = None  # the result of that
 
 
 class Lookups:
@@ -134,10 +144,35 @@ class Lookups:
             self._table.note_miss(path.encode())
         return None
 
+    async def find_for_load(self, identity: Identity, path: str, listed: Version) -> tuple[StoredBlock, bytes] | None:
+        """Return the block of a listed object, with its content if that was fetched; None if it needs an inode.
+
+        Raises:   the error of the bucket; Unavailable: the leader does not answer.
+        """
+        wish, get = Wish(FETCHES, 0, OWNED_BYTES_MAX), partial(versions.get_object, self._mounts, is_brief=False)
+        lookup = _Lookup(identity, path, wish, get)
+        lookup.listed = listed
+        count_for(identity.user)
+        async for _ in Retry(LOAD_RETRIES):
+            try:
+                for _step in range(STEPS_MAX):
+                    await self._step(lookup)
+                    if (block := lookup.block) is not None:
+                        last = lookup.last
+                        return block, last.content if last and last.block_id == block.block_id else b""
+                return None
+            except _Unanswered:
+                lookup.question_count, lookup.has_asked_permit = 0, False
+            except (_Declined, lmdb.Error):
+                return None
+        raise Unavailable(f"The leader has given this worker no lease for {path}.")
+
     async def _step(self, lookup: _Lookup) -> Answer | None:
         """Return the answer, or wait for one thing that it lacks. Anything may have changed after a wait."""
         path, catalog, flags = lookup.path, self._catalog, lookup.wish.flags
-        if not await self._renewals.is_running() or is_backup(path):
+        if not await self._renewals.is_running():
+            raise _Unanswered
+        if is_backup(path):
             raise _Declined
         row, lease = catalog.get(path), catalog.leases.covering(path)
         is_current = row is not None and self._is_current(lookup, row)
@@ -152,8 +187,10 @@ class Lookups:
             lookup.last, lookup.is_own = other, False
             await other.has_ended.wait()
             return None
-        if (row is None and catalog.is_full) or not await self._questions.has_ids():
+        if (row is None and catalog.is_full) or (lookup.listed and lookup.listed.length > lease.form.length_max):
             raise _Declined
+        if not await self._questions.has_ids():
+            raise _Unanswered
         if catalog.leases.covering(path) is not lease or path in self._requests:
             return None
         if row is None or catalog.is_void(path, row):
@@ -181,7 +218,7 @@ class Lookups:
             return False
         age_s = catalog.form_of(row).age_s * (1 - AHEAD_SHARE if flags & IS_AHEAD else 1)
         is_just_found = lookup.is_own and lookup.last is not None and lookup.last.block_id == row.block_id
-        return is_just_found or catalog.now_s() - row.confirmed_s < age_s
+        return is_just_found or versions.is_listed(row, lookup.listed) or catalog.now_s() - row.confirmed_s < age_s
 
     def _bytes_to_fetch(self, lookup: _Lookup, lease: FolderLease | None, row: Row | None) -> int:
         """Return how much of an object a GET should ask for; 0 if it would probably be wasted."""
@@ -190,6 +227,8 @@ class Lookups:
             return 0
         if row is not None:
             return 0 if row.length > limit or self._contents.are_here(row.block_id) else row.length
+        if lookup.listed is not None:
+            return min(lookup.listed.length, limit)
         return expected_bytes(lease.lengths or self._lengths.get(lease.form.mount_id, ()), limit) if lease else 0
 
     def _note_length(self, lookup: _Lookup, lease: FolderLease, length: int) -> None:
@@ -201,6 +240,9 @@ class Lookups:
         path, wish, last, form = lookup.path, lookup.wish, lookup.last, self._catalog.form_of(row)
         if row.length > form.length_max:
             raise _Declined
+        if lookup.listed is not None:
+            lookup.block = block_of(path, row, form)
+            return Answer(None)
         if is_access_due(row, form, wish.flags):
             row.accessed_ms = int(time.time() * 1000)
             self._catalog.put(path, row, form)
@@ -243,9 +285,10 @@ class Lookups:
 
     async def _question(self, lookup: _Lookup, **fields: Any) -> Any:
         user = users.holder_of(lookup.identity)
-        question = pb.Question(path=lookup.path, user=user, flags=lookup.wish.flags, **fields)
+        flags = 0 if lookup.listed else lookup.wish.flags  # a load has no use for the status of an inode
+        question = pb.Question(path=lookup.path, user=user, flags=flags, **fields)
         if (opening := await self._questions.ask(question)) is None:
-            raise _Declined
+            raise _Unanswered
         return opening
 
     async def _may_read(self, lookup: _Lookup, acls: bytes) -> bool:
@@ -283,8 +326,9 @@ class Lookups:
         path, form, requests = lookup.path, lease.form, self._catalog.leases.requests
         if self._requested_bytes + fetched_bytes > REQUESTED_BYTES_MAX:
             raise _Declined
-        get = Get(form.mount_id, form.ufs_path(path), fetched_bytes, bool(lookup.wish.flags & WITH_ATTRIBUTES))
-        if form.mount_id in self._failed_s:  # readers do not wait for a bucket that has failed
+        with_attributes = bool(lookup.listed or lookup.wish.flags & WITH_ATTRIBUTES)
+        get = Get(form.mount_id, form.ufs_path(path), fetched_bytes, with_attributes)
+        if form.mount_id in self._failed_s and not lookup.listed:  # readers do not wait for a bucket that has failed
             if now_s() >= self._failed_s[form.mount_id]:
                 self._failed_s[form.mount_id] = now_s() + HEAD_TIMEOUT_S + PAUSE_S
                 self._fetches.start(self._try_again(get), "probe-bucket")
@@ -325,7 +369,7 @@ class Lookups:
                 raise _Declined
             return reply.result()
         except (AlluxioError, TimeoutError) as error:
-            if request.is_get and lookup.wish.ends_with(error):
+            if request.is_get and (lookup.wish.ends_with(error) or (lookup.listed and isinstance(error, AlluxioError))):
                 raise
             log.debug("The leader has to look up %s: %r", get.ufs_path, error)
             if not isinstance(error, FINAL_IN_STORAGE):
@@ -341,7 +385,8 @@ class Lookups:
         path, catalog = lookup.path, self._catalog
         if not self._renewals.last.holder:
             raise _Declined
-        if is_news := versions.may_be_news(catalog.get(path), version):
+        is_news = versions.may_be_news(catalog.get(path), version)
+        if is_news and not versions.is_listed(version, lookup.listed):
             seen = pb.Version()
             if version is not None:
                 seen.lengthBytes, seen.modifiedMs, seen.contentHash = (

@@ -19,6 +19,7 @@ from pyalluxio.worker.leases.object_table import Row
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
 from pyalluxio.worker.objects import versions
+from pyalluxio.worker.objects.loads import ObjectLoads
 from pyalluxio.worker.objects.pages import Page, Pages
 from pyalluxio.worker.ufs.fetches import Fetches
 
@@ -33,13 +34,19 @@ class OwnerService:
     """report  tells the leader about the new blocks of this worker"""
 
     def __init__(
-        self, renewals: Renewals, pages: Pages, fetches: Fetches, report: Callable[[], Awaitable[None]]
+        self,
+        renewals: Renewals,
+        pages: Pages,
+        fetches: Fetches,
+        loads: ObjectLoads,
+        report: Callable[[], Awaitable[None]],
     ) -> None:
         self._renewals = renewals
         self._catalog = renewals.catalog
         self._pages = pages
         self._fetches = fetches
         self._report = report
+        self.load_objects, self.check_loaded = loads.load_objects, loads.check_loaded
 
     async def hand_over(self, request: Any, call: Call) -> Any:
         self._check_holder(request.holder)

@@ -7,6 +7,7 @@ import time
 from pyalluxio.errors import Unavailable
 from pyalluxio.ids import block_id
 from pyalluxio.ufs.attributes import AS_OF, as_xattr, dated
+from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.patience import briefly
 from pyalluxio.wire.blocks.read_frames import KEEPS_ACCESS_TIME, OPENS
@@ -28,10 +29,10 @@ async def bucket_of(mounts: UfsMounts, mount_id: int) -> ObjectUfs:
     return ufs
 
 
-async def get_object(mounts: UfsMounts, request: Get) -> Version | None:
-    """A `Getter`. It gives up soon, since the reader then asks the leader, which knows of outages."""
+async def get_object(mounts: UfsMounts, request: Get, *, is_brief: bool = True) -> Version | None:
+    """A `Getter`. For a reader it gives up soon, since that then asks the leader, which knows of outages."""
     ufs = await bucket_of(mounts, request.mount_id)
-    with briefly():
+    with briefly(is_brief):
         fetched = await ufs.fetch(request.ufs_path, request.length_max, with_attributes=request.with_attributes)
     if fetched is None:
         return None
@@ -59,6 +60,13 @@ def has_content_of(row: Row, version: Version) -> bool:
 def is_unchanged(row: Row, version: Version) -> bool:
     """A job that writes `_SUCCESS` again changes only its time."""
     return has_content_of(row, version) and version.modified_ms <= row.modified_ms + ROUNDING_MS
+
+
+def is_listed(found: Row | Version | None, listed: Version | None) -> bool:
+    """Return whether a version is the one in a listing of the leader, whose hash may come from a fingerprint."""
+    if found is None or listed is None or abs(found.modified_ms - listed.modified_ms) > ROUNDING_MS:
+        return False
+    return found.length == listed.length and written_hash(found.content_hash) == written_hash(listed.content_hash)
 
 
 def attributes_after(row: Row, version: Version) -> dict[str, bytes] | None:

@@ -116,6 +116,7 @@ class CacheRequests:
         self._channels = channels
         self._remote_reads = RemoteReads()
         self._report_changes = report_changes
+        self.tasks_max = tasks_max
         self._reads = asyncio.Semaphore(tasks_max)
         self._replacing = asyncio.Lock()  # held from the removal of a damaged block until it is loaded again
         self._tasks = ParallelTasks("cache", IN_WORK_PER_READ * tasks_max, self._work)
@@ -229,13 +230,17 @@ class CacheRequests:
                 raise error
         return True
 
+    async def load_block(self, block: StoredBlock, user: str) -> None:
+        """Wait until a block is cached for a job, admitted or not. Raises the error of the storage or of the store."""
+        check_block_id(block.block_id, "Load")
+        mount = await self._mounts.get(block.mount_id)
+        path = block.ufs_path and mount.path_below(block.ufs_path)
+        source = CacheOrigin(block._replace(ufs_path=path), user=user or current_user(), is_for_master=not user)
+        await self._enqueue(block.block_id, source, wait_for_room=True)
+
     async def _load_one(self, block: StoredBlock, user: str = "") -> AlluxioError | None:
         try:
-            check_block_id(block.block_id, "Load")
-            mount = await self._mounts.get(block.mount_id)
-            path = block.ufs_path and mount.path_below(block.ufs_path)
-            source = CacheOrigin(block._replace(ufs_path=path), user=user or current_user(), is_for_master=not user)
-            await self._enqueue(block.block_id, source, wait_for_room=True)
+            await self.load_block(block, user)
         except AlluxioError as error:
             return error
         return None

@@ -70,6 +70,7 @@ class Metadata:
         )
         self.in_use, self.begin_loading = trees.in_use, trees.begin_loading
         self.keys, self.take_over = KeyLookups(master, trees), trees.take_over
+        self.load_entry = trees.load_entry
         self.absences = Absences(master, trees, self._known)
         self.loader = Loader(master, trees, self.keys, self.absences)
         self.path_sync: PathSync = PathSync(master, conf, trees, self.loader)
