@@ -18,7 +18,7 @@ class AuthorizeRequest(_message.Message):
     def __init__(self, user: _Optional[str] = ..., connectionUser: _Optional[str] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ...) -> None: ...
 
 class Question(_message.Message):
-    __slots__ = ("kind", "id", "mountId", "ufsPath", "targetUfsPath")
+    __slots__ = ("kind", "id", "mountId", "ufsPath", "targetUfsPath", "ownedPath", "ownedAcls")
     class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         READ: _ClassVar[Question.Kind]
@@ -36,12 +36,16 @@ class Question(_message.Message):
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     TARGETUFSPATH_FIELD_NUMBER: _ClassVar[int]
+    OWNEDPATH_FIELD_NUMBER: _ClassVar[int]
+    OWNEDACLS_FIELD_NUMBER: _ClassVar[int]
     kind: Question.Kind
     id: int
     mountId: int
     ufsPath: str
     targetUfsPath: str
-    def __init__(self, kind: _Optional[_Union[Question.Kind, str]] = ..., id: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., targetUfsPath: _Optional[str] = ...) -> None: ...
+    ownedPath: str
+    ownedAcls: bytes
+    def __init__(self, kind: _Optional[_Union[Question.Kind, str]] = ..., id: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., targetUfsPath: _Optional[str] = ..., ownedPath: _Optional[str] = ..., ownedAcls: _Optional[bytes] = ...) -> None: ...
 
 class AuthorizeResponse(_message.Message):
     __slots__ = ("answers", "key", "nowMs")

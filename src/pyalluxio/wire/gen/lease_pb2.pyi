@@ -29,12 +29,14 @@ class RenewRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., waitS: _Optional[float] = ..., isLeaving: _Optional[bool] = ..., reads: _Optional[_Union[Reads, _Mapping]] = ..., owned: _Optional[_Union[Owned, _Mapping]] = ..., savedHolder: _Optional[int] = ..., savedSequence: _Optional[int] = ...) -> None: ...
 
 class Owned(_message.Message):
-    __slots__ = ("trees", "slots")
+    __slots__ = ("trees", "slots", "highestContainer")
     TREES_FIELD_NUMBER: _ClassVar[int]
     SLOTS_FIELD_NUMBER: _ClassVar[int]
+    HIGHESTCONTAINER_FIELD_NUMBER: _ClassVar[int]
     trees: _containers.RepeatedScalarFieldContainer[str]
     slots: bytes
-    def __init__(self, trees: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ...) -> None: ...
+    highestContainer: int
+    def __init__(self, trees: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., highestContainer: _Optional[int] = ...) -> None: ...
 
 class Reads(_message.Message):
     __slots__ = ("workerId", "missed", "expired", "used", "opened", "questions", "isLeaseOver", "checked", "leadership", "checkCount")
@@ -316,7 +318,7 @@ class OwnedObject(_message.Message):
     def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
-    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS", "heldS", "holderCount")
+    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS", "heldS", "objectSettings", "holderCount")
     RENEWAL_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     LISTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -327,6 +329,7 @@ class RenewResponse(_message.Message):
     CLUSTERID_FIELD_NUMBER: _ClassVar[int]
     NOWS_FIELD_NUMBER: _ClassVar[int]
     HELDS_FIELD_NUMBER: _ClassVar[int]
+    OBJECTSETTINGS_FIELD_NUMBER: _ClassVar[int]
     HOLDERCOUNT_FIELD_NUMBER: _ClassVar[int]
     renewal: Renewal
     statuses: _containers.RepeatedCompositeFieldContainer[Status]
@@ -338,8 +341,9 @@ class RenewResponse(_message.Message):
     clusterId: str
     nowS: float
     heldS: float
+    objectSettings: int
     holderCount: int
-    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., holderCount: _Optional[int] = ...) -> None: ...
+    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., objectSettings: _Optional[int] = ..., holderCount: _Optional[int] = ...) -> None: ...
 
 class Renewal(_message.Message):
     __slots__ = ("holder", "leadership", "number", "recalled", "lease_s", "settings", "first_sequence", "sequence", "predecessor")
