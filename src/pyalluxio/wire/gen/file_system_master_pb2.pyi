@@ -561,15 +561,17 @@ class GetSyncPathListPRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ListStatusPResponse(_message.Message):
-    __slots__ = ("fileInfos", "unanswered")
+    __slots__ = ("fileInfos", "unanswered", "cachedObjects")
     FILEINFOS_FIELD_NUMBER: _ClassVar[int]
     UNANSWERED_FIELD_NUMBER: _ClassVar[int]
+    CACHEDOBJECTS_FIELD_NUMBER: _ClassVar[int]
     fileInfos: _containers.RepeatedCompositeFieldContainer[FileInfo]
     unanswered: str
-    def __init__(self, fileInfos: _Optional[_Iterable[_Union[FileInfo, _Mapping]]] = ..., unanswered: _Optional[str] = ...) -> None: ...
+    cachedObjects: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, fileInfos: _Optional[_Iterable[_Union[FileInfo, _Mapping]]] = ..., unanswered: _Optional[str] = ..., cachedObjects: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class ListStatusPOptions(_message.Message):
-    __slots__ = ("loadDirectChildren", "loadMetadataType", "commonOptions", "recursive", "loadMetadataOnly", "disableAreDescendantsLoadedCheck", "excludeMountInfo", "messageLength", "withoutIds", "namePrefix", "resumeAfter", "skipsForgotten", "takesSiblings")
+    __slots__ = ("loadDirectChildren", "loadMetadataType", "commonOptions", "recursive", "loadMetadataOnly", "disableAreDescendantsLoadedCheck", "excludeMountInfo", "messageLength", "withoutIds", "namePrefix", "resumeAfter", "skipsForgotten", "takesSiblings", "withPercentages", "withLocations")
     LOADDIRECTCHILDREN_FIELD_NUMBER: _ClassVar[int]
     LOADMETADATATYPE_FIELD_NUMBER: _ClassVar[int]
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
@@ -583,6 +585,8 @@ class ListStatusPOptions(_message.Message):
     RESUMEAFTER_FIELD_NUMBER: _ClassVar[int]
     SKIPSFORGOTTEN_FIELD_NUMBER: _ClassVar[int]
     TAKESSIBLINGS_FIELD_NUMBER: _ClassVar[int]
+    WITHPERCENTAGES_FIELD_NUMBER: _ClassVar[int]
+    WITHLOCATIONS_FIELD_NUMBER: _ClassVar[int]
     loadDirectChildren: bool
     loadMetadataType: LoadMetadataPType
     commonOptions: FileSystemMasterCommonPOptions
@@ -596,7 +600,9 @@ class ListStatusPOptions(_message.Message):
     resumeAfter: str
     skipsForgotten: bool
     takesSiblings: bool
-    def __init__(self, loadDirectChildren: _Optional[bool] = ..., loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ..., loadMetadataOnly: _Optional[bool] = ..., disableAreDescendantsLoadedCheck: _Optional[bool] = ..., excludeMountInfo: _Optional[bool] = ..., messageLength: _Optional[int] = ..., withoutIds: _Optional[bool] = ..., namePrefix: _Optional[str] = ..., resumeAfter: _Optional[str] = ..., skipsForgotten: _Optional[bool] = ..., takesSiblings: _Optional[bool] = ...) -> None: ...
+    withPercentages: bool
+    withLocations: bool
+    def __init__(self, loadDirectChildren: _Optional[bool] = ..., loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ..., loadMetadataOnly: _Optional[bool] = ..., disableAreDescendantsLoadedCheck: _Optional[bool] = ..., excludeMountInfo: _Optional[bool] = ..., messageLength: _Optional[int] = ..., withoutIds: _Optional[bool] = ..., namePrefix: _Optional[str] = ..., resumeAfter: _Optional[str] = ..., skipsForgotten: _Optional[bool] = ..., takesSiblings: _Optional[bool] = ..., withPercentages: _Optional[bool] = ..., withLocations: _Optional[bool] = ...) -> None: ...
 
 class ListStatusPRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -633,16 +639,18 @@ class ListStatusPartialPOptions(_message.Message):
     def __init__(self, options: _Optional[_Union[ListStatusPOptions, _Mapping]] = ..., offsetId: _Optional[int] = ..., startAfter: _Optional[str] = ..., offsetCount: _Optional[int] = ..., batchSize: _Optional[int] = ..., prefix: _Optional[str] = ..., keys: _Optional[_Union[_key_listing_pb2.Wanted, _Mapping]] = ...) -> None: ...
 
 class ListStatusPartialPResponse(_message.Message):
-    __slots__ = ("fileInfos", "isTruncated", "fileCount", "keys")
+    __slots__ = ("fileInfos", "isTruncated", "fileCount", "keys", "cachedObjects")
     FILEINFOS_FIELD_NUMBER: _ClassVar[int]
     ISTRUNCATED_FIELD_NUMBER: _ClassVar[int]
     FILECOUNT_FIELD_NUMBER: _ClassVar[int]
     KEYS_FIELD_NUMBER: _ClassVar[int]
+    CACHEDOBJECTS_FIELD_NUMBER: _ClassVar[int]
     fileInfos: _containers.RepeatedCompositeFieldContainer[FileInfo]
     isTruncated: bool
     fileCount: int
     keys: _key_listing_pb2.Page
-    def __init__(self, fileInfos: _Optional[_Iterable[_Union[FileInfo, _Mapping]]] = ..., isTruncated: _Optional[bool] = ..., fileCount: _Optional[int] = ..., keys: _Optional[_Union[_key_listing_pb2.Page, _Mapping]] = ...) -> None: ...
+    cachedObjects: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, fileInfos: _Optional[_Iterable[_Union[FileInfo, _Mapping]]] = ..., isTruncated: _Optional[bool] = ..., fileCount: _Optional[int] = ..., keys: _Optional[_Union[_key_listing_pb2.Page, _Mapping]] = ..., cachedObjects: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class LoadMetadataPOptions(_message.Message):
     __slots__ = ("recursive", "createAncestors", "loadDescendantType", "commonOptions", "loadType")

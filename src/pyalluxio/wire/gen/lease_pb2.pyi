@@ -159,7 +159,7 @@ class FolderLease(_message.Message):
     def __init__(self, top: _Optional[str] = ..., exceptions: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., stableId: _Optional[int] = ..., base: _Optional[str] = ..., form: _Optional[_Union[ObjectForm, _Mapping]] = ..., listingAgeS: _Optional[float] = ..., opensAsk: _Optional[bool] = ..., isName: _Optional[bool] = ..., listedBytes: _Optional[int] = ...) -> None: ...
 
 class ObjectForm(_message.Message):
-    __slots__ = ("info", "fingerprint", "mountPoint", "mountUri", "acls", "ageS", "accessPrecisionMs", "lengthMax")
+    __slots__ = ("info", "fingerprint", "mountPoint", "mountUri", "acls", "ageS", "accessPrecisionMs", "lengthMax", "permissions")
     INFO_FIELD_NUMBER: _ClassVar[int]
     FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
@@ -168,6 +168,7 @@ class ObjectForm(_message.Message):
     AGES_FIELD_NUMBER: _ClassVar[int]
     ACCESSPRECISIONMS_FIELD_NUMBER: _ClassVar[int]
     LENGTHMAX_FIELD_NUMBER: _ClassVar[int]
+    PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
     info: bytes
     fingerprint: str
     mountPoint: str
@@ -176,7 +177,8 @@ class ObjectForm(_message.Message):
     ageS: float
     accessPrecisionMs: float
     lengthMax: int
-    def __init__(self, info: _Optional[bytes] = ..., fingerprint: _Optional[str] = ..., mountPoint: _Optional[str] = ..., mountUri: _Optional[str] = ..., acls: _Optional[bytes] = ..., ageS: _Optional[float] = ..., accessPrecisionMs: _Optional[float] = ..., lengthMax: _Optional[int] = ...) -> None: ...
+    permissions: BucketPermissions
+    def __init__(self, info: _Optional[bytes] = ..., fingerprint: _Optional[str] = ..., mountPoint: _Optional[str] = ..., mountUri: _Optional[str] = ..., acls: _Optional[bytes] = ..., ageS: _Optional[float] = ..., accessPrecisionMs: _Optional[float] = ..., lengthMax: _Optional[int] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ...) -> None: ...
 
 class Version(_message.Message):
     __slots__ = ("lengthBytes", "modifiedMs", "contentHash", "isHashOpaque", "xattr")
@@ -279,15 +281,63 @@ class CheckLoadedResponse(_message.Message):
     unownedIds: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, holder: _Optional[int] = ..., evictedCount: _Optional[int] = ..., unownedIds: _Optional[_Iterable[int]] = ...) -> None: ...
 
+class ObjectsRequest(_message.Message):
+    __slots__ = ("holder", "paths", "etags", "top", "after")
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    PATHS_FIELD_NUMBER: _ClassVar[int]
+    ETAGS_FIELD_NUMBER: _ClassVar[int]
+    TOP_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    holder: int
+    paths: _containers.RepeatedScalarFieldContainer[str]
+    etags: _containers.RepeatedScalarFieldContainer[bytes]
+    top: str
+    after: str
+    def __init__(self, holder: _Optional[int] = ..., paths: _Optional[_Iterable[str]] = ..., etags: _Optional[_Iterable[bytes]] = ..., top: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...
+
+class CachedObjects(_message.Message):
+    __slots__ = ("paths", "lengths", "modifiedMs", "heldBytes", "blockIds", "directories", "locations", "areInTopTier", "after")
+    PATHS_FIELD_NUMBER: _ClassVar[int]
+    LENGTHS_FIELD_NUMBER: _ClassVar[int]
+    MODIFIEDMS_FIELD_NUMBER: _ClassVar[int]
+    HELDBYTES_FIELD_NUMBER: _ClassVar[int]
+    BLOCKIDS_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
+    LOCATIONS_FIELD_NUMBER: _ClassVar[int]
+    AREINTOPTIER_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    paths: _containers.RepeatedScalarFieldContainer[str]
+    lengths: _containers.RepeatedScalarFieldContainer[int]
+    modifiedMs: _containers.RepeatedScalarFieldContainer[int]
+    heldBytes: _containers.RepeatedScalarFieldContainer[int]
+    blockIds: _containers.RepeatedScalarFieldContainer[int]
+    directories: _containers.RepeatedScalarFieldContainer[int]
+    locations: _containers.RepeatedScalarFieldContainer[bytes]
+    areInTopTier: _containers.RepeatedScalarFieldContainer[bool]
+    after: str
+    def __init__(self, paths: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., heldBytes: _Optional[_Iterable[int]] = ..., blockIds: _Optional[_Iterable[int]] = ..., directories: _Optional[_Iterable[int]] = ..., locations: _Optional[_Iterable[bytes]] = ..., areInTopTier: _Optional[_Iterable[bool]] = ..., after: _Optional[str] = ...) -> None: ...
+
+class BucketPermissions(_message.Message):
+    __slots__ = ("owner", "group", "mode")
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    owner: str
+    group: str
+    mode: int
+    def __init__(self, owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ...) -> None: ...
+
 class HandOverRequest(_message.Message):
-    __slots__ = ("holder", "path", "range")
+    __slots__ = ("holder", "path", "range", "isPreview")
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     RANGE_FIELD_NUMBER: _ClassVar[int]
+    ISPREVIEW_FIELD_NUMBER: _ClassVar[int]
     holder: int
     path: str
     range: Listing
-    def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., range: _Optional[_Union[Listing, _Mapping]] = ...) -> None: ...
+    isPreview: bool
+    def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., range: _Optional[_Union[Listing, _Mapping]] = ..., isPreview: _Optional[bool] = ...) -> None: ...
 
 class OwnerResponse(_message.Message):
     __slots__ = ("objects", "hasMore", "vacated", "confirmedCount")
@@ -302,20 +352,24 @@ class OwnerResponse(_message.Message):
     def __init__(self, objects: _Optional[_Iterable[_Union[OwnedObject, _Mapping]]] = ..., hasMore: _Optional[bool] = ..., vacated: _Optional[str] = ..., confirmedCount: _Optional[int] = ...) -> None: ...
 
 class OwnedObject(_message.Message):
-    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS")
+    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions")
     PATH_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     ACCESSEDMS_FIELD_NUMBER: _ClassVar[int]
     AGES_FIELD_NUMBER: _ClassVar[int]
+    VOIDAGES_FIELD_NUMBER: _ClassVar[int]
+    PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
     path: str
     ufsPath: str
     fileId: int
     version: Version
     accessedMs: int
     ageS: float
-    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ...) -> None: ...
+    voidAgeS: float
+    permissions: BucketPermissions
+    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
     __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS", "heldS", "objectSettings", "holderCount")
