@@ -4,6 +4,8 @@ Rule 1: a lease covers the paths of its slots below its top, less its exceptions
 Rule 2: a claim wins over every lease that was requested before it arrived: the two travel apart, in any order.
 Rule 3: a claim also voids the requests to the bucket that are under way, so that their results are not used.
 Rule 4: a claim may be forgotten only together with all older leases.
+Rule 5: a page counts only under a lease that had arrived before it was requested. Until then the leader may not have
+        lent the tree, and so may have changed one of the page's names without a claim.
 
 Events are ordered by *stamps*, which rise. `master/leases/loans.py` is the leader's side.
 """
@@ -33,6 +35,7 @@ class FolderLease:
 
     def __init__(self, message: Any, slots: bytes, stamp: int, asked_s: float) -> None:
         self.top: str = message.top
+        self.arrival_stamp = math.inf
         self.stamp, self.asked_s, self.form = stamp, asked_s, Form(message.form.SerializeToString())
         self.listing_age_s, self.opens_ask = float(message.listingAgeS), bool(message.opensAsk)
         self._slots, self._is_name = slots, message.isName
@@ -50,6 +53,10 @@ class FolderLease:
         while rest and rest not in self._exceptions:
             rest = rest.rpartition("/")[0]
         return not rest
+
+    def precedes(self, stamp: int) -> bool:
+        """Return whether all changes are claimed that follow a request with this stamp."""
+        return self.arrival_stamp < stamp
 
     def stable_id(self, path: str, content_hash: str, length: int) -> int:
         """Return the one that a version gets with its inode; see `master/state/loaded.py`."""
@@ -78,7 +85,7 @@ class FolderLeases:
     def add(self, lease: FolderLease) -> None:
         if (earlier := self._leases.get(lease.top)) is not None:
             self._dropped(lease.top, earlier)
-        self._leases[lease.top] = lease
+        self._leases[lease.top], lease.arrival_stamp = lease, self.next_stamp()
         self._asked_s.update(dict.fromkeys(paths.upwards(lease.top), lease.asked_s))
         self._name_count += lease.name_count
         self._leases.evict_while(lambda _: self._name_count > NAMES_MAX)

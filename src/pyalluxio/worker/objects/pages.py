@@ -1,6 +1,6 @@
 """Answers lookups from pages of the leader's listings, so that many names cost one call and at most one request.
 
-Rule 1: a page counts for a name only under a lease that is older than it. Any later change was then claimed.
+Rule 1: a page counts for a name only under a lease that `precedes` it. Any later change was then claimed.
 Rule 2: a worker says that a name is missing only with such a page, which also has the names of all inodes.
 Rule 3: lookups pay for pages. The first in a folder may take one that the leader has anyway; a listing costs
         PRICE_MIN, and twice as many each time that the last page has answered too few.
@@ -85,7 +85,7 @@ class Pages:
             return None
         name, now_s = paths.name(path), self._catalog.now_s()
         for page in reversed(folder.pages) if now_s < folder.ends_s else ():
-            if page.stamp > lease.stamp and page.reaches(name) and page.has_slot_of(path):
+            if lease.precedes(page.stamp) and page.reaches(name) and page.has_slot_of(path):
                 age_s = lease.listing_age_s if page.lacks(name) else lease.form.age_s
                 folder.use_count += 1
                 return page if now_s < page.confirmed_s + age_s else None
@@ -128,7 +128,7 @@ class Pages:
             version = page.versions.get(paths.name(path))
             if version and catalog.is_void(path, row) and versions.is_unchanged(row, version):
                 lease = catalog.leases.covering(path)
-                if lease is not None and lease.stamp < page.stamp and path not in catalog.leases.requests:
+                if lease is not None and lease.precedes(page.stamp) and path not in catalog.leases.requests:
                     versions.record(catalog, lease, path, version, page.confirmed_s)
                     folder.use_count += 1
 
