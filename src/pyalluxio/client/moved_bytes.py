@@ -12,7 +12,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from pyalluxio.errors import AlluxioError
-from pyalluxio.obs.read_counts import COUNTED_BY_WORKER, PAGE_CACHE_ROWS_MAX, Kind, ReadCounts
+from pyalluxio.obs.read_counts import COUNTED_BY_WORKER, PAGE_CACHE_ROWS_MAX, Kind, Origin, ReadCounts
 from pyalluxio.wire.gen import metric_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import Metric, MetricType
 from pyalluxio.wire.methods import method
@@ -39,7 +39,7 @@ class MovedBytes:
         self._interval_s = configuration.duration_ms("alluxio.user.metrics.heartbeat.interval") / 1000
         self._source = configuration.text_or_none("alluxio.user.app.id") or "python"
         self._unreported: Counter[str] = Counter()
-        self._page_cache = ReadCounts()
+        self._page_cache = ReadCounts[Origin]()
         self._reporting: asyncio.Task[None] | None = None
 
     def read(self, count: int, *, is_counted_by_worker: bool = False) -> None:
@@ -50,10 +50,10 @@ class MovedBytes:
         """Count bytes that were written."""
         self._add("BytesWrittenLocal", count)
 
-    def served_by_page_cache(self, file_id: int, count: int) -> None:
+    def served_by_page_cache(self, file_id: int, folder: str, count: int) -> None:
         """Count an open of a mounted file that needed no bytes from the cluster, and the bytes that this has saved."""
         if self._is_on:
-            self._page_cache.add("", Kind.HIT, file_id, count)
+            self._page_cache.add("", Kind.HIT, (file_id, folder), count)
             self._add(_PAGE_CACHE_OPENS, 1)
 
     def hedged(self, *, has_won: bool) -> None:
@@ -101,7 +101,8 @@ class MovedBytes:
         page_cache.thin(PAGE_CACHE_ROWS_MAX)
         for _, _, files in page_cache:
             report.pageCache.opens = counts[_PAGE_CACHE_OPENS]
-            report.pageCache.fileIds.extend(files)
+            report.pageCache.fileIds.extend(file_id for file_id, _ in files)
+            report.pageCache.folders.extend(folder for _, folder in files)
             report.pageCache.counts.extend(files.values())
         options = pb.MetricsHeartbeatPOptions(clientMetrics=[report])
         try:

@@ -26,6 +26,7 @@ from pyalluxio.master.cluster.cache_use import CacheUse
 from pyalluxio.master.cluster.cluster_metrics import ClusterMetrics
 from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
 from pyalluxio.master.cluster.masters import Masters
+from pyalluxio.master.cluster.owned_bytes import owned_bytes
 from pyalluxio.master.cluster.shares import Shares, pin_ledger_of
 from pyalluxio.master.cluster.takeovers import Takeovers
 from pyalluxio.master.commit.path_locks import PathLocks
@@ -294,6 +295,7 @@ class Master:
             self.version,
             self.shares.report_for_visitor,
             self.metadata.revalidation,
+            lambda shown: owned_bytes(self.block_master.registry, self.leases.worker_ids, self.owner_calls.call, shown),
         )
         self.evidence = EvidenceMessages(self.metadata.freshness.inheritance, store.read, clock.monotonic_s)
         self.leases = Supply(

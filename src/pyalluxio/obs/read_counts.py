@@ -5,12 +5,16 @@ reads 50,000 small files a second must not cause as many lookups. So `thin` merg
 order of their ids, and the bytes of each run of them go to one file of the run, which is chosen in proportion to its
 bytes. The sums of each user stay exact. Those of a folder are right on average, and are only off where a run has files
 of several folders. That is rare, since the files of a folder mostly have neighbouring ids.
+
+No master can look up an object that has no inode. Its worker knows the path, and reports sums by top-level folder.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from enum import IntEnum
+from functools import lru_cache
+from typing import Generic, TypeVar
 
 OTHER_USER = ""  # also the user of a cluster without authentication
 USERS_MAX = 200
@@ -30,6 +34,30 @@ TO_CACHE, TO_STORAGE = "toCache", "toStorage"
 REQUEST_KINDS = ("GET", "HEAD", "LIST", "PUT", "DELETE")
 
 
+# A file id, and the path of a folder above that file, or "". The folder counts if there is no inode with that id.
+Origin = tuple[int, str]
+OWNED = -1  # in place of the id, for the sum of the objects that a worker owns in a folder
+
+K = TypeVar("K", int, Origin)
+
+
+def top_folder(path: str, mount_point: str) -> str:
+    """Return the folder right below its mount point that has a file: "/m/a" for "/m/a/b/f", and "/m/" for "/m/f"."""
+    base = mount_point.removesuffix("/")
+    name, slash, _ = path[len(base) + 1 :].partition("/")
+    return _joined(base, name if slash else "")
+
+
+@lru_cache(maxsize=4096)  # so that the files of a folder share one string
+def _joined(base: str, name: str) -> str:
+    return f"{base}/{name}"
+
+
+def mount_point_of(folder: str) -> str:
+    """Return the mount point of a `top_folder`."""
+    return folder.rpartition("/")[0] or "/"
+
+
 class Kind(IntEnum):
     """What a number of bytes stands for. The values are sent to masters."""
 
@@ -39,20 +67,20 @@ class Kind(IntEnum):
     OPENED = 3  # the length of a block whose file a client opened, without reporting how much of it was read
 
 
-class ReadCounts:
+class ReadCounts(Generic[K]):
     """Bytes by user, kind and file."""
 
     def __init__(self) -> None:
         self.row_count = 0
-        self._groups: dict[tuple[str, int], dict[int, int]] = {}
+        self._groups: dict[tuple[str, int], dict[K, int]] = {}
         self._phase = 0.0
 
-    def __iter__(self) -> Iterator[tuple[str, int, dict[int, int]]]:
+    def __iter__(self) -> Iterator[tuple[str, int, dict[K, int]]]:
         """Yield each user and kind with its bytes by file id."""
         for (user, kind), files in self._groups.items():
             yield user, kind, files
 
-    def add(self, user: str, kind: int, file_id: int, count: int) -> None:
+    def add(self, user: str, kind: int, file_id: K, count: int) -> None:
         files = self._groups.get((user, kind))
         if files is None:
             is_kept = len(self._groups) < USERS_MAX * len(Kind) and len(user) <= NAME_CHARS_MAX
@@ -65,7 +93,7 @@ class ReadCounts:
         if self.row_count > ROWS_MAX:
             self.thin(ROWS_AFTER_THINNING)
 
-    def add_all(self, other: ReadCounts) -> None:
+    def add_all(self, other: ReadCounts[K]) -> None:
         for user, kind, files in other:
             for file_id, count in files.items():
                 self.add(user, kind, file_id, count)
@@ -86,12 +114,12 @@ class ReadCounts:
             rows_max -= len(self._groups[key])
         self.row_count = sum(map(len, self._groups.values()))
 
-    def _merged(self, files: dict[int, int], rows_max: int) -> dict[int, int]:
+    def _merged(self, files: dict[K, int], rows_max: int) -> dict[K, int]:
         """Lay the bytes end to end, cut them into equal runs, and give each run to the file at one point of it."""
         total = sum(files.values())
         run = max(1, -(-total // rows_max))
         self._phase = (self._phase + _GOLDEN) % 1
-        merged: dict[int, int] = {}
+        merged: dict[K, int] = {}
         start = end = 0
         point = int(self._phase * min(run, total))
         for file_id in sorted(files):

@@ -13,8 +13,17 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from itertools import zip_longest
 
-from pyalluxio.ids import SEQUENCE_MAX
-from pyalluxio.obs.read_counts import SIZE_FACTORS, TO_CACHE, TO_STORAGE, Kind, ReadCounts
+from pyalluxio.ids import SEQUENCE_MAX, first_block_id
+from pyalluxio.obs.read_counts import (
+    OWNED,
+    ROWS_AFTER_THINNING,
+    SIZE_FACTORS,
+    TO_CACHE,
+    TO_STORAGE,
+    Kind,
+    Origin,
+    ReadCounts,
+)
 from pyalluxio.obs.request_id import current_user
 from pyalluxio.ufs.limits import REQUESTS
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
@@ -102,7 +111,7 @@ class WorkerMetrics:
         self.received_block_bytes = 0  # of the blocks that clients have sent and committed
         self._counters: dict[Key, int] = {}
         self._reports: list[ReportedCounters] = []
-        self.reads = ReadCounts()  # those that no `ReportedCounters` has yet
+        self.reads = ReadCounts[int]()  # those that no `ReportedCounters` has yet
         self._store: BlockStore | None = None
         # Brings the counters and `active_reads` up to date: see `hit_log`.
         self.count_hits: Callable[[], None] = lambda: None
@@ -202,11 +211,16 @@ class WorkerMetrics:
     def _hand_out(self) -> None:
         """Pass the latest reads on to the reports for all masters."""
         self.count_hits()
-        self.reads.thin(BATCH_ROWS_MAX)
-        store = self._store
+        store, reads = self._store, ReadCounts[Origin]()
+        self.reads.thin(ROWS_AFTER_THINNING)
+        for user, kind, files in self.reads:
+            for file_id, count in files.items():
+                folder = "" if store is None else store.unreported.folder_of(first_block_id(file_id))
+                reads.add(user, kind, (OWNED if folder else file_id, folder), count)
+        reads.thin(BATCH_ROWS_MAX)
         simulated = [] if store is None else store.curve.take(sum(each.pinned_bytes for each in store.directories))
         for reports in self._reports:
-            reports.add_reads(self.reads, simulated)
+            reports.add_reads(reads, simulated)
         self.reads.clear()
 
     def clear(self) -> None:
@@ -228,13 +242,13 @@ class ReportedCounters:
         self._reported: dict[Key, int] = {}
         self._collect_reads = collect_reads
         self._traffic, self._batched_traffic = traffic, traffic()
-        self._reads = ReadCounts()
+        self._reads = ReadCounts[Origin]()
         self._simulated: list[float] = []  # see `MissCurve.take`
         self._batch: pb.ReadBatch | None = None  # sent, and not acknowledged
         self._batch_count = 0
         self.rows_max = BATCH_ROWS_MAX  # fewer in a large cluster
 
-    def add_reads(self, reads: ReadCounts, simulated: Sequence[float]) -> None:
+    def add_reads(self, reads: ReadCounts[Origin], simulated: Sequence[float]) -> None:
         self._reads.add_all(reads)
         self._simulated = [sum(pair) for pair in zip_longest(self._simulated, simulated, fillvalue=0.0)]
 
@@ -251,7 +265,10 @@ class ReportedCounters:
         self._batch = batch = pb.ReadBatch(number=self._batch_count, traffic=traffic)
         self._reads.thin(min(self.rows_max, BATCH_ROWS_MAX))
         for user, kind, files in self._reads:
-            batch.files.add(user=user, kind=kind, fileIds=files, counts=files.values())
+            message = batch.files.add(user=user, kind=kind, counts=files.values())
+            message.fileIds.extend(file_id for file_id, _ in files)
+            if any(folders := [folder for _, folder in files]):
+                message.folders.extend(folders)
         if self._simulated:
             batch.simulatedBytes = self._simulated[0]
             batch.simulatedMisses.extend(self._simulated[1:])

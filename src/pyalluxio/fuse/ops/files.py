@@ -763,7 +763,8 @@ class Files:
             self._page_cache.held_bytes -= len(reading.content)
             served_bytes = self._page_cache.note_close(node, bytes_before, monotonic() - opened_s)
             if served_bytes and not (reading.content or self._tree.options.direct_io):  # a worker counts the content
-                user.fs.context.moved.served_by_page_cache(node.attributes.file_id, served_bytes)
+                folder = self._tree.nodes.find_path(node.last_parent or node) or ""
+                user.fs.context.moved.served_by_page_cache(node.attributes.file_id, folder, served_bytes)
         return handle
 
     async def _release(self, handle_id: int) -> None:

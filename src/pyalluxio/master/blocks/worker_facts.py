@@ -95,6 +95,14 @@ class DirectorySpace(Struct, frozen=True):
     disk_free_bytes: int | None
 
 
+class OwnedBlocks(Struct, frozen=True):
+    """What a worker has cached of objects without inodes. Masters have no locations of these blocks."""
+
+    block_count: int = 0
+    cached_bytes: int = 0
+    change_count: int = 0
+
+
 class Heartbeat(Struct, frozen=True):
     """What changed on a worker since its last heartbeat.
 
@@ -116,6 +124,7 @@ class Heartbeat(Struct, frozen=True):
     continues: bool = False
     directories: Sequence[DirectorySpace] = ()
     partial: Sequence[tuple[int, str, int]] = ()
+    owned: OwnedBlocks = OwnedBlocks()
 
 
 class ParkedBlocks(Struct, frozen=True):
@@ -162,6 +171,7 @@ class Worker(Struct, eq=False):
     holds_leases: bool = False
     active_streams: int | None = None  # None if the worker does not report it
     directories: Sequence[DirectorySpace] = ()
+    owned: OwnedBlocks = OwnedBlocks()
     only_there: int | None = None  # blocks to copy before it may stop; None until counted
     reports: ReportOrder = field(default_factory=ReportOrder)
     # Blocks committed since the first part of a long report; None: no such report, or a registration has ended it.
@@ -190,7 +200,7 @@ class Worker(Struct, eq=False):
     @property
     def block_count(self) -> int:
         """The number of its blocks; 0 unless it is live."""
-        return sum(location.count for location in self.all_locations)
+        return sum(location.count for location in self.all_locations) + self.owned.block_count
 
     @property
     def all_locations(self) -> list[Location]:

@@ -43,6 +43,7 @@ from pyalluxio.master.blocks.worker_facts import (
     Command,
     CommandKind,
     Heartbeat,
+    OwnedBlocks,
     ParkedBlocks,
     RegisterFacts,
     Registration,
@@ -88,6 +89,8 @@ class WorkerRegistry:
         self.global_tiers = tuple(global_tiers)
         self.unknown = UnknownBlocks()
         self.blocks = BlockLocations(self.unknown, on_moved)
+        # Of the blocks without inodes. They have a version of their own, since no status shows them.
+        self.owned_count = self.owned_version = 0
         self.partial = PartialBlocks(on_moved)
         self.changes = WorkerChanges()
         self.parked: dict[WorkerId, ParkedBlocks] = {}
@@ -301,6 +304,11 @@ class WorkerRegistry:
         self._check_current(registration)
         self._take_partial(registration.worker, partial)
 
+    def _take_owned(self, worker: Worker, owned: OwnedBlocks) -> None:
+        self.owned_version += owned != worker.owned
+        self.owned_count += owned.block_count - worker.owned.block_count
+        worker.owned = owned
+
     def _take_partial(self, worker: Worker, partial: Sequence[tuple[int, str, int]]) -> None:
         if partial:
             self.partial.report(worker.id, partial)
@@ -408,6 +416,7 @@ class WorkerRegistry:
         self._take_changes(worker, report, now_ms)
         worker.committed_meanwhile = None
         self._take_partial(worker, report.partial)
+        self._take_owned(worker, report.owned)
         worker.active_streams, worker.directories = report.active_streams, report.directories
         if numbering is not None:
             worker.reports.accept(numbering)
@@ -550,7 +559,7 @@ class WorkerRegistry:
         """
         for worker in list(self._workers.values()):
             ids = worker.block_ids
-            if len(ids) <= 2 * worker.block_count + 1024:
+            if len(ids) <= 2 * (worker.block_count - worker.owned.block_count) + 1024:
                 continue
             seen = BlockIds()
             at = 0
@@ -722,6 +731,7 @@ class WorkerRegistry:
 
     def _take_blocks(self, worker: Worker) -> None:
         self.blocks.drop(worker.all_locations, worker.block_ids)
+        self._take_owned(worker, OwnedBlocks())
         self.blocks.version += self.partial.drop_worker(worker.id)
         worker.locations = {}
         worker.earlier_locations = []

@@ -6,32 +6,38 @@ figures, too, when it takes over.
 Cached bytes come from a census: a walk over all cached blocks in small steps. Counters that follow each change would be
 wrong after a folder is moved, or changes its owner, and would have to be rebuilt by the same walk. A census only runs
 when the figures are requested and something has changed since the last one.
+
+Objects without inodes are summed by their workers (`owned_bytes.py`). Their folder may have no inode either; its row
+then goes by its path until it gets one.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, suppress
 from itertools import islice
 from typing import TypeVar
 
 from msgspec import Struct, field
 
+from pyalluxio import path as paths
+from pyalluxio.errors import InvalidPath, Unavailable
 from pyalluxio.ids import ROOT_INODE_ID, file_id_of_block, sequence_number
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import WorkerState
-from pyalluxio.master.cluster.cluster_reads import ROWS_MAX, ClusterReads, Place, Use, UseTable
+from pyalluxio.master.cluster.cluster_reads import ROWS_MAX, ClusterReads, Folder, Place, Use, UseTable
+from pyalluxio.master.cluster.owned_bytes import OwnedBytes
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import EXECUTE, READ
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import ancestors, inode_at
+from pyalluxio.master.state.inode_tree import ancestors, inode_at, lookup, path_of
 from pyalluxio.master.state.tx import BLOCKS, INODES, ReadTx, View
 from pyalluxio.obs.exposition import Samples
-from pyalluxio.obs.read_counts import ReadCounts
+from pyalluxio.obs.read_counts import OWNED, Origin, ReadCounts
 from pyalluxio.ufs.limits import REQUESTS
 from pyalluxio.wire.gen import cache_use_pb2 as pb
 from pyalluxio.wire.gen.quota_pb2 import QuotaReport
@@ -57,9 +63,10 @@ class Census(Struct):
     began_ms: int
     version: int
     total_bytes: int = 0
-    mounts: Counter[int] = field(default_factory=Counter)
-    folders: Counter[int] = field(default_factory=Counter)
-    owners: Counter[tuple[int, str]] = field(default_factory=Counter)
+    is_complete: bool = True  # every worker has answered
+    mounts: Counter[Folder] = field(default_factory=Counter)
+    folders: Counter[Folder] = field(default_factory=Counter)
+    owners: Counter[tuple[Folder, str]] = field(default_factory=Counter)
 
 
 class _Places:
@@ -77,8 +84,22 @@ class _Places:
         found = [inode for _, inode in tx.scan(INODES, file_id, file_id + 1)]
         return found[0] if found else None
 
-    def of(self, tx: ReadTx, file: Inode) -> Place:
-        known, unknown, at = self._of_folders, [], file.parent_id
+    def at(self, tx: ReadTx, folder: str) -> tuple[Place, str] | None:
+        """Return the place of the files in a folder that may have no inode, and the owner that they would get."""
+        try:
+            found = lookup(tx, paths.parse(folder))
+        except (InvalidPath, Unavailable):
+            return None
+        self.read_count += 2 * len(found.inodes)
+        if not found.deepest.is_directory:
+            return None
+        place = self.of(tx, found.deepest.id)
+        if place.folder_id == place.mount_id and not found.is_complete:
+            place = Place(place.mount_id, found.path_of(len(found.inodes)))
+        return place, found.deepest.owner
+
+    def of(self, tx: ReadTx, parent_id: int) -> Place:
+        known, unknown, at = self._of_folders, [], parent_id
         if len(known) > FOLDERS_KNOWN_MAX:
             known = self._of_folders = {ROOT_INODE_ID: known[ROOT_INODE_ID]}
         while at not in known and (folder := tx.get(INODES, at)) is not None:
@@ -94,9 +115,7 @@ class _Places:
             known[folder.id] = place
         return place
 
-    def steps(
-        self, view: Callable[[], View], ids: Iterable[int], visit: Callable[[ReadTx, int], None]
-    ) -> Iterator[None]:
+    def steps(self, view: Callable[[], View], ids: Iterable[K], visit: Callable[[ReadTx, K], None]) -> Iterator[None]:
         """Visit each id with a view of the state; yields, with the view closed, whenever a step has read enough."""
         rest = iter(ids)
         while True:
@@ -123,6 +142,7 @@ class CacheUse:
         version: Callable[[], int],
         shares_of: Callable[[ReadContext, bool, Callable[[str], str | None]], QuotaReport | None],
         revalidation: Revalidation,
+        ask_owners: Callable[[Collection[str]], Awaitable[OwnedBytes]],
     ) -> None:
         """view       opens the committed state
         version    rises whenever the namespace or the blocks of a worker change
@@ -134,8 +154,9 @@ class CacheUse:
         self._revalidation = revalidation
         self._blocks = blocks
         self._view = view
-        self._version = version
-        self._not_found = ReadCounts()
+        self._version = lambda: version() + blocks.registry.owned_version
+        self._ask_owners = ask_owners
+        self._not_found = ReadCounts[Origin]()
         self._is_wanted = asyncio.Event()
         self._has_counted = asyncio.Event()
         self._waiting_count = 0
@@ -156,19 +177,25 @@ class CacheUse:
             counts.thin(FILES_PER_INTERVAL)
             finder, places = _Places(), {}
 
-            def visit(tx: ReadTx, file_id: int) -> None:
+            def visit(tx: ReadTx, origin: Origin) -> None:
+                file_id, folder = origin
                 if (file := finder.file(tx, file_id)) is not None:
-                    places[file_id] = finder.of(tx, file)
+                    places[origin] = finder.of(tx, file.parent_id)
+                elif folder and (found := finder.at(tx, folder)) is not None:
+                    # A client must not be able to invent rows, which become the labels of metrics.
+                    key = found[0].folder_id
+                    if file_id == OWNED or isinstance(key, int) or key in reads.folders.rows:
+                        places[origin] = found[0]
 
-            file_ids = {file_id for part in (counts, again) for _, _, files in part for file_id in files}
-            for _ in finder.steps(self._view, file_ids, visit):
+            origins = {origin: None for part in (counts, again) for _, _, files in part for origin in files}
+            for _ in finder.steps(self._view, origins, visit):
                 await asyncio.sleep(0)
             if reads.since_ms != since_ms:  # cleared meanwhile
                 return
             # A worker may report a new file before this master has applied its entry. It gets one more chance.
             for user, kind, files in counts:
-                for file_id in [each for each in files if each not in places]:
-                    self._not_found.add(user, kind, file_id, files.pop(file_id))
+                for origin in [each for each in files if each not in places]:
+                    self._not_found.add(user, kind, origin, files.pop(origin))
             reads.place(again, places)
             reads.place(counts, places)
         reads.upkeep(self._blocks.clock.now_ms(), self._capacity_bytes())
@@ -184,9 +211,10 @@ class CacheUse:
             await self._is_wanted.wait()
             self._is_wanted.clear()
             census = Census(self._blocks.clock.now_ms(), self._version())
-            if self.census is None or self.census.version != census.version:
+            if self.census is None or self.census.version != census.version or not self.census.is_complete:
                 for _ in self._count(census):
                     await asyncio.sleep(HURRIED_PAUSE_S if self._waiting_count or self.census is None else PAUSE_S)
+                await self._count_owned(census)
                 self.census = census
             counted, self._has_counted = self._has_counted, asyncio.Event()
             counted.set()
@@ -196,7 +224,7 @@ class CacheUse:
         if self.reads.waiting.row_count:
             await self.place_reads()
         version = self._version()
-        if self.census is not None and self.census.version == version:
+        if self.census is not None and self.census.version == version and self.census.is_complete:
             self.census.began_ms = self._blocks.clock.now_ms()
             return
         self._is_wanted.set()
@@ -221,7 +249,7 @@ class CacheUse:
                 file = finder.file(tx, file_id_of_block(block_id))
             if file is None or not (count := replica_count * _block_bytes(tx, file, block_id) + held_bytes):
                 return
-            place = finder.of(tx, file)
+            place = finder.of(tx, file.parent_id)
             census.total_bytes += count
             _add(census.mounts, place.mount_id, count)
             _add(census.folders, place.folder_id, count)
@@ -238,6 +266,39 @@ class CacheUse:
         _keep_largest(census.mounts, CENSUS_KEYS_KEPT)
         _keep_largest(census.folders, CENSUS_KEYS_KEPT)
         _keep_largest(census.owners, CENSUS_KEYS_KEPT)
+
+    async def _count_owned(self, census: Census) -> None:
+        with self._view() as tx:
+            shown = [name for key in self.reads.folders.rows if (name := _as_workers_write(tx, key))]
+        owned, finder = await self._ask_owners(shown), _Places()
+        census.total_bytes += owned.mounts.total() + owned.silent_bytes
+        census.is_complete = not owned.silent_bytes
+
+        def add_mount(tx: ReadTx, path: str) -> None:
+            if (found := finder.at(tx, path)) is not None:
+                census.mounts[found[0].mount_id] += owned.mounts[path]
+
+        def add_folder(tx: ReadTx, path: str) -> None:
+            if (found := finder.at(tx, path)) is not None:
+                place, owner = found
+                census.folders[place.folder_id] += owned.folders[path]
+                census.owners[place.folder_id, owner] += owned.folders[path]
+
+        for sums, add in ((owned.mounts, add_mount), (owned.folders, add_folder)):
+            for _ in finder.steps(self._view, sums, add):
+                await asyncio.sleep(0)
+
+    def _identify_folders(self, tx: ReadTx) -> None:
+        """Move the figures of folders that have got inodes to their ids, so that no folder has two rows."""
+        census, rows = self.census or Census(0, 0), self.reads.folders.rows
+        for path in [key for key in dict.fromkeys((*rows, *census.folders)) if isinstance(key, str)]:
+            if (folder := inode_at(tx, path)) is not None and folder.is_directory:
+                if path in rows:
+                    self.reads.identify(path, folder.id)
+                if path in census.folders:
+                    census.folders[folder.id] += census.folders.pop(path)
+                for owner in [owner for key, owner in census.owners if key == path]:
+                    census.owners[folder.id, owner] += census.owners.pop((path, owner))
 
     # --- the figures ------------------------------------------------------------------------------------------------
 
@@ -272,6 +333,7 @@ class CacheUse:
             is_shown = not context.settings.is_secure or user == context.user or checks.is_administrator(context)
             return user if is_shown or names_users else None
 
+        self._identify_folders(context.tx)
         reads, census, registry = self.reads, self.census, self._blocks.registry
         used: Counter[int] = Counter({worker.id: worker.used_bytes for worker in registry.in_state(WorkerState.LIVE)})
         answer = pb.CacheUse(
@@ -306,11 +368,16 @@ class CacheUse:
             found.sort(key=lambda row: (-row.hitBytes - row.missBytes, -row.cachedBytes, row.name))
             return [*found, _row(None, rest, None if total_bytes is None else rest_bytes)]
 
-        def path_of(table: UseTable[int]) -> Callable[[int], str | None]:
-            def name_of(folder_id: int) -> str | None:
-                if (folder := context.tx.get(INODES, folder_id)) is None:
-                    table.retire(folder_id)
-                return listed_path(context, folder) if folder is not None and shows_paths else None
+        def names_in(table: UseTable[Folder]) -> Callable[[Folder], str | None]:
+            def name_of(key: Folder) -> str | None:
+                if (folder := _inode_for(context.tx, key)) is None:
+                    table.retire(key)
+                if folder is None or not shows_paths:
+                    return None
+                if isinstance(key, int):
+                    return listed_path(context, folder)
+                may_list = listed_path(context, folder) and checks.may(context, folder, READ | EXECUTE)
+                return key if may_list and context.terms.shows(key) else None
 
             return name_of
 
@@ -322,8 +389,8 @@ class CacheUse:
 
         counted = census or Census(0, 0)
         total_bytes = None if census is None else counted.total_bytes
-        answer.mounts.extend(rows(reads.mounts, counted.mounts, path_of(reads.mounts), total_bytes))
-        answer.folders.extend(rows(reads.folders, counted.folders, path_of(reads.folders), total_bytes))
+        answer.mounts.extend(rows(reads.mounts, counted.mounts, names_in(reads.mounts), total_bytes))
+        answer.folders.extend(rows(reads.folders, counted.folders, names_in(reads.folders), total_bytes))
         answer.users.extend(rows(reads.users, reads.cached_by_user(counted.owners), shown_user, total_bytes))
         answer.workers.extend(rows(reads.workers, used, address_of, used.total()))
         return answer
@@ -362,6 +429,23 @@ def listed_path(context: ReadContext, folder: Inode) -> str | None:
         return None
     path = "/" + "/".join(each.name for each in chain[1:])
     return path if context.terms.shows(path) else None
+
+
+def _inode_for(tx: ReadTx, folder: Folder) -> Inode | None:
+    """Return the inode of a folder, or that of its mount point if it goes by its path; None if it is gone."""
+    if isinstance(folder, int):
+        return tx.get(INODES, folder)
+    above = inode_at(tx, paths.parent(folder))
+    return above if above is not None and (above.mount_point or above.id == ROOT_INODE_ID) else None
+
+
+def _as_workers_write(tx: ReadTx, folder: Folder) -> str:
+    """Return a folder as `top_folder` would; "" if it is gone."""
+    if isinstance(folder, str):
+        return folder
+    if (inode := tx.get(INODES, folder)) is None:
+        return ""
+    return path_of(tx, inode).removesuffix("/") + "/" if inode.mount_point else path_of(tx, inode)
 
 
 def _block_bytes(tx: ReadTx, file: Inode, block_id: int) -> int:

@@ -14,8 +14,8 @@ Mounts report by file what the page cache of their host has served. These hits b
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Mapping
-from itertools import islice
+from collections.abc import Hashable, Iterator, Mapping
+from itertools import chain, islice, repeat
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from msgspec import Struct
@@ -31,8 +31,10 @@ from pyalluxio.obs.read_counts import (
     TO_STORAGE,
     USERS_MAX,
     Kind,
+    Origin,
     ReadCounts,
 )
+from pyalluxio.wire.leases import PATH_BYTES_MAX
 
 K = TypeVar("K", bound=Hashable)
 
@@ -49,11 +51,14 @@ SESSIONS_MAX = 10_000
 CURVE_MEMORY = 16
 
 
+Folder = int | str  # the id of its inode, or its path while it has none
+
+
 class Place(NamedTuple):
-    """The inode ids of a file's mount point, and of the folder right below it, or else of the mount point again."""
+    """The inode id of a file's mount point, and the folder right below it, or else the mount point again."""
 
     mount_id: int
-    folder_id: int
+    folder_id: Folder
 
 
 class Use(Struct, gc=False):
@@ -168,12 +173,12 @@ class ClusterReads:
         self.total = Use()
         self.traffic = dict.fromkeys((TO_CACHE, TO_STORAGE, *REQUEST_KINDS), 0)
         self.page_cache_opens = self.page_cache_bytes = 0
-        self.mounts: UseTable[int] = UseTable(ROWS_MAX)
-        self.folders: UseTable[int] = UseTable(ROWS_MAX)
+        self.mounts: UseTable[Folder] = UseTable(ROWS_MAX)
+        self.folders: UseTable[Folder] = UseTable(ROWS_MAX)
         self.users: UseTable[str] = UseTable(ROWS_MAX)
         self.workers: UseTable[int] = UseTable(WORKERS_MAX)
-        self.waiting = ReadCounts()
-        self._fetchers: dict[int, Counter[str]] = {}  # fetched bytes by folder and user, of those that have rows
+        self.waiting = ReadCounts[Origin]()
+        self._fetchers: dict[Folder, Counter[str]] = {}  # fetched bytes by folder and user, of those that have rows
         self._opened_places: _Opened[Place] = _Opened()
         self._opened_workers: _Opened[int] = _Opened()
         self._new_sums: Counter[str] = Counter()
@@ -194,9 +199,9 @@ class ClusterReads:
             user, kind, sum_bytes = files.user, files.kind, 0
             if not 0 <= kind < len(Kind):  # from a newer worker
                 continue
-            for file_id, count in zip(files.fileIds, files.counts, strict=False):
+            for origin, count in _counts_in(files):
                 if count > 0:
-                    self.waiting.add(user, kind, file_id, count)
+                    self.waiting.add(user, kind, origin, count)
                     sum_bytes += count
             if kind != Kind.OPENED:
                 users[user].add(kind, sum_bytes)
@@ -230,38 +235,44 @@ class ClusterReads:
     def take_page_cache_hits(self, user: str, hits: Any) -> None:
         """Count a mount's `PageCacheHits`."""
         sum_bytes = 0
-        for file_id, count in islice(zip(hits.fileIds, hits.counts, strict=False), PAGE_CACHE_ROWS_MAX + 1):
+        for (file_id, folder), count in islice(_counts_in(hits), PAGE_CACHE_ROWS_MAX + 1):
             if 0 < count < 1 << 53:
-                self.waiting.add(user, Kind.HIT, file_id, count)
+                self.waiting.add(user, Kind.HIT, (max(0, file_id), folder), count)
                 sum_bytes += count
         if sum_bytes:
             self._add_user(user, _hits(sum_bytes))
             self.page_cache_opens += max(0, hits.opens)
             self.page_cache_bytes += sum_bytes
 
-    def place(self, counts: ReadCounts, places: Mapping[int, Place]) -> None:
+    def place(self, counts: ReadCounts[Origin], places: Mapping[Origin, Place]) -> None:
         """Add counts that were waiting to the rows of their files' mounts and folders."""
         uses: defaultdict[Place | None, Use] = defaultdict(Use)
         for user, kind, files in counts:
-            for file_id, count in files.items():
-                place = places.get(file_id)
+            for origin, count in files.items():
+                place = places.get(origin)
                 if kind == Kind.OPENED:
                     self._opened_places.add(user, place, count)
                 else:
                     uses[place].add(kind, count)
         self._add_places(uses)
         for user, kind, files in counts:
-            for file_id, count in files.items() if kind == Kind.FETCHED and user in self.users.rows else ():
-                if (place := places.get(file_id)) is not None and place.folder_id in self.folders.rows:
+            for origin, count in files.items() if kind == Kind.FETCHED and user in self.users.rows else ():
+                if (place := places.get(origin)) is not None and place.folder_id in self.folders.rows:
                     self._fetchers.setdefault(place.folder_id, Counter())[user] += count
 
-    def cached_by_user(self, owners: Mapping[tuple[int, str], int]) -> Counter[str]:
+    def identify(self, path: str, folder_id: int) -> None:
+        """Continue the row of a folder under the id of the inode that it has got."""
+        self.folders.add(folder_id, self.folders.rows.pop(path))
+        if path in self._fetchers:
+            self._fetchers.setdefault(folder_id, Counter()).update(self._fetchers.pop(path))
+
+    def cached_by_user(self, owners: Mapping[tuple[Folder, str], int]) -> Counter[str]:
         """Divide cached bytes, given by folder and owner, among users.
 
         Objects in a bucket have no owner, and no block records who has asked for it. So the bytes of a folder count for
         the users who have fetched from it, in proportion, and only what exceeds their fetches counts for the owners.
         """
-        in_folders: Counter[int] = Counter()
+        in_folders: Counter[Folder] = Counter()
         for (folder_id, _), count in owners.items():
             in_folders[folder_id] += count
         users: Counter[str] = Counter()
@@ -279,7 +290,7 @@ class ClusterReads:
 
     def _add_places(self, uses: Mapping[Place | None, Use]) -> None:
         for table, position in ((self.mounts, 0), (self.folders, 1)):
-            sums: defaultdict[int | None, Use] = defaultdict(Use)
+            sums: defaultdict[Folder | None, Use] = defaultdict(Use)
             for place, use in uses.items():
                 sums[None if place is None else place[position]].include(use)
             for key in sorted(sums, key=lambda each: -sums[each].recent_bytes):
@@ -327,6 +338,11 @@ class ClusterReads:
             return {}
         pairs = zip(SIZE_FACTORS, self._simulated_misses, strict=True)
         return {factor: min(1.0, max(0.0, 1 - missed / self._simulated_bytes)) for factor, missed in pairs}
+
+
+def _counts_in(message: Any) -> Iterator[tuple[Origin, int]]:
+    folders = chain((folder[:PATH_BYTES_MAX] for folder in message.folders), repeat(""))
+    return zip(zip(message.fileIds, folders, strict=False), message.counts, strict=False)
 
 
 def _hits(count: int) -> Use:

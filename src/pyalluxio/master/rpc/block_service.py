@@ -30,7 +30,7 @@ from pyalluxio.errors import (
 from pyalluxio.ids import WorkerId, file_id_of_block
 from pyalluxio.master.blocks.block_master import SLICE_COUNT, BlockMaster
 from pyalluxio.master.blocks.report_order import Numbering, ReportOrder
-from pyalluxio.master.blocks.worker_facts import DirectorySpace
+from pyalluxio.master.blocks.worker_facts import DirectorySpace, OwnedBlocks
 from pyalluxio.master.blocks.workers import Command as RegistryCommand
 from pyalluxio.master.blocks.workers import (
     CommandKind,
@@ -345,6 +345,7 @@ class BlockMasterWorkerService:
             active_streams=request.activeStreams if request.HasField("activeStreams") else None,
             directories=[_directory(each) for each in request.directories],
             partial=_partial_blocks(request),
+            owned=OwnedBlocks(request.owned.blockCount, request.owned.cachedBytes, request.owned.changeCount),
         )
         if request.removedBlockIds or request.addedBlocks or request.workerId in self._turns:
             parts = _parts(request.removedBlockIds, _block_lists(request.addedBlocks))

@@ -91,7 +91,7 @@ def master_gauges(master: Master) -> dict[str, float]:
         "Master.JobLoadRate": master.loads.bytes_per_s,
         "Master.LostFileCount": master.block_master.registry.blocks.missing.file_count,
         "Master.ReplicaMgmtActiveJobSize": master.replication.active_count,
-        "Master.UniqueBlocks": len(master.block_master.registry.blocks),
+        "Master.UniqueBlocks": len(master.block_master.registry.blocks) + master.block_master.registry.owned_count,
         **own_gauges(master),
     }
 

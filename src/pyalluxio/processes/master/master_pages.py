@@ -259,7 +259,7 @@ class MasterPages:
             mounts=mounts,
             spaces={},  # no problem depends on them, and they cost requests
             path_count=path_count,
-            block_count=len(blocks.registry.blocks),
+            block_count=len(blocks.registry.blocks) + blocks.registry.owned_count,
             gauges=gauges,
             steps=self._history.steps,
             leaders=master.takeovers.leaders,

@@ -8,16 +8,28 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class FileBytes(_message.Message):
-    __slots__ = ("user", "kind", "fileIds", "counts")
+    __slots__ = ("user", "kind", "fileIds", "counts", "folders")
     USER_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     FILEIDS_FIELD_NUMBER: _ClassVar[int]
     COUNTS_FIELD_NUMBER: _ClassVar[int]
+    FOLDERS_FIELD_NUMBER: _ClassVar[int]
     user: str
     kind: int
     fileIds: _containers.RepeatedScalarFieldContainer[int]
     counts: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, user: _Optional[str] = ..., kind: _Optional[int] = ..., fileIds: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
+    folders: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, user: _Optional[str] = ..., kind: _Optional[int] = ..., fileIds: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ..., folders: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class OwnedBlocks(_message.Message):
+    __slots__ = ("blockCount", "cachedBytes", "changeCount")
+    BLOCKCOUNT_FIELD_NUMBER: _ClassVar[int]
+    CACHEDBYTES_FIELD_NUMBER: _ClassVar[int]
+    CHANGECOUNT_FIELD_NUMBER: _ClassVar[int]
+    blockCount: int
+    cachedBytes: int
+    changeCount: int
+    def __init__(self, blockCount: _Optional[int] = ..., cachedBytes: _Optional[int] = ..., changeCount: _Optional[int] = ...) -> None: ...
 
 class ReadBatch(_message.Message):
     __slots__ = ("number", "files", "simulatedBytes", "simulatedMisses", "traffic")
@@ -41,14 +53,16 @@ class ReadBatch(_message.Message):
     def __init__(self, number: _Optional[int] = ..., files: _Optional[_Iterable[_Union[FileBytes, _Mapping]]] = ..., simulatedBytes: _Optional[float] = ..., simulatedMisses: _Optional[_Iterable[float]] = ..., traffic: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class PageCacheHits(_message.Message):
-    __slots__ = ("opens", "fileIds", "counts")
+    __slots__ = ("opens", "fileIds", "counts", "folders")
     OPENS_FIELD_NUMBER: _ClassVar[int]
     FILEIDS_FIELD_NUMBER: _ClassVar[int]
     COUNTS_FIELD_NUMBER: _ClassVar[int]
+    FOLDERS_FIELD_NUMBER: _ClassVar[int]
     opens: int
     fileIds: _containers.RepeatedScalarFieldContainer[int]
     counts: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, opens: _Optional[int] = ..., fileIds: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
+    folders: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, opens: _Optional[int] = ..., fileIds: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ..., folders: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CacheUseRequest(_message.Message):
     __slots__ = ("waitsForCensus", "omitsRetired")

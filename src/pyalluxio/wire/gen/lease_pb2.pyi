@@ -327,6 +327,38 @@ class BucketPermissions(_message.Message):
     mode: int
     def __init__(self, owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ...) -> None: ...
 
+class FolderSumsRequest(_message.Message):
+    __slots__ = ("holder", "largestCount", "folders")
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    LARGESTCOUNT_FIELD_NUMBER: _ClassVar[int]
+    FOLDERS_FIELD_NUMBER: _ClassVar[int]
+    holder: int
+    largestCount: int
+    folders: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, holder: _Optional[int] = ..., largestCount: _Optional[int] = ..., folders: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class FolderSums(_message.Message):
+    __slots__ = ("mounts", "folders")
+    class MountsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    class FoldersEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    MOUNTS_FIELD_NUMBER: _ClassVar[int]
+    FOLDERS_FIELD_NUMBER: _ClassVar[int]
+    mounts: _containers.ScalarMap[str, int]
+    folders: _containers.ScalarMap[str, int]
+    def __init__(self, mounts: _Optional[_Mapping[str, int]] = ..., folders: _Optional[_Mapping[str, int]] = ...) -> None: ...
+
 class HandOverRequest(_message.Message):
     __slots__ = ("holder", "path", "range", "isPreview")
     HOLDER_FIELD_NUMBER: _ClassVar[int]

@@ -102,7 +102,9 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.storage.StorageLimitService": {NODE: "TakeAllowance"},
     "pyalluxio.block.GrantService": {NODE: "Authorize"},
     "pyalluxio.lease.LeaseService": {NODE: "GetPage OpenFiles RenewLease ReportReads"},
-    "pyalluxio.lease.OwnerService": {NODE: "CheckLoaded ComparePage FindObjects FreeObjects HandOver LoadObjects"},
+    "pyalluxio.lease.OwnerService": {
+        NODE: "CheckLoaded ComparePage FindObjects FreeObjects HandOver LoadObjects SumFolders"
+    },
     "pyalluxio.block.HoldService": {READER: "HoldFiles GetDeletedFile"},
     "pyalluxio.session.SessionService": {READER: "RenewSession OpenSession SetLock", SUPERUSER: "EndSessions"},
     "pyalluxio.quota.QuotaService": {SUPERUSER: "SetQuota RemoveQuota ListQuotas"},

@@ -19,6 +19,7 @@ from msgspec import Struct, field, msgpack
 from msgspec.structs import replace
 
 from pyalluxio.ids import BlockId, InodeId
+from pyalluxio.obs.read_counts import top_folder
 from pyalluxio.path import ROOT, parent, upwards
 from pyalluxio.system_calls import memfd_create
 from pyalluxio.ufs.key_order import END
@@ -81,8 +82,9 @@ class Catalog:
         self.state, self.leases = state, FolderLeases(state.stamp)
         self._write_head(head)
         with self.environment.begin() as tx:
-            for key, _ in _following(tx, IDS, IDS):
-                self._store.withhold(BlockId(int.from_bytes(key[1:])))
+            for key, record in _following(tx, b"/", b"/"):
+                row = decode_row(record)
+                self._store.withhold(row.block_id, top_folder(key.decode(), form_in(tx, row).mount_point))
 
     def close(self) -> None:
         self.environment = None
@@ -155,7 +157,7 @@ class Catalog:
                 changes += [(id_key(row.block_id), key), *([] if old is None else [(id_key(old), None)])]
             apply(tx, changes)
         self._log(changes)
-        self._store.withhold(row.block_id)
+        self._store.withhold(row.block_id, top_folder(path, form.mount_point))
         if old is not None and old != row.block_id:
             self.unwanted.append(old)
 

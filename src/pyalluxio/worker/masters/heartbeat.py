@@ -30,6 +30,7 @@ from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.wire import pace
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2, problems_pb2
+from pyalluxio.wire.gen.cache_use_pb2 import OwnedBlocks
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -461,6 +462,7 @@ class MasterReporter:
             **_digest_fields(digests),
             activeStreams=self._metrics.active_reads + self._metrics.active_writes,
             reads=self._reported.read_batch(),
+            owned=self._owned(),
             directories=[
                 problems_pb2.DirectorySpace(
                     path=self._blocks.files.directory(directory.location),
@@ -474,6 +476,12 @@ class MasterReporter:
             ],
             **self._partial_fields(partial),
         )
+
+    def _owned(self) -> OwnedBlocks | None:
+        sums = self._blocks.store.unreported
+        if not (cached_bytes := sums.mount_bytes.total()):
+            return None
+        return OwnedBlocks(blockCount=sums.block_count, cachedBytes=cached_bytes, changeCount=sums.change_count)
 
     def _has_more(self, changed: set[BlockId]) -> bool:
         return len(changed) == CHANGES_PER_REPORT_MAX and len(self._changes) > 0

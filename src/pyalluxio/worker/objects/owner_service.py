@@ -82,6 +82,13 @@ class OwnerService:
         if not catalog.is_void(owned.path, row):
             owned.ageS = (catalog.now_s() - row.confirmed_s) / CLOCK_RATE_MIN
 
+    async def sum_folders(self, request: pb.FolderSumsRequest, call: Call) -> pb.FolderSums:
+        self._check_holder(request.holder)
+        sums = self._fetches.blocks.store.unreported
+        folders = dict(sums.folder_bytes.most_common(request.largestCount))
+        folders |= {folder: sums.folder_bytes[folder] for folder in request.folders if folder in sums.folder_bytes}
+        return pb.FolderSums(mounts=sums.mount_bytes, folders=folders)
+
     async def compare_page(self, request: Any, call: Call) -> Any:
         """A row that differs becomes void. Its next reader finds out which of the two is right."""
         self._check_holder(request.holder)

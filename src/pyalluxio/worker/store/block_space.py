@@ -23,6 +23,7 @@ from pyalluxio.worker.store.policy import Policy
 from pyalluxio.worker.store.shares import Demand, Rules, Shares
 from pyalluxio.worker.store.tiers import Directory, DirectorySpec, build_directories
 from pyalluxio.worker.store.use_order import Role, UseOrder
+from pyalluxio.worker.store.withheld import WithheldBlocks
 
 
 class TemporaryBlock(Struct):
@@ -69,7 +70,7 @@ class BlockSpace:
         self.master_pins = FileIds()  # changed by `change_master_pins` only
         self.waived_pins = FileIds()  # those of them that do not count; changed by `waive_pins` only
         self._creation_pins = FileIds()
-        self.unreported = FileIds()  # the blocks of objects without inodes, cached or not; see `withhold`
+        self.unreported = WithheldBlocks()  # see `withhold`
         self.knows_pins = True  # if not, any block may have a writer's pin, and none is evicted
         self._new_pins: list[InodeId] = []  # see `take_new_pins`
         # Files that the master reports as incomplete; `writers_pins` keeps this up to date.
@@ -288,6 +289,8 @@ class BlockSpace:
         """Change the space that a block takes; the caller has made room."""
         directory, account = self._directories[block.location], self._accounts[block.account]
         more_bytes = length_bytes - block.length_bytes
+        if type(block) is not PartialBlock:
+            self.unreported.count(block.block_id, 0, more_bytes)
         directory.committed_bytes += more_bytes
         directory.evictable_bytes += more_bytes if block.is_evictable else 0
         account.committed_bytes += more_bytes
@@ -308,15 +311,21 @@ class BlockSpace:
             if block.held_bytes:
                 self._note(block.block_id, is_partial=True)
                 self.on_readable(block, difference > 0)
+                self._sum(block, difference)
             return
         self.on_readable(block, difference > 0)
-        if block.block_id not in self.unreported:
-            self._note(block.block_id)
-            self._digest(block, difference)
+        self._note(block.block_id)
+        self._sum(block, difference)
 
-    def _digest(self, block: CommittedBlock, difference: int) -> None:
-        count, marks = self._digests[block.location.tier_alias]
-        self._digests[block.location.tier_alias] = (count + difference, marks ^ block_mark(block.block_id))
+    def _sum(self, block: CommittedBlock, difference: int) -> None:
+        """Count a block in or out of the digests, or else of the sums of withheld blocks."""
+        if isinstance(block, PartialBlock):
+            self.unreported.count(block.block_id, 0, difference * block.held_bytes)
+        elif block.block_id in self.unreported:
+            self.unreported.count(block.block_id, difference, difference * block.length_bytes)
+        else:
+            count, marks = self._digests[block.location.tier_alias]
+            self._digests[block.location.tier_alias] = (count + difference, marks ^ block_mark(block.block_id))
 
     def _note(self, block_id: BlockId, *, is_partial: bool = False) -> None:
         for log in () if block_id in self.unreported else self._change_logs:

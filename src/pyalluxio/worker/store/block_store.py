@@ -367,8 +367,10 @@ class BlockStore(BlockSpace):
         """Set how many bytes of a partial block the masters count as cached; return whether that is a change."""
         if block.held_bytes == held_bytes:
             return False
-        if not (block.held_bytes and held_bytes) and self._committed.get(block.block_id) is block:
-            self.on_readable(block, held_bytes > 0)
+        if self._committed.get(block.block_id) is block:
+            self.unreported.count(block.block_id, 0, held_bytes - block.held_bytes)
+            if not (block.held_bytes and held_bytes):
+                self.on_readable(block, held_bytes > 0)
         block.held_bytes = held_bytes
         self._note(block.block_id, is_partial=True)
         return True
@@ -627,22 +629,26 @@ class BlockStore(BlockSpace):
 
     # --- reports ------------------------------------------------------------------------------------------------
 
-    def withhold(self, block_id: BlockId) -> None:
-        """Keep a block out of all reports, before the first of them could name it."""
-        if block_id not in self.unreported:
-            self.unreported.add_all((block_id,))
-            if (block := self.committed(block_id)) is not None:
-                self._digest(block, -1)
+    def withhold(self, block_id: BlockId, folder: str) -> None:
+        """Keep a block out of all reports, before the first of them could name it; it counts for a folder instead."""
+        if self.unreported.folder_of(block_id) == folder:
+            return
+        if (block := self._committed.get(block_id)) is not None:
+            self._sum(block, -1)
+        self.unreported.add(block_id, folder)
+        if block is not None:
+            self._sum(block, 1)
 
     def disclose(self, block_id: BlockId) -> bool:
         """End `withhold`; return whether there is something to report."""
         if block_id not in self.unreported:
             return False
-        self.unreported.remove_all((block_id,))
         if (block := self._committed.get(block_id)) is not None:
+            self._sum(block, -1)
+        self.unreported.remove_all((block_id,))
+        if block is not None:
+            self._sum(block, 1)
             self._note(block_id, is_partial=type(block) is PartialBlock)
-            if type(block) is not PartialBlock:
-                self._digest(block, 1)
         return block is not None
 
     def reported_parts(self, *, with_partial: bool = False) -> Iterator[list[CommittedBlock]]:
@@ -707,6 +713,11 @@ class BlockStore(BlockSpace):
         _claim(len(ids) == len(self._committed) and set(ids) == of_files, "store", "files")
         _claim(self.block_count == sum(1 for _ in self.blocks()), "store", "partial blocks")
         _claim(all(block.readers for block in self._read.values()), "store", "blocks being read")
+        withheld: Counter[str] = Counter()
+        for block in self._committed:
+            if folder := self.unreported.folder_of(block.block_id):
+                withheld[folder] += block.held_bytes if isinstance(block, PartialBlock) else block.length_bytes
+        _claim(withheld == self.unreported.folder_bytes, "store", "withheld bytes")
         charged: Counter[tuple[int, str]] = Counter()
         for block in self._committed:
             charged.update({(block.account, "count"): 1, (block.account, "bytes"): block.length_bytes})

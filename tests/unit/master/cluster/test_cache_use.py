@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextvars import Context
 from itertools import pairwise
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -12,12 +13,12 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from pyalluxio.cli.reports import report_cache, top
 from pyalluxio.client.admin.cache_use import content
-from pyalluxio.ids import file_id_of_block
-from pyalluxio.master.blocks.worker_facts import Heartbeat
+from pyalluxio.ids import SEQUENCE_BITS, file_id_of_block
+from pyalluxio.master.blocks.worker_facts import Heartbeat, OwnedBlocks
 from pyalluxio.master.cluster import cache_use
 from pyalluxio.master.cluster.cluster_reads import AGE_INTERVAL_MS, ROWS_MAX, SUM_WAITS_MS
 from pyalluxio.obs.exposition import Numbers, text_of
-from pyalluxio.obs.read_counts import COUNTED_BY_WORKER
+from pyalluxio.obs.read_counts import COUNTED_BY_WORKER, top_folder
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.web.views.hits import hits
 from pyalluxio.wire.auth.sasl import Identity
@@ -26,6 +27,9 @@ from pyalluxio.wire.gen.common_pb2 import COUNTER, Metric
 from pyalluxio.wire.gen.metric_master_pb2 import ClientMetrics
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.objects.owner_service import OwnerService
+from pyalluxio.worker.store import BlockStore
+from pyalluxio.worker.store.tiers import DirectorySpec
 from tests.support.configuration import conf_of
 from tests.support.master.master_harness import OWNER, Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket
@@ -113,6 +117,70 @@ async def test_cached_bytes_follow_replicas_moves_owners_and_pages(site: Site) -
     report = Heartbeat(used_bytes={}, capacity_bytes={}, lost_storage={}, partial=[(block_id, "MEM", 2)])
     registry.heartbeat(await site.cluster.worker("w3"), report, site.cluster.clock.ms)
     assert await site.table("folders", "cachedBytes") == {"/b": 17}
+
+
+class Owners:
+    """The stores of a site's workers, which answer the leader without a network. Their holders have their ids."""
+
+    def __init__(self, site: Site, worker_ids: list[int], monkeypatch: pytest.MonkeyPatch) -> None:
+        self.site, self._last_id = site, 1 << 50
+        self.stores = {one: BlockStore([DirectorySpec(0, "MEM", "MEM", 1 << 30)]) for one in worker_ids}
+        site.metrics.watch(self.stores[site.worker_id])
+        site.master.leases.worker_ids = {one: one for one in worker_ids}
+        monkeypatch.setattr(site.master.owner_calls, "call", self._call)
+
+    async def _call(self, holder: int, name: str, request: Any) -> Any:
+        if holder not in self.stores:
+            return None
+        fetches = SimpleNamespace(blocks=SimpleNamespace(store=self.stores[holder]))
+        return await OwnerService.sum_folders(SimpleNamespace(_fetches=fetches, _check_holder=int), request, None)
+
+    def cache(self, path: str, length: int, worker_id: int = 0) -> int:
+        """Cache an object of the mount `/m`, and return its block."""
+        store = self.stores[worker_id := worker_id or self.site.worker_id]
+        self._last_id += 1 << SEQUENCE_BITS
+        store.withhold(self._last_id, top_folder(path, "/m"))
+        store.adopt(self._last_id, length, store.locations[0])
+        sums = store.unreported
+        report = Heartbeat(owned=OwnedBlocks(sums.block_count, sums.mount_bytes.total(), sums.change_count))
+        self.site.master.block_master.registry.heartbeat(worker_id, report, self.site.cluster.clock.ms)
+        return self._last_id
+
+
+async def test_objects_and_folders_without_inodes(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A data set would be shown as "other", or twice, or to a user who cannot list its mount."""
+    await site.cluster.new_mount("/m")
+    await site.cluster.set("/m", mode=0o711)
+    owners = Owners(site, [site.worker_id], monkeypatch)
+    for path in ("/m/a/deep/f", "/m/a/g", "/m/f"):
+        site.count("ann", "fetch", owners.cache(path, 4), 4, "/ufs")
+    assert await site.table("folders", "fetchedBytes") == {"/m/a": 8, "/m": 4}
+    assert await site.table("folders", "cachedBytes", "bob") == {"/m": 4, "other": 8}
+    hits = {"fileIds": [7, -1, 0], "folders": ["/m/a/deep", "/m/invented", "no path"], "counts": [3, 1, 1]}
+    site.master.metrics.take_from_client(ClientMetrics(source="mount", pageCache=hits), "ann")
+    for _ in range(2):
+        await site.master.cache_use.place_reads()
+    site.count("bob", "read", await site.block("/m/a/written"), 5, 0, 5)
+    assert await site.table("folders", "hitBytes") == {"/m/a": 8, "/m": 0, "other": 2}
+    assert await site.table("folders", "cachedBytes") == {"/m/a": 13, "/m": 4, "other": 0}
+    assert await site.table("users", "cachedBytes") == {"ann": 12, "bob": 0, OWNER: 5}
+    assert site.master.block_master.registry.worker(site.worker_id).block_count == 4
+
+
+async def test_the_sums_of_many_folders_are_exact(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each worker names only its largest folders, and they are not the same ones."""
+    await site.cluster.new_mount("/m")
+    owners = Owners(site, [site.worker_id, second := await site.cluster.worker("w2")], monkeypatch)
+    for number in range(300):
+        owners.cache(f"/m/{number}/f", 100 + number)
+        owners.cache(f"/m/{number}/g", 900 - number, second)
+    site.count("ann", "read", owners.cache("/m/tiny/f", 1), 1, 0, 1)
+    folders = await site.table("folders", "cachedBytes")
+    assert (folders.pop("/m/tiny"), folders.pop("other")) == (1, 1000 * (300 - ROWS_MAX))
+    assert set(folders.values()) == {1000}
+    del owners.stores[second]
+    owners.cache("/m/tiny/g", 1)
+    assert await site.table("mounts", "cachedBytes") == {"/m": sum(range(100, 400)) + 2, "other": sum(range(601, 901))}
 
 
 async def test_a_census_takes_small_steps(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
