@@ -9,7 +9,9 @@ from pyalluxio.wire.auth.sasl import ChannelRegistry
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.access.descriptors import Descriptors
 from pyalluxio.worker.access.guard import Guard
+from pyalluxio.worker.access.owned_grants import OwnedGrants
 from pyalluxio.worker.access.rights import Rights
+from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.masters.peers import Peers
 from pyalluxio.worker.rpc.short_circuit import ShortCircuit
@@ -18,8 +20,9 @@ from pyalluxio.worker.rpc.short_circuit import ShortCircuit
 class BlockAccess:
     """`guard` wraps the handlers, and `run` serves local readers; call `close` at the end."""
 
-    def __init__(self, link: MasterLink, peers: Peers, short_circuit: ShortCircuit) -> None:
-        self._rights = Rights(partial(link.call, method(grants.SERVICE, "Authorize")))
+    def __init__(self, link: MasterLink, renewals: Renewals, peers: Peers, short_circuit: ShortCircuit) -> None:
+        owned = OwnedGrants(renewals, partial(link.call, method(grants.SERVICE, "Authorize")))
+        self._rights = Rights(owned.authorize)
         self._descriptors = Descriptors(short_circuit.open_file)
         self.guard = Guard(self._rights, peers.has, self._descriptors.offer)
 

@@ -91,7 +91,9 @@ class DataPath:
         short_circuit = ShortCircuit(
             self._new_blocks, masters.lengths.length_of, masters.reporting.commit, metrics, self.persister.early.follow
         )
-        self._access = BlockAccess(link, masters.peers, short_circuit) if conf.boolean(SECURE) else None
+        self._access = (
+            BlockAccess(link, masters.renewals, masters.peers, short_circuit) if conf.boolean(SECURE) else None
+        )
         if self._access is not None:
             on_exit.push_async_callback(self._access.close)
         self._guard = self._access.guard if self._access else None

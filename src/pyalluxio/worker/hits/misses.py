@@ -15,6 +15,7 @@ from typing import Final, Protocol
 
 from pyalluxio.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks import read_frames as frames
 from pyalluxio.wire.leases import PATH_BYTES_MAX, may_be_fetched
 from pyalluxio.wire.server.handlers import Call
@@ -42,13 +43,13 @@ class Misses:
         self._main = main
         self._tasks = BackgroundTasks(expected=AlluxioError)
 
-    def path_to_find(self, subject: bytes, flags: int) -> str | None:
+    def path_to_find(self, subject: bytes, identity: Identity, flags: int) -> str | None:
         """Return the path of a request; None if its reader has to ask the leader."""
         head = self._table.head()
         path = (key := subject.removeprefix(head.cluster_id)).decode(errors="surrogateescape")
         if key[:1] != b"/" or len(key) > PATH_BYTES_MAX or not head.holder:  # as after the id of another cluster
             return None
-        if not (flags & (frames.FETCHES | frames.LOOKS) or self._table.has_object(key)):
+        if not (flags & (frames.FETCHES | frames.LOOKS) or self._table.has_object(key, identity)):
             return None
         if not may_be_fetched(path) or len(self._tasks) >= UNDER_WAY_MAX:
             self._table.note_miss(key)

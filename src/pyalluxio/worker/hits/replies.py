@@ -148,7 +148,9 @@ class Replies:
                     return self._send_owned(link, file, entry, flags, number, offset, length)
             elif file is not None:
                 return self._answer_expired(link, flags, number, offset, length, subject)
-            if flags & (frames.FETCHES | frames.CHECKS) and (path := self._misses.path_to_find(subject, flags)):
+            if flags & (frames.FETCHES | frames.CHECKS) and (
+                path := self._misses.path_to_find(subject, link.identity, flags)
+            ):
                 return self._answer_miss(link, number, path, Wish(flags, offset, length))
             link.send(_MISS)
             return None

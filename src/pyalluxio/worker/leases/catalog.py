@@ -44,6 +44,7 @@ class State(Struct):
 
     trees, slots  where it may have rows, which it tells each leader
     holder        under which its rows count
+    settings      the `objectSettings` of the leader, from which their forms follow
     """
 
     cluster_id: str = ""
@@ -51,6 +52,7 @@ class State(Struct):
     stamp: int = 0
     trees: list[str] = field(default_factory=list)
     slots: bytes = b""
+    settings: int = 0
 
 
 class Catalog:
@@ -212,7 +214,7 @@ class Catalog:
         if reply.leases:
             self.state.trees, self.state.slots = list(trees), joined_slots(self.state.slots, slots)
 
-    def renewed(self, renewal: Renewal, cluster_id: str, *, is_void: bool) -> None:
+    def renewed(self, renewal: Renewal, cluster_id: str, settings: int = 0, *, is_void: bool) -> None:
         """Apply the claims of a renewal, before its lease counts."""
         self.environment.reader_check()
         state = self.state
@@ -220,10 +222,10 @@ class Catalog:
             while rows := self.rows(ROOT):
                 self.remove(rows)
             state.cluster_id, state.trees = cluster_id, []
-        if is_void or (renewal.predecessor or renewal.holder) != state.holder:
+        if is_void or settings != state.settings or (renewal.predecessor or renewal.holder) != state.holder:
             self.claim(ROOT, is_tree=True)
             self.containers.clear()
-        state.holder = renewal.holder
+        state.holder, state.settings = renewal.holder, settings
         for path, is_tree in filter(None, map(claimed_by, renewal.recalled)):
             self.claim(path, is_tree=is_tree)
 

@@ -290,7 +290,7 @@ class Renewals:
                 )
         elif is_saved:
             log.info("Keeping the saved table of leases; %d paths have changed", len(reply.renewal.recalled))
-        self.catalog.renewed(tenure.last, reply.clusterId, is_void=is_void)
+        self.catalog.renewed(tenure.last, reply.clusterId, reply.objectSettings, is_void=is_void)
         self._writer.apply(reply, asked_s, tenure.until_s)
         self._tenure = tenure
         self._is_renewed.set()

@@ -291,9 +291,11 @@ class LeaseTable:
         is_within = not identity.paths or _is_within_limits(identity, path.decode())
         return is_within and (not acls or self._has_permit(tx, identity, acls, now_s))
 
-    def has_object(self, path: bytes) -> bool:
+    def has_object(self, path: bytes, identity: Identity) -> bool:
+        """Return whether this worker owns an object. A caller that may not read it must not notice that it exists."""
         with self._objects.begin() as objects:
-            return objects.get(path) is not None
+            record = objects.get(path)
+            return record is not None and self.may_read(identity, path, form_in(objects, decode_row(record)).acls)
 
     def head(self) -> Head:
         if self._environment is None:

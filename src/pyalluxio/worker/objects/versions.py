@@ -10,6 +10,7 @@ from pyalluxio.ufs.attributes import AS_OF, as_xattr, dated
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.patience import briefly
+from pyalluxio.ufs.reserved_paths import is_backup
 from pyalluxio.wire.blocks.read_frames import KEEPS_ACCESS_TIME, OPENS
 from pyalluxio.worker.leases.catalog import Catalog
 from pyalluxio.worker.leases.folder_leases import FolderLease
@@ -93,7 +94,7 @@ def record(
         row = old
         row.xattr = attributes_after(old, version)
         row.modified_ms = row.modified_ms if is_unchanged(row, version) else version.modified_ms
-    elif catalog.containers:
+    elif catalog.containers and not is_backup(path):  # ACLs do not decide who may read a backup
         found = version.length, version.modified_ms, version.content_hash, version.is_hash_opaque
         row = Row(block_id(catalog.containers.popleft(), 0), *found, None, now_ms, version.modified_ms, 0, b"")
     else:

@@ -48,6 +48,17 @@ STEP_BYTES = 32 << 10  # of statuses, between two turns of the event loop
 GUEST_S = 3.0
 # Each new access time costs a journal entry and a new status. Further ones stay due, for a later open.
 ACCESS_TIMES_PER_S, ACCESS_TIMES_SAVED_MS = 100, 100_000
+# These decide what a new object looks like, and above all who may read it.
+OBJECT_PROPERTIES = (
+    "alluxio.master.whitelist",
+    "alluxio.security.authorization.permission.umask",
+    "alluxio.underfs.gcs.default.mode",
+    "alluxio.underfs.object.store.mount.shared.publicly",
+    "alluxio.underfs.s3.default.mode",
+    "alluxio.underfs.s3.inherit.acl",
+    "alluxio.underfs.s3.owner.id.to.username.mapping",
+    "alluxio.user.block.size.bytes.default",
+)
 
 
 class LeaseService:
@@ -83,15 +94,16 @@ class LeaseService:
         # Each master of a shared cache has an empty root of its own.
         root_uri = "" if conf.text_or_none("alluxio.master.share.folder") else own.root_mount.ufs_uri
         status_format = SECURE_STATUS_FORMAT if own.is_secure else STATUS_FORMAT
-        text = repr((status_format, supply.is_enabled, root_uri, root, ages, access))
-        self._settings = int.from_bytes(hashlib.blake2b(text.encode(), digest_size=7).digest())
+        self._settings = _hash_of(status_format, supply.is_enabled, root_uri, root, ages, access)
+        of_root = [(name, text) for name, text in own.root_mount.properties if name in OBJECT_PROPERTIES]
+        self._object_settings = _hash_of(of_root, *map(conf.text_or_none, OBJECT_PROPERTIES))
 
     async def renew_lease(self, request: Any, call: Call) -> Any:
         """Not one of the `LeaderCalls`, which would report it as slow: it confirms the leadership by itself."""
         self._check_serving()
         recalls, fence = self._recalls, self._master.pipeline.fence()
         ledger, holder, arrived_s = recalls.ledger, request.holder, self._now_s()
-        reply = pb.RenewResponse()
+        reply = pb.RenewResponse(objectSettings=self._object_settings)
         is_parked = recalls.park(request.savedHolder, request.leadership, request.savedSequence)
         if request.isLeaving:
             if holder in ledger.holders and not is_parked:
@@ -263,6 +275,10 @@ class LeaseService:
             status.freshS = min(fresh_s, now_s + GUEST_S) - arrived_s
         self._openings.describe(status, context, found, arrived_s, is_volatile=not ages.may_reuse)
         self._recalls.counts.statuses += 1
+
+
+def _hash_of(*settings: object) -> int:
+    return int.from_bytes(hashlib.blake2b(repr(settings).encode(), digest_size=7).digest())
 
 
 def _paths(reads: Any, kind: str) -> Iterator[str]:

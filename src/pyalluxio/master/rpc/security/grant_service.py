@@ -8,6 +8,7 @@ Rule 3: the parts of an upload belong to the proxy, which makes a file of them w
         A user with a token has no such connection, so the proxy names that user at the upload's folder.
 Rule 4: a refusal names no path, because the caller has only named an id.
 Rule 5: the cached blocks of a deleted file may be read by the users who hold it (`master/blocks/holds.py`).
+Rule 6: for an object without an inode, its owner names the path and the ACLs (`worker/access/owned_grants.py`).
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, Inval
 from pyalluxio.ids import file_id_of_block, sequence_number
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.blocks.holds import Holds
+from pyalluxio.master.leases import statuses
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks, live_writers, older_version, write_through
 from pyalluxio.master.ops.append import Extends
@@ -107,6 +109,9 @@ class GrantService:
                 grant = Grant(fileId=question.id, expiresMs=self._now_ms() + VALID_MS)
                 grant.lengthBytes, grant.blockBytes = held.length_bytes, held.block_size_bytes
                 return grant
+            if question.ownedPath and context.tx.get(INODES, question.id) is None:
+                _check_owned(context, question)
+                return Grant(expiresMs=self._now_ms() + VALID_MS)
             path = checks.check_file(context, question.id, READ)
             return self._to_read(context, _inode(context, question.id), path)
         if question.kind == Question.WRITE_BLOCK:
@@ -180,6 +185,17 @@ class GrantService:
             grant.extendedFileId, grant.appendedBytes = old.id, length_bytes - old.length_bytes
             grant.lengthBytes, grant.blockBytes = old.length_bytes, old.block_size_bytes
         return grant
+
+
+def _check_owned(context: ReadContext, question: Question) -> None:
+    """Raise AccessDenied unless the user may read an object that a worker owns."""
+    try:
+        checks.check_credential(context, path := paths.parse(question.ownedPath), READ)
+        checks.check_reach(context, path)
+    except AccessDenied:
+        raise checks.denied_id(context.user, READ, question.id) from None
+    if question.ownedAcls and not statuses.may_read(context, question.ownedAcls):
+        raise checks.denied_id(context.user, READ, question.id)
 
 
 def _extended(context: ReadContext, xattr: dict[str, bytes] | None) -> Inode | None:
