@@ -6,7 +6,7 @@
         .checksums/16777216                                      its checksums, unless they are an attribute of its file
         .partial/16777217.pages                                  some pages of a block (`page_file`)
         .worker                                                  which worker the disk belongs to (`identity`)
-        .saved/                                                  the index, and the table of leases (`saved_folder`)
+        .saved/                                                  the index, leases and the catalog (`saved_folder`)
         .private                                                 only the worker's user has access (`private_folder`)
 
 Outside secure mode everything is world-writable: short-circuit clients run as other users, and write temporary files.
@@ -16,7 +16,8 @@ missing or has a format below 2, all blocks are marked when the directory is ope
 (`wire.checksums`); blocks without any are read unverified until the scrub has adopted them. Format 4 adds the partial
 blocks; official and older workers delete their folder when they start, like everything else that is not a block.
 In format 5 a file may be longer than its block, whose checksums then have the length (`extensions`). Format 6 has
-`.saved` in place of `.history`.
+`.saved` in place of `.history`. Format 7 adds the catalog of owned objects to it. A worker of format 6 neither updates
+nor deletes that, and may join a new or restored cluster in which its ids mean other files. So it is deleted after one.
 
 Committing stores the checksums and then renames the file: a crash leaves a temporary file or checksums without a block,
 which the next start deletes, or a complete block, which it adds. Every call here may wait for a disk, so `disk.Disk`
@@ -58,8 +59,8 @@ TEMPORARY_FOLDER = ".tmp_blocks"
 PARTIAL_FOLDER, PARTIAL_SUFFIX = ".partial", ".pages"
 IDENTITY_FILE = ".worker"
 HISTORY_FILE = ".history"
-FORMAT = 6
-FORMAT_WITH_MARKS = 2
+FORMAT = 7
+FORMAT_WITH_MARKS, FORMAT_WITH_CATALOG = 2, 7
 SUBFOLDERS_MAX = 1024
 PERMISSIONS = 0o777
 PINNED_BIT = stat.S_ISVTX
@@ -281,6 +282,8 @@ class BlockFiles:
             self._make_directory(path)
             self._lock(location, path)
             self._check_room(location, path, capacity_bytes)
+            if 0 < _format_of(path) < FORMAT_WITH_CATALOG:
+                saved_folder.SavedFolder(path).delete(saved_folder.OBJECTS)
             is_unchanged = stamp_of(path) == known.stamp and _has_marks(path)
             self._empty_temporary_folder(path)
             if is_unchanged:
@@ -830,7 +833,12 @@ class BlockFiles:
 
 
 def _has_marks(path: str) -> bool:
+    return _format_of(path) >= FORMAT_WITH_MARKS
+
+
+def _format_of(path: str) -> int:
+    """Return the format of the last worker that has registered with a directory; 0 if that is unknown."""
     try:
-        return bool(json.loads(Path(path, IDENTITY_FILE).read_bytes())["format"] >= FORMAT_WITH_MARKS)
-    except (OSError, ValueError, KeyError, TypeError):
-        return False
+        return int(json.loads(Path(path, IDENTITY_FILE).read_bytes())["format"])
+    except (OSError, ValueError, KeyError, TypeError, OverflowError):
+        return 0

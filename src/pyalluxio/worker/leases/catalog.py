@@ -218,9 +218,11 @@ class Catalog:
         """Apply the claims of a renewal, before its lease counts."""
         self.environment.reader_check()
         state = self.state
-        if state.cluster_id != cluster_id:  # its ids mean something else
+        if state.cluster_id != cluster_id:  # blocks with these ids are other files, and may be their only copies
             while rows := self.rows(ROOT):
-                self.remove(rows)
+                self.remove(rows, keeps_blocks=True)
+                for _, row in rows:
+                    self._store.disclose(row.block_id)
             state.cluster_id, state.trees = cluster_id, []
         if is_void or settings != state.settings or (renewal.predecessor or renewal.holder) != state.holder:
             self.claim(ROOT, is_tree=True)
