@@ -135,9 +135,10 @@ def test_a_quorum_is_forced_only_by_somebody_who_says_yes(
     code, out, err = forcing(alluxio, journal)
     assert (code, out) == (1, "")
     assert "This member's log ends at entry 2 of term 1" in err
-    assert "Nothing was changed" in err
+    assert "Nothing was changed" in err and not JournalFolder(journal).forced_mark.exists()
     code, out, err = forcing(alluxio, journal, "--yes")
     assert code == 0, err
+    assert JournalFolder(journal).forced_mark.exists()
     assert out == "127.0.0.1:1 is now the only member of its quorum. Start this master, then add the other masters.\n"
     code, _, err = forcing(alluxio, journal, "--yes")
     assert code == 1

@@ -9,6 +9,7 @@ Rule 2: the whole backup is read once, checksum included, before the first entry
 Rule 3: the entries go through the log like any change, so all members get them. Until the last batch the root directory
         is marked. A master that leads in the meantime serves no clients, and starts over with an empty tree.
 Rule 4: a restore lasts at least as long as a lease, since a backup does not name the workers that hold one.
+Rule 5: the ids that the lost journal may have used are skipped (`state/ids.py`), also after a forced quorum.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import random
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
@@ -28,12 +30,14 @@ from pyalluxio.errors import ConfigurationError, DataLoss, FailedPrecondition, U
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal import entries as e
 from pyalluxio.journal.backup import Summary, entries_of, inspect
+from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.master.commit.batch import Batch
 from pyalluxio.master.commit.pipeline import Pipeline
 from pyalluxio.master.namespace.operations import root_mount
 from pyalluxio.master.ops import bootstrap
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import stale_trees
+from pyalluxio.master.state.ids import spare_zone_after
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.master.state.intents import RESTORING
 from pyalluxio.master.state.mount_table import MountTable, is_local
@@ -61,9 +65,6 @@ SOURCE = "alluxio.master.journal.init.from.backup"
 BATCH_ENTRIES_MAX = 500
 BATCH_BYTES_MAX = 1 << 20
 COPY_BYTES = 1 << 20
-# The backup does not know files that were created after it, but workers may still have their blocks. New files must
-# not get the ids of those: readers would see the old content. There are ids for two thousand restores.
-SKIPPED_CONTAINERS = 1 << 28
 
 
 class UnusableBackup(FailedPrecondition):
@@ -97,6 +98,8 @@ class Restore:
         source = self._conf.text_or_none(SOURCE)
         with self._store.read() as tx:
             is_begun, is_empty = is_restoring(tx), not tx.get(COUNTERS, NEXT_SEQUENCE)
+        if not is_empty:
+            await self._complete_forced_quorum()
         if not source:
             if is_begun:
                 raise UnusableBackup(
@@ -124,6 +127,12 @@ class Restore:
         self.entry_count, self.duration_ms = summary.entry_count, round(1000 * (time.monotonic() - began_s))
         log.info("%s is restored completely.", source)
         return True
+
+    async def _complete_forced_quorum(self) -> None:
+        mark = JournalFolder(Path(self._conf.text("alluxio.master.journal.folder"))).forced_mark
+        if os.access(mark, os.F_OK):
+            await self._pipeline.submit(_skip_lost_ids)
+            await asyncio.to_thread(mark.unlink, missing_ok=True)
 
     def _check_owner(self, summary: Summary, source: str) -> None:
         is_checked = self._conf.boolean("alluxio.security.authorization.permission.enabled")
@@ -269,9 +278,15 @@ def _emit(batch: Batch, entries: Sequence[e.Entry]) -> None:
         batch.emit(entry)
 
 
+def _skip_lost_ids(batch: Batch) -> None:
+    """Continue at a random place in a spare zone, since the same backup may have been restored before."""
+    zone = spare_zone_after(batch.tx.get(COUNTERS, CONTAINER_LIMIT) or 0)
+    batch.emit(e.BlockContainerIdGeneratorEntry(random.choice(zone[: len(zone) // 2])))
+
+
 def _end(batch: Batch, entries: Sequence[e.Entry]) -> None:
-    limit = batch.tx.get(COUNTERS, CONTAINER_LIMIT) or 0
-    _emit(batch, [e.BlockContainerIdGeneratorEntry(limit + SKIPPED_CONTAINERS), *entries])
+    _skip_lost_ids(batch)
+    _emit(batch, entries)
     unmarked = e.UpdateInodeEntry(
         id=ROOT_INODE_ID, xattr={RESTORING: b""}, xattr_update_strategy=e.XAttrStrategy.DELETE_KEYS
     )

@@ -2,6 +2,13 @@
 
 The journal has limits, not the allocated numbers, so these are in the leader's memory: a new leader starts at the
 journaled limit, and takes a new container for directories. An aborted batch only skips ids.
+
+A restored backup or a forced quorum lacks the latest limits, but workers still have blocks with those ids. A new file
+with such an id would show the old content. Workers can use a billion ids a day, so no fixed gap is wide enough:
+
+1. Each period of containers begins with a spare zone, which normal operation skips.
+2. A recovered journal continues in a spare zone, which is unused however far the lost journal had got.
+3. Each worker reports its highest container before it gets new ones. If that is beyond the limit, the leader skips it.
 """
 
 from __future__ import annotations
@@ -20,9 +27,18 @@ from pyalluxio.master.state.tx import CONTAINER_LIMIT, COUNTERS, DIRECTORY_CONTA
 
 CONTAINER_RESERVATION = 1000
 HANDED_OVER_MAX = 20_000
+PERIOD_CONTAINERS, SPARE_CONTAINERS = 1 << 27, 1 << 24
+# The margin for ids that no worker reports, such as the leader's own. There are enough for three hundred recoveries.
+SKIPPED_CONTAINERS = 1 << 28
 
 # Takes the path of a file and a function that draws a new container, or None; returns an unused one of those drawn.
 ChooseContainer = Callable[[str, Callable[[], int | None]], int | None]
+
+
+def spare_zone_after(container: int) -> range:
+    """Return the first spare zone that is more than SKIPPED_CONTAINERS beyond a container."""
+    start = ((container + SKIPPED_CONTAINERS) // PERIOD_CONTAINERS + 1) * PERIOD_CONTAINERS
+    return range(start, start + SPARE_CONTAINERS)
 
 
 class IdAllocator:
@@ -40,19 +56,25 @@ class IdAllocator:
 
     def container(self, tx: ReadTx, emit: Callable[[Entry], None]) -> int:
         """Return a container id never used before; emits a new limit when the reserved ids are used up."""
-        limit = tx.get(COUNTERS, CONTAINER_LIMIT)
-        # Without a limit nothing was ever committed: an empty cluster begins at 0, even if its first batch was lost.
-        container = 0 if limit is None else self._next_container
-        if container >= (limit or 0):
-            emit(BlockContainerIdGeneratorEntry(container + 1 + self._reservation))
-        self._next_container = container + 1
-        return container
+        return self.containers(tx, emit, 1).start
 
     def containers(self, tx: ReadTx, emit: Callable[[Entry], None], count: int) -> range:
         """Return so many new containers, which may be used once this batch is committed."""
-        self._next_container += count - 1
-        last = self.container(tx, emit)
-        return range(last + 1 - count, last + 1)
+        limit = tx.get(COUNTERS, CONTAINER_LIMIT)
+        # Without a limit nothing was ever committed: an empty cluster begins at 0, even if its first batch was lost.
+        first = 0 if limit is None else self._next_container
+        if first + count > (limit or 0):
+            if (period := (first + count + self._reservation) // PERIOD_CONTAINERS) > first // PERIOD_CONTAINERS:
+                first = period * PERIOD_CONTAINERS + SPARE_CONTAINERS
+            emit(BlockContainerIdGeneratorEntry(first + count + self._reservation))
+        self._next_container = first + count
+        return range(first, first + count)
+
+    def skip_past(self, tx: ReadTx, emit: Callable[[Entry], None], used: int) -> None:
+        """Continue far beyond a container that a worker has, if this journal has never allocated it."""
+        if used >= (tx.get(COUNTERS, CONTAINER_LIMIT) or 0):
+            self._next_container = max(self._next_container, spare_zone_after(used).stop)
+            emit(BlockContainerIdGeneratorEntry(self._next_container))
 
     def of_object(self, tx: ReadTx, ufs_path: str, content_hash: str | None, length_bytes: int) -> int | None:
         """Return the id that a worker has given to a version, so that its readers and its cached block stay valid."""

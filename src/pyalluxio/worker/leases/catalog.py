@@ -53,6 +53,7 @@ class State(Struct):
     trees: list[str] = field(default_factory=list)
     slots: bytes = b""
     settings: int = 0
+    highest_container: int = 0
 
 
 class Catalog:
@@ -143,7 +144,7 @@ class Catalog:
         return found
 
     def declaration(self) -> Any:
-        return pb.Owned(trees=self.state.trees, slots=self.state.slots)
+        return pb.Owned(trees=self.state.trees, slots=self.state.slots, highestContainer=self.state.highest_container)
 
     # --- writing ----------------------------------------------------------------------------------------------------
 
@@ -205,6 +206,7 @@ class Catalog:
     def take_leases(self, reply: Any, stamp: int, asked_s: float) -> None:
         """Apply an OpenResponse of the leadership that has renewed this holder last, which knows of its leases."""
         self.containers += reply.containers
+        self.state.highest_container = max((self.state.highest_container, *reply.containers))
         trees, slots = Trees(dict.fromkeys(self.state.trees, 0)), reply.slots
         slots = self.state.slots if slots == self.state.slots else slots  # one copy for all leases
         for message in reply.leases:
@@ -223,7 +225,7 @@ class Catalog:
                 self.remove(rows, keeps_blocks=True)
                 for _, row in rows:
                     self._store.disclose(row.block_id)
-            state.cluster_id, state.trees = cluster_id, []
+            state.cluster_id, state.trees, state.highest_container = cluster_id, [], 0
         if is_void or settings != state.settings or (renewal.predecessor or renewal.holder) != state.holder:
             self.claim(ROOT, is_tree=True)
             self.containers.clear()

@@ -10,6 +10,7 @@ import pytest
 
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.journal.backup import BackupWriter
+from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.journal.entries import (
     TO_BE_PERSISTED,
     AclEntry,
@@ -26,12 +27,16 @@ from pyalluxio.journal.entries import (
 )
 from pyalluxio.master.backup import restore
 from pyalluxio.master.backup.restore import SOURCE
+from pyalluxio.master.leases.id_stock import RANGE_CONTAINERS
 from pyalluxio.master.state import intents
 from pyalluxio.master.state.apply import apply
 from pyalluxio.master.state.backup import entries_of
+from pyalluxio.master.state.ids import SKIPPED_CONTAINERS
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.wire.gen.lease_pb2 import OpenResponse
 from tests.support.master.dict_store import DictStore
-from tests.support.master.master_harness import Disk
+from tests.support.master.leasing import leasing
+from tests.support.master.master_harness import Disk, Harness
 from tests.support.master.namespace import BLOCK, Namespace
 from tests.support.master.state_digest import differences
 from tests.support.master.trees import inode, persisted_tree
@@ -166,6 +171,39 @@ async def test_new_files_never_get_the_ids_of_files_made_after_the_backup(backup
             None, lambda context: context.ids.file(context.tx, context.emit)
         )
     assert made_later >> 24 > 1 << 28
+
+
+async def reserved(harness: Harness, count: int) -> list[range]:
+    """Allocate so many ranges of containers, as for workers."""
+    return await harness.master.file_system.write(
+        None, lambda context: [context.ids.containers(context.tx, context.emit, RANGE_CONTAINERS) for _ in range(count)]
+    )
+
+
+@pytest.mark.parametrize("way", ["backup", "forced quorum"])
+async def test_no_id_is_reused_after_workers_have_used_a_billion(tmp_path: Path, way: str) -> None:
+    """That takes them less than a day. A new file would show the bytes of an object that one of them has cached."""
+    lost, mark = Disk(), JournalFolder(tmp_path).forced_mark
+    async with lost.master() as harness:
+        if way == "backup":
+            with lost.store.read() as view:
+                disk = disk_for(written(tmp_path / "b.gz", entries_of(view)))
+        else:
+            disk = Disk(alluxio__master__journal__folder=str(tmp_path))
+            disk.log = list(lost.log)
+            mark.parent.mkdir(parents=True)
+            mark.touch()
+        used = await reserved(harness, 4 * SKIPPED_CONTAINERS // RANGE_CONTAINERS)
+    async with leasing(disk) as (harness, (holder,)):
+        early = await reserved(harness, 30)
+        assert not any(old.start < early[-1].stop and early[0].start < old.stop for old in used)
+        assert not mark.exists()
+
+        ledger, stock = harness.master.recalls.ledger, OpenResponse(leases=[{"top": "/"}], containers=used[-1][:9])
+        holder.renewals.catalog.take_leases(stock, 0, 0.0)
+        harness.master.recalls.end(holder.renewals.last.holder)  # so it comes as a stranger, as after a recovery
+        await until(lambda: ledger.loans)
+        assert (await reserved(harness, 1))[0].start > used[-1].stop
 
 
 async def test_a_restore_that_was_interrupted_begins_again(backup: Path) -> None:

@@ -15,6 +15,7 @@ from pyalluxio.errors import AlluxioError, InvalidPath, NotLeader, ResourceExhau
 from pyalluxio.fairness.token_bucket import TokenBucket
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.leases import statuses
+from pyalluxio.master.leases.id_stock import CONTAINER_MAX, RANGE_CONTAINERS
 from pyalluxio.master.leases.ledger import HOLDERS_MAX, Holder
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.supply import Outbox, Supply
@@ -27,7 +28,9 @@ from pyalluxio.master.ops.persist_done import cluster_id
 from pyalluxio.master.rpc.files.folder_leases import CHECKED_FROM_S
 from pyalluxio.master.rpc.files.openings import Openings, same_upto_ms
 from pyalluxio.master.rpc.security.grant_service import GrantService
+from pyalluxio.master.state.ids import SPARE_CONTAINERS
 from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.master.state.tx import CONTAINER_LIMIT, COUNTERS
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import (
     IDLE_WAIT_S,
@@ -111,6 +114,8 @@ class LeaseService:
             await self._take(request.reads)
             await self._master.pipeline.submit(recalls.complete)  # or the next leader would wait for it
             return reply
+        if holder in ledger.holders and request.owned.highestContainer:  # a new one may come from another cluster
+            await self._skip_past(request.owned.highestContainer)
         if holder in ledger.holders:
             for top in map(paths.parse, request.owned.trees[:TREES_MAX]):
                 ledger.lend(holder, top, request.owned.slots)
@@ -148,6 +153,13 @@ class LeaseService:
         if self._grants is not None:
             reply.grantKey, reply.grantExpiresMs = self._grants.for_holders()
         return reply
+
+    async def _skip_past(self, container: int) -> None:
+        """Never allocate the ids that a worker has from a lost part of the journal."""
+        with self._master.view() as view:
+            limit = view.tx.get(COUNTERS, CONTAINER_LIMIT) or 0
+        if limit <= container < CONTAINER_MAX + RANGE_CONTAINERS + SPARE_CONTAINERS:  # no worker gets a higher one
+            await self._master.write(None, lambda context: context.ids.skip_past(context.tx, context.emit, container))
 
     def _check_serving(self) -> None:
         self._master.check_serving()
