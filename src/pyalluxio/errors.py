@@ -223,6 +223,8 @@ class Unauthenticated(AlluxioError):
 
 
 class FileDoesNotExist(NotFound):
+    is_parent_known = False  # the answer comes from a listing of the parent, which therefore exists
+
     @classmethod
     def at(cls, path: str) -> FileDoesNotExist:
         return cls(f'Path "{path}" does not exist.')

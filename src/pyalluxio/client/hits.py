@@ -243,7 +243,7 @@ class Hits:
             if not is_hit:
                 return None
             if link.marks & IS_ABSENT:
-                raise FileDoesNotExist.at(path)
+                raise _absent(path)
             if link.stamp != status.stamp:
                 status = self._keep(path, _Status(link.stamp, link.text)) if link.text else _NO_STATUS
             hit = Hit(link.file_bytes, link.stamp, status, link.marks & IS_FETCHED != 0)
@@ -410,3 +410,10 @@ class Hits:
 
 def _claims(workers: list[WorkerInfo]) -> set[tuple[WorkerAddress, int]]:
     return {(worker.address, worker.capacity_bytes) for worker in workers}
+
+
+def _absent(path: str) -> FileDoesNotExist:
+    """A worker says that a name is missing only if it has a page of the folder; see `worker/objects/pages.py`."""
+    error = FileDoesNotExist.at(path)
+    error.is_parent_known = True
+    return error

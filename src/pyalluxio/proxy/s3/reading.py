@@ -1,7 +1,8 @@
 """GetObject and HeadObject.
 
 A worker is asked first, and brings the status of an object together with up to a megabyte of it. It answers only
-if the user may read the object, which also proves that its bucket exists. The leader decides all other cases.
+if the user may read the object, which also proves that its bucket exists. So does its answer that a key is missing.
+The leader decides all other cases.
 """
 
 from __future__ import annotations
@@ -14,13 +15,13 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.read.file_reader import FileReplaced
-from pyalluxio.errors import FileIncomplete, IsDirectory, NotDirectory, NotFound
+from pyalluxio.errors import FileDoesNotExist, FileIncomplete, IsDirectory, NotDirectory, NotFound
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import header_lines
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents, etags
 from pyalluxio.proxy.s3.conditions import AskedRange, Verdict
-from pyalluxio.proxy.s3.request import Request
+from pyalluxio.proxy.s3.request import Request, no_such_key
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import KEPT_HEADERS, OF_OBJECT, is_header_value
 
@@ -63,7 +64,9 @@ async def _find(request: Request, path: str, asked: AskedRange | None) -> Hit | 
             version = await fs.routes.stat(path, confirm_absence=True, will_read=is_get, with_attributes=described)
         if not isinstance(version, Hit):
             return await request.require_object(request.address, version.status)
-    except (NotFound, NotDirectory):
+    except (NotFound, NotDirectory) as error:
+        if isinstance(error, FileDoesNotExist) and error.is_parent_known:
+            raise no_such_key(request.address) from None
         return await request.require_object(request.address, None)
     if version.data is not None and version.is_fetched:
         fs.prefetcher.opening(path, read_type := fs.context.defaults_at(path).read_type)

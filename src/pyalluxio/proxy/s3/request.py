@@ -130,7 +130,7 @@ class Request(Struct):
             return found
         if found is None:
             await self.bucket(address)
-        raise Refusal("NoSuchKey", f'There is no key "{address.key}" in the bucket "{address.bucket}".')
+        raise no_such_key(address)
 
     # --- answering --------------------------------------------------------------------------------------------------
 
@@ -161,6 +161,10 @@ class Request(Struct):
             await exchange.send(body, is_last=True)
         finally:
             task.cancel()
+
+
+def no_such_key(address: Address) -> Refusal:
+    return Refusal("NoSuchKey", f'There is no key "{address.key}" in the bucket "{address.bucket}".')
 
 
 def is_object(status: FileInfo) -> bool:
