@@ -9,7 +9,7 @@ an empty value. The empty text means "no valid fingerprint". Source: Alluxio 2.9
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from hashlib import blake2b
 
@@ -84,10 +84,10 @@ def text_of(ufs_type: str, status: UfsStatus, content_hash: str | None = None) -
     return text if content is None else f"{text}CONTENT_HASH|{escaped(content)} "
 
 
-def with_hashes(text: str, content_hashes: Iterable[str]) -> list[str]:
+def with_hashes(text: str, content_hashes: Sequence[str]) -> list[str]:
     """Return the results of `text_of` for other files with the same owner and mode."""
     beginning = text.partition("CONTENT_HASH|")[0]
-    return [f"{beginning}CONTENT_HASH|{escaped(content)} " for content in content_hashes]
+    return [f"{beginning}CONTENT_HASH|{content} " for content in all_escaped(content_hashes)]
 
 
 @lru_cache(maxsize=4096)
@@ -127,14 +127,28 @@ def is_same_content(text: str, other_text: str) -> bool:
 def stable_id(parent_id: int, name: str, text: str, length_bytes: int) -> int:
     """Return a number for a name in a folder and a version of its file ("" and 0: a directory); no id is as large."""
     content_hash = text.partition("CONTENT_HASH|")[2].partition(" ")[0]
-    key = f"{parent_id} {length_bytes} {content_hash} {name}"
-    digest = blake2b(key.encode(errors="surrogatepass"), digest_size=8).digest()
-    return 1 << 62 | int.from_bytes(digest) >> 3
+    return stable_ids(parent_id, [(name, content_hash, length_bytes)])[0]
+
+
+def stable_ids(parent_id: int, files: Iterable[tuple[str, str, int]]) -> list[int]:
+    """Return the `stable_id` of each name with its escaped hash and its length."""
+    beginning, ids = blake2b(f"{parent_id} ".encode(), digest_size=8), []
+    for name, content_hash, length_bytes in files:
+        digest = beginning.copy()
+        digest.update(f"{length_bytes} {content_hash} {name}".encode("utf-8", "surrogatepass"))
+        ids.append(1 << 62 | int.from_bytes(digest.digest()) >> 3)
+    return ids
 
 
 def written_hash(content_hash: str) -> str:
     """Return a store's content hash as written in a fingerprint."""
     return escaped(content_hash)
+
+
+def all_escaped(values: Sequence[str]) -> Sequence[str]:
+    """Return the results of `escaped`, which changes hardly any hash."""
+    letters = "".join(values)
+    return values if all(values) and escaped(letters) == letters else [escaped(value) for value in values]
 
 
 def escaped(value: str) -> str:

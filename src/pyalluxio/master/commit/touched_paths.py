@@ -23,6 +23,10 @@ class TouchedPaths:
         if len(self._paths) < PATHS_MAX and (paths.has_prefix(path, self.top) or paths.has_prefix(self.top, path)):
             self._paths.add(path)
 
+    @property
+    def is_empty(self) -> bool:
+        return not self._paths
+
     def has(self, path: str) -> bool:
         """Return whether a path itself may have changed."""
         return path in self._paths or len(self._paths) >= PATHS_MAX

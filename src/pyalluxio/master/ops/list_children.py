@@ -12,10 +12,10 @@ Rule 4: a reader that asks for it gets neighbouring stand-ins of objects as one 
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from heapq import merge
-from itertools import groupby, islice, repeat
+from itertools import repeat
 from operator import itemgetter
 from typing import TypeVar
 
@@ -68,21 +68,38 @@ class Stretch(Struct, frozen=True):
     """What is known of a folder up to a position: its inodes, and the `positions` of one page.
 
     stand_in  returns what to show for one of these that has no inode; None if it is deleted or hidden
-    row_numbers  returns those of the objects in the `page` that may be in a run, by their names
+    folder    the folder's position in the `page`
+    existing  returns the positions that were not removed since; only these may be in runs
     """
 
     upto: str = END
     positions: Sequence[str] = ()
     stand_in: Callable[[str], Inode | None] = lambda position: None
     page: ListedPage | None = None
-    row_numbers: Callable[[], Mapping[str, int]] = dict
+    folder: str = ""
+    existing: Callable[[], Sequence[str]] = tuple
 
-    def runs(self, names: Iterator[str], numbers: Mapping[str, int]) -> Iterator[Child]:
-        """Yield the runs of some neighbours that are all in `row_numbers`, and have no inodes."""
-        for name in names:
-            first, rest = self.stand_in(name), list(islice(names, OBJECTS_MAX - 1))
-            assert first is not None and self.page is not None
-            yield name, ObjectRun(first, rest, self.page.rows(map(numbers.__getitem__, rest))) if rest else first
+    def split(self, prefix: str) -> tuple[Sequence[str], Sequence[str]]:
+        """Return the objects with a prefix that may be in runs, and the positions that have to be read one by one."""
+        if self.page is None or not (existing := self.existing()):
+            return (), self.positions
+        objects, others = self.page.split(self.folder, existing)
+        if len(existing) < len(self.positions):
+            others = sorted(set(self.positions).difference(objects))
+        if prefix:
+            end = bisect_right(objects, prefix, key=lambda name: name[: len(prefix)])
+            objects = objects[bisect_left(objects, prefix) : end]
+        return objects, others
+
+    def runs(self, names: Sequence[str]) -> Iterator[Child]:
+        """Yield the runs of some neighbouring objects that have no inodes."""
+        for index in range(0, len(names), OBJECTS_MAX):
+            first, rest, page = self.stand_in(names[index]), names[index + 1 : index + OBJECTS_MAX], self.page
+            assert first is not None and page is not None
+            if rest:
+                yield first.name, ObjectRun(first, rest, page.rows(page.numbers(self.folder, rest)), page, self.folder)
+            else:
+                yield first.name, first
 
 
 class Children:
@@ -141,16 +158,17 @@ class Children:
     def _by_name(
         self, context: ReadContext, folder: Folder, stretch: Stretch, first: str, prefix: str, in_runs: bool
     ) -> Iterator[Child]:
-        tx, positions, numbers = context.tx, set(stretch.positions), stretch.row_numbers() if in_runs else {}
+        objects, others = stretch.split(prefix) if in_runs else ((), stretch.positions)
+        tx, positions = context.tx, set(others)
         undecided = set() if stretch.upto == END else set(before_by_name(stretch.upto))
-        listed = sorted([*(at.removesuffix("/") for at in stretch.positions), *undecided])
+        listed = sorted([*(at.removesuffix("/") for at in others), *undecided])
         loaded = children(tx, folder.inode.id, first) if folder.inode.child_count else None
         both = _merged(loaded, listed[bisect_left(listed, first) :], stretch.upto, prefix)
-        for is_run, group in groupby(both, lambda each: each[1] is None and each[0] in numbers):
-            if is_run:
-                yield from stretch.runs(map(_first, group), numbers)
-                continue
-            for name, child_id in group:
+        for names, child in _between(objects, both):
+            if names:
+                yield from stretch.runs(names)
+            if child is not None:
+                name, child_id = child
                 inode = None if child_id is None else tx.get(INODES, child_id)
                 if inode is None and name in positions:
                     inode = stretch.stand_in(name)
@@ -188,19 +206,34 @@ NAMESPACE = Children()
 
 def _by_key(context: ReadContext, folder: Folder, stretch: Stretch, start: str, prefix: str) -> Iterator[Child]:
     loaded = children_after(context.tx, folder.inode.id, start) if folder.inode.child_count else None
-    numbers = stretch.row_numbers()
-
-    def is_in_run(child: tuple[str, Inode | None]) -> bool:
-        at, inode = child
-        return inode is None and at in numbers and at >= prefix and not (loaded and _child(context, folder, at))
-
-    for is_run, group in groupby(_merged(loaded, stretch.positions, stretch.upto, prefix), is_in_run):
-        if is_run:
-            yield from stretch.runs(map(_first, group), numbers)
-            continue
-        for at, inode in group:
+    objects, others = stretch.split(prefix)
+    for names, child in _between(objects, _merged(loaded, others, stretch.upto, prefix)):
+        if names:
+            # A directory hides the object of its name, although its own position is yet to come.
+            later = before_by_name(names[-1]) if loaded else ()
+            hidden = [name for name in later if name >= names[0] and _child(context, folder, name)]
+            yield from stretch.runs([name for name in names if name not in hidden] if hidden else names)
+        if child is not None:
+            at, inode = child
             is_hidden = at < prefix or (inode is None and _child(context, folder, at.removesuffix("/")))
             yield at, None if is_hidden else inode or stretch.stand_in(at)
+
+
+def _between(
+    objects: Sequence[str], merged: Iterable[tuple[str, T | None]]
+) -> Iterator[tuple[Sequence[str], tuple[str, T | None] | None]]:
+    """Yield each merged child with the objects that come before it, and then the remaining objects with None.
+
+    An inode wins over the object of its name, and an object over any other entry.
+    """
+    begin = 0
+    for child in merged:
+        end = bisect_left(objects, child[0], begin)
+        is_object = end < len(objects) and objects[end] == child[0]
+        if child[1] is not None or not is_object:
+            yield objects[begin:end], child
+            begin = end + is_object
+    yield objects[begin:], None
 
 
 def _merged(

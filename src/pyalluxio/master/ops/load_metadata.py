@@ -204,9 +204,14 @@ def topmost_directories(
     return found
 
 
+def length_max(options: LoadOptions) -> int:
+    """Return the length of the longest file that can be loaded."""
+    return BLOCKS_MAX * options.block_size_bytes
+
+
 def problem_of(name: str, status: FoundStatus, options: LoadOptions) -> str | None:
     """Return why a path of the under storage cannot be loaded into the namespace, None if it can."""
-    if not status.is_directory and status.length_bytes > BLOCKS_MAX * options.block_size_bytes:
+    if not status.is_directory and status.length_bytes > length_max(options):
         return (
             f"its {status.length_bytes} bytes are more than {BLOCKS_MAX} blocks of {options.block_size_bytes} bytes; "
             "raise alluxio.user.block.size.bytes.default"

@@ -7,13 +7,12 @@ the objects of a folder differ in no more than name, length, time and hash.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import repeat
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.ops.listed_page import Row
+from pyalluxio.master.ops.listed_page import ListedPage, Row
 from pyalluxio.master.state import loaded
 from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.ufs import fingerprint
@@ -35,11 +34,16 @@ class Siblings(Struct, frozen=True):
 
 
 class ObjectRun(Struct, frozen=True):
-    """The stand-in of an object, and the `names` and `rows` of those that follow it. None of them is empty."""
+    """The stand-in of an object, and the `names` and `rows` of those that follow it. None of them is empty.
+
+    folder  their folder's position in the `page`
+    """
 
     first: Inode
     names: Sequence[str]
     rows: Sequence[Row]
+    page: ListedPage
+    folder: str
 
     @property
     def last_name(self) -> str:
@@ -56,12 +60,15 @@ class ObjectRun(Struct, frozen=True):
         return [row.modified_ms for row in self.rows]
 
     def etags(self) -> list[bytes]:
-        return [etag_of(row.content_hash, is_opaque=row.is_hash_opaque) for row in self.rows]
+        return [
+            etag_of(row.content_hash, is_opaque=True) if row.is_hash_opaque else row.content_hash.encode()
+            for row in self.rows
+        ]
 
     def siblings(self, context: ReadContext) -> Siblings:
         lengths, stable_ids = self.lengths(), [0] * len(self.names)
         texts = fingerprint.with_hashes(self.first.ufs_fingerprint, [row.content_hash for row in self.rows])
         if (folder_id := self.first.parent_id) != STAND_IN_ID:  # as in `file_info`
             folder_id = loaded.stable_id(context.tx, folder_id) or folder_id
-            stable_ids = list(map(fingerprint.stable_id, repeat(folder_id), self.names, texts, lengths))
+            stable_ids = self.page.stable_ids(self.folder, folder_id, self.names)
         return Siblings(self.names, lengths, self.modified_ms(), texts, self.etags(), stable_ids)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Generator, Iterator, Sequence
-from typing import cast
+from typing import Generic, TypeVar, cast
 
 from msgspec import Struct, field
 
@@ -21,26 +21,25 @@ from pyalluxio.master.ops import load_metadata, sync_metadata
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.key_order_walk import KeyOrderWalk
+from pyalluxio.master.ops.listed_entries import RESERVED, Found, ListedEntries
+from pyalluxio.master.ops.listed_entries import is_reserved as is_reserved
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.sync_metadata import Change, decide, turns_out_stored
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
-from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import EDGES, View
 from pyalluxio.ufs.attributes import AS_OF
-from pyalluxio.ufs.key_order import LAST, before_by_name
-from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
-from pyalluxio.wire.key_folders import BOOKKEEPING
+from pyalluxio.ufs.key_order import END, LAST, before_by_name
 
 # Of one step, which may take 10 ms. An inode takes about 15 us to read, and 80 us to write.
 COMPARED_AT_ONCE = 250
 WRITTEN_AT_ONCE = 100
 SKIPPED_MIN = 8  # unchanged files that are worth a new walk behind them
-_RESERVED = ".alluxio"  # in every temporary name
 
-Found = tuple[str, FoundStatus]  # with its position
+F = TypeVar("F", bound=Sequence[Found])
 
 
 class Area(Struct, frozen=True):
@@ -56,14 +55,14 @@ class Area(Struct, frozen=True):
     loads: bool = True
 
 
-class Part(Struct, frozen=True):
+class Part(Struct, Generic[F], frozen=True):
     """A part of a listing: everything that the storage has behind `after` and up to `upto`; None: up to the end.
 
     unreadable  positions of directories that could not be listed
     begun       ids of the directories above `after` that were compared from their first child on
     """
 
-    found: Sequence[Found]
+    found: F
     after: str
     upto: str | None
     unreadable: Collection[str] = ()
@@ -71,10 +70,14 @@ class Part(Struct, frozen=True):
 
 
 class Difference(Struct, frozen=True, gc=False):
-    """A path to change. `found` is None for a directory whose children are all known from now on."""
+    """A path to change. `found` is None for a directory whose children are all known from now on.
+
+    run  it stands for these indexes of `ListedEntries`, which are all new; `sort_out` resolves that
+    """
 
     at: str
     found: FoundStatus | None = None
+    run: range | None = None
 
 
 class Differences(Struct):
@@ -106,7 +109,7 @@ def path_of(area: Area, at: str) -> str:
 # --- comparing -----------------------------------------------------------------------------------------------------
 
 
-def compare(context: ReadContext, area: Area, part: Part) -> Generator[None, ReadContext, Differences]:
+def compare(context: ReadContext, area: Area, part: Part[F]) -> Generator[None, ReadContext, Differences]:
     """Compare a part of a listing with the same part of the namespace; it yields between steps.
 
     Raises:   StalePlan: the directory was deleted.  InvalidPath: its path now leads through a file.
@@ -117,11 +120,12 @@ def compare(context: ReadContext, area: Area, part: Part) -> Generator[None, Rea
     return comparison.differences
 
 
-class _Comparison:
-    def __init__(self, context: ReadContext, area: Area, part: Part) -> None:
+class _Comparison(Generic[F]):
+    def __init__(self, context: ReadContext, area: Area, part: Part[F]) -> None:
         self.differences = Differences()
         self._area = area
         self._part = part
+        self._entries = part.found if isinstance(part.found, ListedEntries) and not area.loads else None
         self._index = 0
         self._skips_from = 0  # the index from which on a run of unchanged files is looked for
         self._last = part.after
@@ -142,13 +146,13 @@ class _Comparison:
             raise StalePlan.at(area.path)
         after = self._hidden + LAST if self._last.startswith(self._hidden) else self._last
         walk = KeyOrderWalk(context.tx, top.id, after, recursive=area.recursive)
-        found, upto = part.found, part.upto
+        found, found_count, upto = part.found, len(part.found), part.upto
         here = walk.next()
         budget = StepBudget(COMPARED_AT_ONCE)
         while not budget.is_spent:
             if here is not None and upto is not None and here[0] > upto:
                 here = None
-            there = found[self._index] if self._index < len(found) else None
+            there = found[self._index] if self._index < found_count else None
             if here is None and there is None:
                 if upto is None:
                     self._leave(LAST)
@@ -166,7 +170,8 @@ class _Comparison:
             budget.charge(at)
             if not at.startswith(self._hidden):
                 self._leave(at)
-                self._compare(at, inode, status)
+                if inode is not None or not self._take_run(END if here is None else here[0]):
+                    self._compare(at, inode, status)
                 left = max(0, budget.left)
                 if inode is not None and status is not None and (count := self._skip_unchanged(context, inode, left)):
                     budget.left -= max(count, SKIPPED_MIN)
@@ -176,6 +181,17 @@ class _Comparison:
                     walk.enter(at, inode)
                 here = walk.next()
         return False
+
+    def _take_run(self, next_inode: str) -> bool:
+        """Note the last entry and its neighbours before a position as new, if they are a run; return whether so."""
+        if self._entries is None or len(run := self._entries.run(self._index - 1, next_inode)) < 2:
+            return False
+        first, last = self._last, self._entries.positions[run[-1]]
+        if any(first <= mount[:-1] <= last for mount in self._mounts):
+            return False
+        self.differences.to_apply.append(Difference(*self._entries[run.start], run))
+        self._index, self._last = run.stop, last
+        return True
 
     def _skip_unchanged(self, context: ReadContext, file: Inode, count_max: int) -> int:
         """Skip up to `count_max` unchanged files that follow one in its directory; return their number.
@@ -196,7 +212,8 @@ class _Comparison:
             return 0
 
         def files() -> Iterator[tuple[str, str, int]]:
-            for at, status in found[first : first + count_max]:
+            for index in range(first, min(first + count_max, len(found))):
+                at, status = found[index]
                 if status.is_directory or not status.fingerprint or at != above + status.name:
                     return
                 yield status.name, status.fingerprint, status.last_modified_ms or 0
@@ -252,14 +269,14 @@ class _Comparison:
     def _is_left_out(self, at: str) -> bool:
         if self._mounts and (at in self._mounts or f"{at}/" in self._mounts):
             return True
-        return _RESERVED in at and is_reserved(paths.name(f"/{at.removesuffix('/')}"))
+        return RESERVED in at and is_reserved(paths.name(f"/{at.removesuffix('/')}"))
 
     def _hide(self, at: str) -> None:
         if at.endswith("/"):
             self._hidden = at
 
 
-def begun_at_end(context: ReadContext, area: Area, part: Part, is_touched: Callable[[str], bool]) -> tuple[int, ...]:
+def begun_at_end(context: ReadContext, area: Area, part: Part[F], is_touched: Callable[[str], bool]) -> tuple[int, ...]:
     """Return `begun` for the part that follows, once this one is applied.
 
     Another directory may have got the path of one that is being compared: its first children were never seen.
@@ -285,11 +302,6 @@ def unlisted_above(context: ReadContext, area: Area, position: str) -> list[tupl
         for below, inode in enumerate(found.inodes[depth:])
         if inode.is_directory and not inode.direct_children_loaded
     ]
-
-
-def is_reserved(name: str) -> bool:
-    """Return whether a name belongs to a temporary file, or to a folder for uploads or files being persisted."""
-    return name in (PERSISTENCE_FOLDER, BOOKKEEPING) or paths.is_temporary(name)
 
 
 class Directories:
@@ -319,34 +331,59 @@ class Directories:
 
 
 def sort_out(
-    context: ReadContext, area: Area, differences: Sequence[Difference], must_load: Callable[[str, FoundStatus], bool]
+    context: ReadContext,
+    area: Area,
+    entries: ListedEntries,
+    differences: Sequence[Difference],
+    options: LoadOptions,
+    is_any_changing: Callable[[Sequence[str]], bool],
 ) -> Generator[None, ReadContext, tuple[list[Difference], set[str]]]:
     """Return the differences to apply although new objects stay unloaded, and the positions of all new paths.
 
     A directory gets its new children nevertheless if it has all others, is pinned, or does not count as stored yet.
+
+    is_any_changing  whether a change of one of these positions may be under way, so that a page cannot stand for it
     """
-    to_apply, new = [], set()
+    to_apply, pending = [], list(reversed(differences))
+    new: set[str] = set()
     directories, budget = Directories(context, area), StepBudget(4 * COMPARED_AT_ONCE)
-    for difference in differences:
-        at, found = difference.at, difference.found
+    while pending:
+        difference = pending.pop()
+        at, found, run = difference.at, difference.found, difference.run
         if budget.must_yield_before(at):
             context = yield
             directories = Directories(context, area)
         if found is None:
             continue
-        parent = directories.at(_split(at)[0])
-        if parent is not None and context.tx.get(EDGES, (parent.id, found.name)) is not None:
-            to_apply.append(difference)
+        parent, positions = directories.at(_split(at)[0]), entries.positions[run.start : run.stop] if run else [at]
+        if parent is None:
+            new.update(positions)
             continue
-        new.add(at)
-        if parent is not None and (
-            parent.direct_children_loaded
-            or parent.pinned
-            or parent.persistence_state != PERSISTED
-            or must_load(at, found)
-        ):
+        has_inode = _has_child(context, parent, found.name, entries.statuses[run[-1]].name if run else found.name)
+        must_apply = has_inode or _must_load(parent, found, options) or is_any_changing(positions)
+        if must_apply and run:
+            pending += (Difference(*entries[index]) for index in reversed(run))
+            continue
+        if must_apply:
             to_apply.append(difference)
+        if not has_inode:
+            new.update(positions)
     return to_apply, new
+
+
+def _has_child(context: ReadContext, parent: Inode, first: str, last: str) -> bool:
+    """Return whether a directory has a child in a range of names."""
+    if first == last:
+        return context.tx.get(EDGES, (parent.id, first)) is not None
+    following = next(children(context.tx, parent.id, first), None)
+    return following is not None and following[0] <= last
+
+
+def _must_load(parent: Inode, found: FoundStatus, options: LoadOptions) -> bool:
+    if parent.direct_children_loaded or parent.pinned or parent.persistence_state != PERSISTED:
+        return True
+    # Without a hash, the ETag comes from the file's id. The attempt to load logs a problem.
+    return not (found.is_directory or found.content_hash) or bool(load_metadata.problem_of(found.name, found, options))
 
 
 # --- applying ------------------------------------------------------------------------------------------------------

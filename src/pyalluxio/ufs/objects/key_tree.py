@@ -49,6 +49,7 @@ class TreeOfKeys:
             objects = sorted(both.values(), key=lambda each: each.key)
         permissions, start = self._permissions, len(self._prefix)
         owner, group, mode = permissions.owner, permissions.group, permissions.mode
+        are_printable = "".join([each.key for each in objects]).isprintable()
         for each in objects:
             at = each.key[start:]
             if at <= self._last:
@@ -66,7 +67,7 @@ class TreeOfKeys:
             name = at[end:]
             if not name:
                 continue
-            if not is_shown(name, each.key):
+            if not (are_printable and name[0] != ".") and not is_shown(name, each.key):
                 continue
             status = UfsStatus(
                 name, False, each.length_bytes, owner, group, mode, each.last_modified_ms, each.content_hash

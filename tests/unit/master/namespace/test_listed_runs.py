@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from contextlib import suppress
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -11,8 +12,11 @@ from msgspec.structs import replace
 from pyalluxio.client.file_info import listed_files
 from pyalluxio.client.key_page import page_in
 from pyalluxio.errors import AlluxioError
+from pyalluxio.master.namespace.sync import tree_sync
 from pyalluxio.master.ops import list_children
+from pyalluxio.master.ops.listed_entries import ListedEntries
 from pyalluxio.master.ops.listed_page import ListedPage
+from pyalluxio.ufs import UfsStatus, fingerprint
 from pyalluxio.ufs.stored_etag import ETAG
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.memory_bucket import MemoryBucket
@@ -67,7 +71,7 @@ async def test_runs_change_no_answer(seed, monkeypatch):
             await random_listing(master, f"{seed} {step}")  # so that both find the same pages
             in_runs = await random_listing(master, f"{seed} {step}")
             with monkeypatch.context() as patch:
-                patch.setattr(ListedPage, "row_numbers", lambda *_: {})
+                patch.setattr(ListedPage, "split", lambda page, folder, children: ((), children))
                 assert in_runs == await random_listing(master, f"{seed} {step}")
 
 
@@ -76,3 +80,58 @@ async def test_a_folder_of_objects_takes_few_statuses():
     async with MemoryBucket(f"d/{number:04}" for number in range(1000)).disk().master() as master:
         for infos in (await streamed(master, "/d"), (await partial(master, "/d", batchSize=1000)).fileInfos):
             assert (len(infos), len(listed_files(infos))) == (4, 1000)
+
+
+async def history(seed):
+    """Return what listings show, load and request while a bucket and its cluster change."""
+    chance, seen = random.Random(seed), []
+    odd_names = ("c?", ".alluxio_ufs_persistence", "f.alluxio.0x0123456789ABCDEF.tmp")
+    keys = [f"d/{folder}{name}" for folder in ("", "a-/", "e/", "e/e/") for name in (*NAMES, chance.choice(odd_names))]
+    bucket = MemoryBucket(chance.sample(keys, 45), page_keys=chance.choice([7, 1000]))
+    for odd in ({"length_bytes": 0}, {"length_bytes": 1 << 62}, {"content_hash": None}, {"last_modified_ms": None}):
+        key = chance.choice(sorted(bucket.objects))
+        bucket.objects[key] = replace(bucket.objects[key], **odd)
+    async with bucket.disk().master() as master:
+        for _ in range(6):
+            master.clock.ms += 600_000
+            shown = listed_files(await streamed(master, "/d", recursive=chance.random() < 0.7))
+            loaded = [each.path for each in shown if master.master.file_system.inode_at(each.path)]
+            seen.append(([(each.path, each.is_directory) for each in shown], loaded, sorted(bucket.taken())))
+            with suppress(AlluxioError):
+                await master.status("/" + chance.choice(keys))
+                await master.set(chance.choice(["/d/e/e", "/d/b"]), pinned=True)
+            bucket.remove(chance.choice(keys))
+            bucket.store(chance.choice(keys) + chance.choice(["", "/below"]))
+    return seen
+
+
+@pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_RUN_SEEDS", 8, 300)))
+async def test_pages_are_compared_in_runs_as_they_are_one_by_one(seed, monkeypatch):
+    """A run could hide a changed inode, a name that cannot be loaded, or the new files of a pinned folder."""
+    in_runs = await history(seed)
+    monkeypatch.setattr(ListedEntries, "run", lambda *_: range(0))
+    assert in_runs == await history(seed)
+
+
+async def test_ranks_cost_no_status_and_one_digest_for_a_name(monkeypatch):
+    """These would be most of the leader's time for a listing."""
+    monkeypatch.setattr(tree_sync, "found_status", convert := Mock(wraps=tree_sync.found_status))
+    monkeypatch.setattr(fingerprint, "stable_ids", digest := Mock(wraps=fingerprint.stable_ids))
+    async with MemoryBucket(f"d/{number:04}" for number in range(1000)).disk().master() as master:
+        await master.status("/d/0500")
+        for _ in range(2):
+            master.clock.ms += 600_000
+            first = await streamed(master, "/d")
+            digest.reset_mock()
+            assert await streamed(master, "/d") == first
+            assert digest.call_count <= len(first), "only the first object of each run needs one"
+    assert 0 < convert.call_count < 50
+
+
+def test_kept_stable_ids_follow_the_id_of_their_folder():
+    """A mount would take the files of a new folder for those of the deleted one."""
+    status = UfsStatus("a", False, 5, last_modified_ms=1, content_hash="a b")
+    page, text = ListedPage(status, Mock(), 0), fingerprint.text_of("s3", status)
+    page.add("", [status], are_rows=True)
+    for folder_id in (7, 7, 8):
+        assert page.stable_ids("", folder_id, ["a"]) == [fingerprint.stable_id(folder_id, "a", text, 5)]

@@ -14,6 +14,7 @@ Where there is neither, it waits for the storage and then fails: a part that was
 from __future__ import annotations
 
 from collections import Counter, deque
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -195,11 +196,10 @@ class Listing(Children):
                 raise Unlisted(partial(self._load, segment))
             return None if status is None else stand_ins.of(status)
 
-        def row_numbers() -> dict[str, int]:
-            numbers = {} if self._with_ids else page.row_numbers(segment.folder)
-            return {at: numbers[at] for at in self._times.existing(segment, folder.path, after) if at in numbers}
+        def existing() -> Sequence[str]:
+            return () if self._with_ids else self._times.existing(segment, folder.path, after)
 
-        return Stretch(segment.upto, segment.children(after), stand_in, page, row_numbers)
+        return Stretch(segment.upto, segment.children(after), stand_in, page, segment.folder, existing)
 
     def look_ahead(self, context: ReadContext, folder: Folder, after: str, position: str) -> None:
         tree = self._tree_of(context, folder.path, folder.mount)
@@ -348,7 +348,9 @@ def counted(times: SyncTimes, context: ReadContext, folder: Folder, budget: Step
     for _ in range(COUNTED_PAGES):
         if after == END or (segment := times.segment(path, top, after, NEVER_S, is_compared=False)) is None:
             break
-        names.update(at.removesuffix("/") for at in times.existing(segment, path, after))
+        if (page := segment.span.page) is not None:
+            objects, others = page.split(segment.folder, times.existing(segment, path, after))
+            names.update(objects, [at.removesuffix("/") for at in others])
         after = segment.upto
     if not names:
         return inode

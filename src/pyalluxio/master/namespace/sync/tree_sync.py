@@ -34,6 +34,7 @@ from pyalluxio.master.namespace.sync.owners import GetOwners
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of, place_of
 from pyalluxio.master.ops import load_metadata, sync_tree
 from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.listed_entries import ListedEntries
 from pyalluxio.master.ops.listed_page import ListedPage
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.sync_tree import Applied, Area, Difference, Differences, Part, path_of
@@ -42,7 +43,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.parallel import in_parallel
-from pyalluxio.ufs.interface import PAGE_ENTRIES, Entries, TreePage, Ufs, UnsortedListing
+from pyalluxio.ufs.interface import PAGE_ENTRIES, TreePage, Ufs, UnsortedListing
 from pyalluxio.ufs.key_order import among_children
 
 log = logging.getLogger(__name__)
@@ -267,8 +268,11 @@ class TreeSync:
                     # The bucket has turned out to have another order, so the rest is compared as in other storages.
                     rest_from = Place(area.path, after, begun)
                     return await self._compare(area, rest_from, wanted, tally, end_s, spans=spans)
+                entries = ListedEntries(
+                    page.entries if page else [], functools.partial(found_status, ufs), self.options_of(wanted)
+                )
                 if page is None:
-                    rest = Part((), after, None, unreadable.keys(), begun)
+                    rest = Part(entries, after, None, unreadable.keys(), begun)
                     await self._take(area, rest, Span(after, END, asked_s), wanted, tally, listing, spans)
                     return None
                 for at, reason in page.unreadable.items():
@@ -286,11 +290,10 @@ class TreeSync:
                     )
                 upto, asked_s = page.entries[-1][0], listing.asked_s
                 is_last = page.is_last and spans is not None
-                part = Part(
-                    await _converted(ufs, page.entries), after, None if is_last else upto, unreadable.keys(), begun
-                )
+                part = Part(entries, after, None if is_last else upto, unreadable.keys(), begun)
+                await asyncio.sleep(0)  # the request for the next page begins
                 needs_page = spans is not None or (listing.is_current and self._times.page_bytes)
-                kept = await self._packed(ufs, page.entries, part, wanted) if needs_page else None
+                kept = await self._packed(entries) if needs_page else None
                 span = Span(
                     after, part.upto or END, asked_s, int(len(page.entries) >= FULL_PAGE), listing.waited_s, kept
                 )
@@ -338,21 +341,21 @@ class TreeSync:
         except AlluxioError as error:
             raise StorageFailed(f"{ufs_path} cannot be listed: {error}", may_pass=False) from error
 
-    async def _packed(self, ufs: Ufs, entries: Entries, part: Part, wanted: Wanted) -> ListedPage:
-        """Return the entries of a part that can be loaded."""
-        page = ListedPage(entries[0][1], functools.partial(found_status, ufs), self._master.clock.now_ms())
-        options, budget = self.options_of(wanted), LoopBudget(PAGE_ENTRIES)
-        for at, found in part.found:
-            if budget.must_yield_before(at):
+    async def _packed(self, entries: ListedEntries) -> ListedPage:
+        """Return the entries that can be loaded."""
+        page = ListedPage(entries.statuses[0], entries.convert, self._master.clock.now_ms())
+        budget = LoopBudget(_CONVERTED_AT_ONCE)
+        for group, is_run in entries.groups():
+            if budget.must_yield_before(folder := entries.folder(group.start)):
                 await asyncio.sleep(0)
-            if not (sync_tree.is_reserved(found.name) or load_metadata.problem_of(found.name, found, options)):
-                page.add(at, found)
+            if is_run or entries.can_load(group.start):
+                page.add(folder, entries.statuses[group.start : group.stop], are_rows=is_run)
         return page
 
     async def _take(
         self,
         area: Area,
-        part: Part,
+        part: Part[ListedEntries],
         span: Span,
         wanted: Wanted,
         tally: SyncTally,
@@ -386,19 +389,20 @@ class TreeSync:
         if part.found and span.is_compared:
             self._times.checked(area.path, span.asked_s)
 
-    def _doubt_loaded(self, area: Area, part: Part, listing: Listing) -> None:
+    def _doubt_loaded(self, area: Area, part: Part[ListedEntries], listing: Listing) -> None:
         """Keep a part from confirming other versions that were loaded from older pages while it was compared."""
-        found = dict(part.found) if listing.loaded else {}
         for path, older in (each for loaded in listing.loaded for each in loaded.items()):
             if paths.is_below(path, area.path) if area.recursive else paths.parent(path) == area.path:
                 at = paths.relative(path, area.path) + "/" * older.is_directory
                 if part.after < at <= (part.upto or END) and (
-                    at not in found or found[at].fingerprint != older.fingerprint
+                    (found := part.found.at(at)) is None or found.fingerprint != older.fingerprint
                 ):
                     self._times.forget(path, self._master.clock.monotonic_s())
         listing.loaded = list(self._loading.values())
 
-    async def _compare_names(self, area: Area, span: Span, new: Collection[str], part: Part) -> tuple[int, set[int]]:
+    async def _compare_names(
+        self, area: Area, span: Span, new: Collection[str], part: Part[ListedEntries]
+    ) -> tuple[int, set[int]]:
         """Compare a span with the older ones that it replaces.
 
         Names that come and go without inodes change the time of their directory, too; see `load_metadata.add`.
@@ -406,11 +410,8 @@ class TreeSync:
         Returns:  how many of its `new` paths were in their pages, and the ids of the directories that have changed.
         """
         times, relisted_count, changed_ids, budget = self._times, 0, set(), LoopBudget()
-        unloaded = sorted(
-            (each for each in part.found if each[0] in new), key=lambda each: each[1].last_modified_ms or 0
-        )
-        youngest = {at[: at.rfind("/") + 1]: found for at, found in unloaded if not found.is_directory}
-        empty = (at for at, found in part.found if found.is_directory and area.recursive)  # or in the page's folders
+        youngest = part.found.youngest_files(new)
+        empty = part.found.directories if area.recursive else ()  # or in the page's folders
         for folder in dict.fromkeys(("", *(span.page.folders if span.page else ()), *empty)):
             path, now = path_of(area, folder), segment_of(area.path, span, folder, recursive=area.recursive)
             await budget.spend(path)
@@ -418,14 +419,14 @@ class TreeSync:
                 top, directory = context.mounts.mount_of(path).path, inode_at(context.tx, path)
             after = among_children(span.after[len(folder) :]) if span.after.startswith(folder) else ""
             has_changed = bool(
-                directory and folder in youngest and load_metadata.postdates(youngest[folder], directory)
+                directory and folder in youngest and load_metadata.postdates(part.found[youngest[folder]][1], directory)
             )
             while after < now.upto and (old := times.segment(path, top, after, NEVER_S, is_compared=False)):
                 if old.span.asked_s > span.asked_s:
                     break
                 before = {at for at in times.existing(old, path, after) if at <= now.upto}
                 names = {at for at in now.children(after) if at <= old.upto}
-                relisted_count += sum(folder + at in new for at in before)
+                relisted_count += len([at for at in before if folder + at in new])
                 has_changed |= not before <= names
                 for at in sorted(names - before) if old.span.page or new else ():
                     child = path_of(area, folder + at)
@@ -458,24 +459,30 @@ class TreeSync:
         return inode is not None and directory is not None and inode.creation_time_ms > directory.last_modified_ms
 
     async def _compare_part(
-        self, area: Area, part: Part, wanted: Wanted, listing: Listing, *, has_page: bool
+        self, area: Area, part: Part[ListedEntries], wanted: Wanted, listing: Listing, *, has_page: bool
     ) -> tuple[Differences, set[str]]:
         """Return the differences of a part; if it `has_page`, also the positions that have no inode."""
         differences = await self._master.read_in_parts(None, lambda context: sync_tree.compare(context, area, part))
         new: set[str] = set()
         if has_page and differences.to_apply:
-            must_load = functools.partial(self._must_load, area, listing.touched, self.options_of(wanted))
-            sort_out = functools.partial(
-                sync_tree.sort_out, area=area, differences=differences.to_apply, must_load=must_load
+            options, is_changing = self.options_of(wanted), functools.partial(self._is_changing, area, listing.touched)
+            needed, new = await self._master.read_in_parts(
+                None,
+                lambda view: sync_tree.sort_out(view, area, part.found, differences.to_apply, options, is_changing),
             )
-            needed, new = await self._master.read_in_parts(None, sort_out)
             differences.to_apply = differences.to_apply if area.loads else needed
         return differences, new
 
     async def _apply_part(
-        self, area: Area, part: Part, differences: Differences, wanted: Wanted, tally: SyncTally, listing: Listing
+        self,
+        area: Area,
+        part: Part[ListedEntries],
+        differences: Differences,
+        wanted: Wanted,
+        tally: SyncTally,
+        listing: Listing,
     ) -> None:
-        directory_count = sum(status.is_directory for _, status in part.found)
+        directory_count = len(part.found.directories)
         tally.directory_count += directory_count
         tally.file_count += len(part.found) - directory_count
         wanted.saw(len(part.found))
@@ -497,15 +504,14 @@ class TreeSync:
         if looks:
             await in_parallel(looks, LOOKS_AT_ONCE)
 
-    def _must_load(self, area: Area, touched: TouchedPaths, options: LoadOptions, at: str, found: FoundStatus) -> bool:
-        """Return whether a page cannot stand for a new path, for example because a change of it is under way."""
-        path, master = path_of(area, at), self._master
-        if touched.has(path) or (touched.covers(path) and master.locks.is_held(path)) or master.published.at(path):
-            return True
-        # Without a hash, the ETag comes from the file's id. The attempt to load logs a problem.
-        return not (found.is_directory or found.content_hash) or bool(
-            load_metadata.problem_of(found.name, found, options)
-        )
+    def _is_changing(self, area: Area, touched: TouchedPaths, positions: Sequence[str]) -> bool:
+        """Return whether a client may have changed one of some new paths since they were listed, or is doing so."""
+        locks, published = self._master.locks, self._master.published
+        if touched.is_empty and not published.open:
+            return False
+        named = [path_of(area, at) for at in positions]
+        is_covered = touched.covers(paths.parent(named[0]))  # they are in one folder
+        return any(touched.has(path) or (is_covered and locks.is_held(path)) or published.at(path) for path in named)
 
     # --- loading from kept pages -----------------------------------------------------------------------------------
 
@@ -786,14 +792,3 @@ def _touch(context: OpContext, inode_ids: Collection[int]) -> None:
     for inode_id in sorted(inode_ids):
         if (inode := context.tx.get(INODES, inode_id)) is not None and inode.last_modified_ms < context.now_ms:
             context.emit(UpdateInodeEntry(id=inode_id, last_modification_time_ms=context.now_ms))
-
-
-async def _converted(ufs: Ufs, entries: Entries) -> list[tuple[str, FoundStatus]]:
-    found: list[tuple[str, FoundStatus]] = []
-    budget = LoopBudget(_CONVERTED_AT_ONCE)
-    for at, status in entries:
-        if budget.must_yield_before(status.name):  # `spend` would cost a coroutine for each entry of every listing
-            await asyncio.sleep(0)
-        found.append((at, found_status(ufs, status, status.name)))
-    await asyncio.sleep(0)
-    return found
