@@ -18,8 +18,11 @@ from tests.peer import official
 from tests.peer.shells import OfficialShells
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import PROCESSES, Cluster
+from tests.support.e2e.owning import read_owned
 from tests.support.e2e.worker_processes import FIRST_SERVING, steer, until_serving
 from tests.support.scale import sample
+from tests.support.storage.odd_service import odd_service
+from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.java]
@@ -294,3 +297,25 @@ def test_a_file_that_has_grown_is_read(fs: Shell, served: Cluster, folder: str, 
     for short_circuit in ("true", "false"):
         fs("copyToLocal", path, str(tmp_path / short_circuit), user_short_circuit_enabled=short_circuit)
         assert (tmp_path / short_circuit).read_bytes() == content + b"onetwo"
+
+
+def test_objects_that_a_worker_owns_are_not_fetched_again(fs: Shell, served: Cluster, s3: S3Server) -> None:
+    """The leader knows neither these files nor their blocks, and official clients ask only the leader."""
+    bucket, keys = s3.new_bucket(), ("local", "remote", "listed/file")
+    with odd_service(s3.endpoint) as recorder, served.file_system() as python:
+        for key in keys:
+            s3.put(bucket, key, key.encode() * 100)
+        options = s3.options | {"alluxio.underfs.s3.endpoint": recorder.endpoint}
+        python.mount("/owned", f"s3://{bucket}/", properties=options)
+        for key in keys:
+            python._run(read_owned(python._core, f"/owned/{key}"))
+        recorder.requests.clear()
+
+        assert fs("cat", "/owned/local") == "local" * 100
+        assert fs("cat", "/owned/remote", user_short_circuit_enabled="false") == "remote" * 100
+        assert "100% /owned/listed/file" in fs("ls", "/owned/listed")
+        for key in keys:
+            assert fs("cat", f"/owned/{key}").encode() == python.read_bytes(f"/owned/{key}") == key.encode() * 100
+
+        assert [each.path for each in recorder.requests if each.method == "GET" and each.path.endswith(keys)] == []
+        python.unmount("/owned")

@@ -13,7 +13,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, suppress
 from functools import partial
-from itertools import count
+from itertools import count, product
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -27,11 +27,12 @@ from pyalluxio.client.ownership import owner
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
 from pyalluxio.client.write.passed_parts import AssembledWrite
-from pyalluxio.errors import InvalidArgument, NotFound, PermissionDenied, Unauthenticated, Unimplemented
+from pyalluxio.errors import InvalidArgument, NotFound, OutOfRange, PermissionDenied, Unauthenticated, Unimplemented
 from pyalluxio.processes.proxy_address import PERSONAL
 from pyalluxio.proxy.s3.uploads import FOLDER
 from pyalluxio.wire import holds
 from pyalluxio.wire.auth.tls import SECURE, Tls
+from pyalluxio.wire.blocks import read_frames as frames
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, SMALL_BLOCKS, WORKER
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_link_pb2 as links
@@ -47,10 +48,11 @@ from pyalluxio.wire.server import own_user
 from tests.peer import official
 from tests.support.e2e import proxy, secure, uploads
 from tests.support.e2e.cluster import HOST, PROCESSES
+from tests.support.e2e.owning import read_owned
 from tests.support.e2e.secure import SecureCluster
-from tests.support.e2e.worker_processes import FIRST_SERVING, MAIN, metric, port_of, steer, until_serving
+from tests.support.e2e.worker_processes import FIRST_SERVING, MAIN, port_of, steer, until_serving
 from tests.support.storage.odd_service import odd_service
-from tests.support.storage.s3_server import s3_server
+from tests.support.storage.s3_server import S3Server, s3_server
 from tests.support.waiting import until_answered, wait_until
 
 pytestmark = pytest.mark.e2e
@@ -513,7 +515,74 @@ async def opened_with_content(fs: AsyncFileSystem, path: str) -> AsyncFileReader
     return opened
 
 
-async def test_a_chmod_reaches_an_open_file(site: SecureCluster) -> None:
+async def new_bucket(root: AsyncFileSystem, s3: S3Server, *keys: str) -> str:
+    """Return the mount point of a new bucket, in which all users may read some objects."""
+    bucket = s3.new_bucket()
+    for key in keys:
+        s3.put(bucket, key, SECRET)
+    await root.mount(f"/{bucket}", f"s3://{bucket}/", properties=s3.options, shared=True)
+    return f"/{bucket}"
+
+
+async def test_the_id_of_an_owned_object_is_as_closed_as_its_path(either: SecureCluster, s3: S3Server) -> None:
+    """The leader cannot look such an id up, and the worker keeps the bytes when their private folder is deleted."""
+    async with (
+        client(either, "root") as root,
+        worker_channel(either, "alice") as alice,
+        worker_channel(either, "bob") as bob,
+    ):
+        top = await new_bucket(root, s3, "open/file", "closed/file", "inherits/file")
+        await root.set_attribute(f"{top}/closed", owner="alice", mode=0o700)
+        await root.set_acl(f"{top}/inherits", "MODIFY", ["default:user:bob:---"])
+        public, *private = [await read_owned(root, f"{top}/{name}/file") for name in ("open", "closed", "inherits")]
+        token = await asyncio.to_thread(either.token, "root", paths=[f"{top}/open"])
+        async with worker_channel(either, "root", token=lambda: token.secret) as limited:
+            for stranger, file in product((bob, limited), private):
+                assert (await call(alice, WORKER, "ReadBlock", reading(file))).chunk.data == SECRET
+                assert (await call(stranger, WORKER, "ReadBlock", reading(public))).chunk.data == SECRET
+                opening = pb.OpenLocalBlockRequest(block_id=file.block_ids[0], takesDescriptor=True)
+                for request in (
+                    (WORKER, "ReadBlock", reading(file, grant=file.grant)),
+                    (SMALL_BLOCKS, "GetBlock", reading(file, public)),
+                    (WORKER, "OpenLocalBlock", opening),
+                ):
+                    with pytest.raises(PermissionDenied) as refusal:
+                        await call(stranger, *request)
+                    assert top not in str(refusal.value)
+        await read_owned(root, public.path)  # it has needed no inode
+
+        await root.set_attribute(f"{top}/open", mode=0o700)
+        await root.unmount(top)
+        async with worker_channel(either, "proxy") as late:
+            with pytest.raises(OutOfRange, match="was deleted"):
+                await call(late, SMALL_BLOCKS, "GetBlock", reading(public))
+
+
+CLOSINGS: dict[str, Callable[[AsyncFileSystem, str], Awaitable[None]]] = {
+    "folder": lambda root, top: root.set_attribute(f"{top}/a", mode=0o766),
+    "mount point": lambda root, top: root.set_acl(top, "MODIFY", ["user:bob:---"]),
+    "chmod -R": lambda root, top: root.set_attribute(top, mode=0o711, recursive=True),
+    "setfacl -R": lambda root, top: root.set_acl(top, "MODIFY", ["user:bob:--x"], recursive=True),
+}
+
+
+@pytest.mark.parametrize("kind", CLOSINGS)
+async def test_a_change_above_closes_an_owned_object_at_once(site: SecureCluster, s3: S3Server, kind: str) -> None:
+    """Its worker has a permit for the old ACLs, and could also show which names exist."""
+    async with client(site, "root") as root, client(site, "bob") as bob:
+        top = await new_bucket(root, s3, "a/b/file")
+        await read_owned(bob, path := f"{top}/a/b/file")
+        await CLOSINGS[kind](root, top)
+        for _ in range(2):
+            for each, flags in product((path, f"{path}-missing"), (0, frames.LOOKS, frames.LOOKS | frames.FETCHES)):
+                if each == path or "-R" not in kind:  # he may still enter those folders
+                    assert await bob.context.hits.look_up(each, frames.CHECKS | flags) is None
+            assert await root.read_bytes(path) == SECRET
+        with pytest.raises(PermissionDenied):
+            await bob.read_bytes(path)
+
+
+async def test_a_chmod_reaches_an_open_file(site: SecureCluster, s3: S3Server) -> None:
     """No grant, cache of a worker or content in a reader may keep a withdrawn right alive for more than a minute."""
     from_leader = REMOTE | {"alluxio.user.file.metadata.sync.interval": "1day"}
     async with (
@@ -531,9 +600,13 @@ async def test_a_chmod_reaches_an_open_file(site: SecureCluster) -> None:
             assert await readers[kind, "grant"].pread(0, 5) == SECRET[:5]
             readers[kind, "buffer"] = await without_leases.open_file(path)
             assert await readers[kind, "buffer"].read(5) == SECRET[:5]
+        top = await new_bucket(root, s3, "kept/file", "closed/file")
+        owned = [await read_owned(bob, f"{top}/{name}/file") for name in ("kept", "closed")]
+        kept_owned, readers["folder", "owned"] = [await bob.open_file(file.path, status=file) for file in owned]
         assert {await reader.pread(0, 5) for reader in readers.values()} == {SECRET[:5]}
         for kind, path in paths.items():
             await WITHDRAWALS[kind](root, path)
+        await WITHDRAWALS["folder"](root, owned[1].path)
 
         async def is_refused(reader: AsyncFileReader) -> bool:
             with suppress(PermissionDenied):
@@ -547,7 +620,7 @@ async def test_a_chmod_reaches_an_open_file(site: SecureCluster) -> None:
             for read in (reader.read, partial(reader.readinto, bytearray(5)), partial(anext, reader.chunks())):
                 with pytest.raises(PermissionDenied):
                     await read()
-        assert await kept.read() == SECRET
+        assert await kept.read() == await kept_owned.read() == SECRET
 
 
 @pytest.mark.parametrize("kind", WITHDRAWALS)
@@ -580,7 +653,8 @@ def test_buckets_and_a_second_worker(tmp_path: Path) -> None:
             fs.set_attribute("/bucket", mode=0o777)
         with site.file_system("alice") as fs:
             assert [fs.read_bytes(f"/bucket/{name}") for name in names[:10]] == [name.encode() for name in names[:10]]
-            wait_until(lambda: metric(site.cluster.master, "Master_AdoptedObjects") >= 5, what="files with tickets")
+            service.put(bucket, "owned", OWN)
+            fs._run(read_owned(fs._core, "/bucket/owned"))
             paths = [f"/bucket/{name}" for name in names[10:]]
             fs.prefetch(paths)
             assert [fs.read_bytes(path) for path in paths] == [name.encode() for name in names[10:]]

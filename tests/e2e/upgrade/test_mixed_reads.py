@@ -70,16 +70,23 @@ def site(request, tmp_path_factory, released):
 
 @pytest.mark.parametrize("host", ["client.invalid", cluster.HOST])
 @pytest.mark.parametrize("client", ["released", "new"])
-def test_a_client_reads_from_both_workers(site, released, client, host):
+def test_a_client_reads_from_both_workers(site, s3, released, client, host):
     stored = site.ufs / f"{client}-{host}"
     stored.mkdir()
+    bucket = s3.new_bucket()
     for size in SIZES:
         (stored / str(size)).write_bytes(random.Random(size).randbytes(size))
+        s3.put(bucket, str(size), random.Random(size).randbytes(size))
+    with site.file_system() as fs:
+        fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=s3.options)
+        for size in SIZES[::2]:  # a new worker then owns some, and shows their statuses to any client
+            fs.read_bytes(f"/{bucket}/{size}")
+    folders = "/written", f"/{stored.name}", f"/{bucket}"
     own = {"alluxio.home": str(site.folder / "client"), "alluxio.user.hostname": host}
     variables = cluster.environment({}) | ({"PYTHONPATH": str(released)} if client == "released" else {})
     before = calls(site.workers[1])
 
-    command = [sys.executable, "-P", "-c", CLIENT, json.dumps(site.client | own), "/written", f"/{stored.name}"]
+    command = [sys.executable, "-P", "-c", CLIENT, json.dumps(site.client | own), *folders]
     done = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=300, check=False)
 
     assert (done.returncode, done.stderr) == (0, "")

@@ -17,10 +17,13 @@ from tests.support.e2e import quorum
 from tests.support.e2e.cluster import HOST, Cluster, ServerProcess, alluxio, master_process
 from tests.support.e2e.members import journal_address, until_caught_up
 from tests.support.e2e.older_program import FIRST, LAST, LEVELS, source_of
+from tests.support.e2e.owning import read_owned
 from tests.support.e2e.quorum import Quorum
 from tests.support.e2e.workload import Writer
 from tests.support.ports import free_port
 from tests.support.scale import IS_FULL
+from tests.support.storage.odd_service import OddService, odd_service
+from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import pace, until, until_answered
 
 pytestmark = pytest.mark.e2e
@@ -33,16 +36,67 @@ PAUSE_S = 0.0 if IS_FULL else 0.04
 IN_GATE = {LAST, [release for release, level in LEVELS.items() if level < HIGHEST][-1]}
 
 
+class ForeignObjects:
+    """Reads what another program puts into a bucket. Version 0.5 fetches that with tickets, and later ones own it."""
+
+    def __init__(self, fs: AsyncFileSystem, s3: S3Server, recorder: OddService) -> None:
+        self._fs, self._s3, self._recorder, self._bucket = fs, s3, recorder, s3.new_bucket()
+        self._contents: dict[str, bytes] = {}
+        self._cached: dict[str, bytes] = {}  # by the release, and not read again until the end
+
+    async def prepare(self) -> None:
+        options = self._s3.options | {"alluxio.underfs.s3.endpoint": self._recorder.endpoint}
+        await self._fs.mount("/bucket", f"s3://{self._bucket}/", properties=options)
+        for _ in range(STORED_FILES):
+            await self._put("early")
+        self._cached, self._contents = self._contents, {}
+
+        async def are_cached() -> bool:
+            await self._check(self._cached)
+            return all([(await self._fs.get_status(path)).in_alluxio_percentage for path in self._cached])
+
+        await until_answered(are_cached, 60, "cached objects")
+
+    async def run(self, stop: asyncio.Event) -> None:
+        """Read new and earlier objects, and replace some through the cluster."""
+        chance = random.Random(len(self._contents))
+        while not stop.is_set():
+            new, earlier = await self._put("set"), chance.choice(list(self._contents))
+            if chance.random() < 0.2:
+                self._contents[earlier] += b"+"
+                await self._fs.write_bytes(earlier, self._contents[earlier], overwrite=True, write_type="THROUGH")
+            await self._check({path: self._contents[path] for path in (new, earlier)})
+            await pace(0.05 + 10 * PAUSE_S)
+
+    async def verify(self) -> None:
+        self._recorder.requests.clear()
+        await self._check(self._cached | self._contents)
+        assert not [each.path for each in self._recorder.requests if each.method == "GET" and "/early/" in each.path]
+        await read_owned(self._fs, await self._put("late"))
+
+    async def _put(self, folder: str) -> str:
+        key = f"{folder}/{len(self._contents)}"
+        content = self._contents[f"/bucket/{key}"] = key.encode() * 1000
+        await asyncio.to_thread(self._s3.put, self._bucket, key, content)
+        return f"/bucket/{key}"
+
+    async def _check(self, contents: dict[str, bytes]) -> None:
+        for path, content in contents.items():
+            assert await self._fs.read_bytes(path) == content, path
+
+
 class Job:
     """A client that writes and reads while processes are replaced."""
 
-    def __init__(self, fs: AsyncFileSystem) -> None:
-        self.fs = fs
+    def __init__(self, fs: AsyncFileSystem, foreign: ForeignObjects | None = None) -> None:
+        self.fs, self.foreign = fs, foreign
         self.writer = Writer(fs, "/job", random.Random(7), retries=True, pause_s=PAUSE_S)
         self.reads = 0
 
     async def prepare(self) -> None:
         await self.writer.prepare()
+        if self.foreign:
+            await self.foreign.prepare()
         for number in range(STORED_FILES):
             await self.fs.write_bytes(f"/stored{number}", _content(number), write_type="CACHE_THROUGH")
 
@@ -51,6 +105,8 @@ class Job:
         """Work during the block and for some calls after it; then everything that was acknowledged must be there."""
         stop = asyncio.Event()
         tasks = [asyncio.create_task(self.writer.run(stop)), asyncio.create_task(self._read(stop))]
+        if self.foreign:
+            tasks.append(asyncio.create_task(self.foreign.run(stop)))
         try:
             yield
             target = self.writer.acknowledged + CALLS
@@ -118,40 +174,46 @@ async def until_reported(masters: Quorum, text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("release", "goes_back"),
+    ("release", "order"),
     [
         pytest.param(
             release,
-            goes_back,
-            id=f"{release} {'back first' if goes_back else 'at once'}",
-            marks=[pytest.mark.full] if goes_back or release not in IN_GATE else [],
+            order,
+            id=f"{release} {order}",
+            marks=[pytest.mark.full] if order != "at once" or release not in IN_GATE else [],
         )
         for release in LEVELS
-        for goes_back in (False, True)
+        for order in ("at once", "back first", *["masters first"] * (release == LAST))
     ],
 )
-async def test_from_a_release(tmp_path: Path, release: str, goes_back: bool) -> None:
+async def test_from_a_release(tmp_path: Path, s3: S3Server, release: str, order: str) -> None:
     """An upgrade without an interruption, which can be undone until the documented point."""
     old = source_of(release, tmp_path / "released")
-    with quorum.running(tmp_path / "masters", source=old) as masters:
+    with quorum.running(tmp_path / "masters", source=old) as masters, odd_service(s3.endpoint) as recorder:
         if LEVELS[release]:
             await until_reported(masters, f"Feature level {LEVELS[release]}.")
         around = Cluster(tmp_path, masters.client, masters.masters[0])
         workers = [around.add_worker(source=old) for _ in range(2)]
         try:
             async with await AsyncFileSystem.connect(properties=masters.client) as fs:
-                job = Job(fs)
+                job = Job(fs, ForeignObjects(fs, s3, recorder) if release == LAST else None)
                 await job.prepare()
-                if goes_back:
+                if order == "back first":
                     await there_and_back(masters, workers, old, LEVELS[release], job)
-                await replace_all(masters, workers, None, "1s", job)
+                late = workers if order == "masters first" else []  # they hold tickets when a new master takes over
+                await replace_all(masters, [] if late else workers, None, "1s", job)
                 await until_reported(masters, f"Feature level {HIGHEST}.")
+                for worker in late:
+                    async with job.goes_on():
+                        await replace(masters, worker, None, "")
                 async with job.goes_on():
                     pass
                 if LEVELS[release] < HIGHEST:
                     await too_late(masters, old, LEVELS[release])
                 async with job.goes_on():
                     pass
+                if job.foreign:
+                    await job.foreign.verify()
         finally:
             for worker in workers:
                 print(f"--- {worker.home.name}\n{worker.last_words(30)}")

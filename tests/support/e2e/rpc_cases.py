@@ -134,7 +134,7 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
             "RenewLease": refused(),
             "ReportReads": refused(),
             "OpenFiles": refused(),
-            "ReturnTickets": refused(),
+            "GetPage": refused(path=FILE, mayList=True),
         },
         "HoldService": {
             "HoldFiles": reads(OK, fileIds=[it.file_id]),
@@ -245,6 +245,9 @@ def _of_workers(it: Private) -> dict[str, dict[str, list[Case]]]:
             "StoreBlocks": refused(command=store, blockIds=[own], length=length),
             "BeginParts": refused(uploadFolderId=it.file_id, mountId=1, ufsPath=it.ufs_path),
         },
+        "OwnerService": _each(
+            refused(), "CheckLoaded ComparePage FindObjects FreeObjects HandOver LoadObjects SumFolders"
+        ),
         "CopyService": {"Copy": refused(user="alice", paths=[{"source": FILE, "target": "/all/mine"}])},
     }
 

@@ -206,8 +206,9 @@ async def test_no_id_is_reused_after_workers_have_used_a_billion(tmp_path: Path,
         assert (await reserved(harness, 1))[0].start > used[-1].stop
 
 
-async def test_a_restore_that_was_interrupted_begins_again(backup: Path) -> None:
+async def test_a_restore_that_was_interrupted_begins_again(backup: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A leader that dies halfway must not leave half a namespace to the next one."""
+    monkeypatch.setattr(restore.random, "choice", min)
     disk = disk_for(backup)
     async with disk.master(leads=False) as harness:
         harness.journal.lead()
