@@ -40,6 +40,7 @@ from pyalluxio.master.jobs.jobs import Jobs
 from pyalluxio.master.jobs.load.load_calls import LoadCalls
 from pyalluxio.master.jobs.load.load_run import LoadKind, LoadParts
 from pyalluxio.master.jobs.load.loads import Loads
+from pyalluxio.master.jobs.load.object_loads import Ownership
 from pyalluxio.master.jobs.on_master.free_run import FreeKind
 from pyalluxio.master.jobs.on_master.persist_run import PersistKind
 from pyalluxio.master.jobs.on_master.sync_run import SyncKind
@@ -90,6 +91,7 @@ from pyalluxio.shielding import end_tasks
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import ChannelOptions
+from pyalluxio.wire.leases import OWNED_BYTES_MAX
 from pyalluxio.wire.server.call_times import CallTimes
 
 log = logging.getLogger(__name__)
@@ -338,8 +340,18 @@ class Master:
         )
         dispatcher = Dispatcher(self.block_master, limits, clock.now_ms)
         load_calls = LoadCalls(options)
+        owned_bytes_max = min(OWNED_BYTES_MAX, block_size_bytes)
+        ownership = Ownership(load_calls, lambda: self.leases.current_owners().of_slot, owned_bytes_max)
         loads = LoadKind(
-            LoadParts(self.file_system, self.metadata, self.block_master, load_calls, dispatcher, self.leases.loading)
+            LoadParts(
+                self.file_system,
+                self.metadata,
+                self.block_master,
+                load_calls,
+                dispatcher,
+                self.leases.loading,
+                ownership,
+            )
         )
         copy_calls = CopyCalls(conf.with_overrides({"alluxio.security.login.username": user}), options)
         copies = CopyKind(CopyParts(self.file_system, self.metadata, self.block_master, copy_calls, dispatcher))

@@ -23,6 +23,7 @@ import urllib.request
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import cache
 from itertools import islice
 from pathlib import Path
 from urllib.parse import parse_qsl, unquote, urlsplit
@@ -89,6 +90,7 @@ def content(key: str, size_bytes: int) -> bytes:
     return whole[begin : begin + size_bytes]
 
 
+@cache
 def _pattern() -> bytes:
     import random
 

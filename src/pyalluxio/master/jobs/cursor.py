@@ -6,26 +6,29 @@ continue on another master. Paths that are created, deleted or renamed meanwhile
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from typing import Protocol
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.journal.entries import LOST, PERSISTED
-from pyalluxio.master.jobs.file_parts import Block, FilePart
+from pyalluxio.master.jobs.file_parts import Block, FilePart, ListedObject
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.list_children import NAMESPACE, Child, Children, Folder, Unlisted
+from pyalluxio.master.ops.object_run import ObjectRun
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import EXECUTE, READ
-from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import children, lookup
-from pyalluxio.master.state.inode_tree import inode as inode_of
-from pyalluxio.master.state.tx import EDGES, INODES
+from pyalluxio.master.state.inode import STAND_IN_ID, Inode
+from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.ufs import fingerprint
 
 # Of one step, which takes up to 5 ms: an inode takes about 60 us, a block 2 us.
 INODES_MAX = 64
 BLOCKS_MAX = 500
+OBJECTS_PER_INODE = 16
 
 
 class Cursor(Struct, frozen=True):
@@ -44,11 +47,25 @@ class Page(Struct):
 
     cursor     where the next step begins; None at the end
     directory  a directory whose children may not be known here yet: load them before the next step; "" for none
+    unlisted   if set, the next step needs only this page of that directory's bucket
+    unloaded   if set, it needs only the inodes of these objects
     """
 
-    parts: list[FilePart]
+    parts: list[FilePart | list[ListedObject]]
     cursor: Cursor | None = None
     directory: str = ""
+    unlisted: Unlisted | None = None
+    unloaded: list[str] = field(default_factory=list)
+
+
+class Buckets(Protocol):
+    """Lets a walk find objects without inodes."""
+
+    def source_of(self, context: ReadContext, folder: Folder) -> Children:
+        """Return what knows the children of a folder."""
+
+    def needing_inodes(self, objects: Sequence[ListedObject], *, are_pinned: bool) -> list[str]:
+        """Return the paths of those objects that the walk may pass only as inodes."""
 
 
 def read(
@@ -57,6 +74,7 @@ def read(
     cursor: Cursor,
     has_copy: Callable[[int], bool],
     may_lack_children: Callable[[str, Inode], bool],
+    buckets: Buckets | None = None,
 ) -> Page:
     """Return the next files at and below `top` that the context's user may list.
 
@@ -65,33 +83,63 @@ def read(
 
     Raises:   FileDoesNotExist: there is nothing at `top` to begin with.
     """
-    page = Page([])
-    found = entries(context, top, cursor)
+    page, budget = Page([]), StepBudget(INODES_MAX)
+    found = _entries(context, top, cursor, buckets)
     block_count = 0
     last = cursor
-    for path, inode in StepBudget(INODES_MAX).take(found):
-        if inode.is_directory:
+    for path, entry in budget.take(found):
+        if isinstance(entry, _Objects):
+            assert buckets is not None
+            objects = entry.objects
+            budget.left -= len(objects) // OBJECTS_PER_INODE
+            page.unloaded += buckets.needing_inodes(objects, are_pinned=entry.are_pinned)
+            if page.unloaded:
+                page.directory = paths.parent(path)
+            else:
+                page.parts.append(objects)
+                last = Cursor(objects[-1].path)
+        elif page.unloaded:
+            continue  # the next step comes here again; this one only finds more objects to load together
+        elif isinstance(entry, Unlisted):
+            page.directory, page.unlisted = path, entry
+            break
+        elif entry.is_directory:
             last = Cursor(path)
-            if not may_list(context, inode):
+            if not may_list(context, entry):
                 page.parts.append(FilePart(path, problem=f"user {context.user} may not list this directory"))
-            elif may_lack_children(path, inode):
+            elif may_lack_children(path, entry):
                 page.directory = path
                 break
-            continue
-        begin = last.block if path == last.after else 0
-        end = min(len(inode.block_ids), begin + BLOCKS_MAX - block_count)
-        part = _part(context, path, inode, begin, end, has_copy)
-        if part is not None:
-            page.parts.append(part)
-        block_count += end - begin
-        last = Cursor(path, 0 if end == len(inode.block_ids) else end)
-        if block_count >= BLOCKS_MAX:
-            break
+        else:
+            begin = last.block if path == last.after else 0
+            end = min(len(entry.block_ids), begin + BLOCKS_MAX - block_count)
+            part = _part(context, path, entry, begin, end, has_copy)
+            if part is not None:
+                page.parts.append(part)
+            block_count += end - begin
+            last = Cursor(path, 0 if end == len(entry.block_ids) else end)
+            if block_count >= BLOCKS_MAX:
+                break
     else:
-        if next(found, None) is None:
+        if not page.unloaded and next(found, None) is None:
             return page
     page.cursor = last
     return page
+
+
+class _Objects(Struct):
+    objects: list[ListedObject]
+    are_pinned: bool
+
+
+def _objects(path: str, run: ObjectRun | Inode) -> _Objects:
+    """Return the objects of a run that begins at a path, or that of a single stand-in."""
+    first, inside = run.first if isinstance(run, ObjectRun) else run, path[: path.rindex("/") + 1]
+    version = fingerprint.parse(first.ufs_fingerprint)
+    objects = [ListedObject(path, first.length_bytes, first.last_modified_ms, (version and version.content_hash) or "")]
+    for name, row in zip(run.names, run.rows, strict=True) if isinstance(run, ObjectRun) else ():
+        objects.append(ListedObject(inside + name, row.length_bytes, row.modified_ms, row.content_hash))
+    return _Objects(objects, first.pinned)
 
 
 class Known(Struct):
@@ -130,42 +178,59 @@ def may_list(context: ReadContext, inode: Inode) -> bool:
 
 def entries(context: ReadContext, top: str, cursor: Cursor) -> Iterator[tuple[str, Inode]]:
     """Yield the paths and inodes from a cursor on; nothing if the top is gone."""
-    tx = context.tx
-    found = lookup(tx, top).inode
+    return ((path, entry) for path, entry in _entries(context, top, cursor, None) if isinstance(entry, Inode))
+
+
+def _entries(
+    context: ReadContext, top: str, cursor: Cursor, buckets: Buckets | None
+) -> Iterator[tuple[str, Inode | _Objects | Unlisted]]:
+    """With `buckets`, also yield what only their pages have, and end with the first folder that needs a further one."""
+    found = lookup(context.tx, top).inode
     if found is None:
         if not cursor.after:
             raise FileDoesNotExist.at(top)
         return
     if not cursor.after or (cursor.block and cursor.after == top):
         yield top, found
-        if not found.is_directory:
-            return
-    # Each open directory, with the name of the child to begin with.
-    stack: list[tuple[str, int, str]] = []
-    if found.is_directory and may_list(context, found):
-        stack.append((top, found.id, ""))
+    if not (found.is_directory and may_list(context, found)):
+        return
+    stack: list[tuple[Folder, Iterator[Child]]] = []  # each open directory, with the rest of its children
+
+    def enter(folder: Folder, after: str) -> Children:
+        source = NAMESPACE if buckets is None else buckets.source_of(context, folder)
+        stack.append((folder, source.by_name(context, folder, after, in_runs=True)))
+        return source
+
+    folder = Folder.at(context, found, top)
     rest = paths.relative(cursor.after, top) if cursor.after else ""
-    names = rest.split("/") if rest else []
-    for position, name in enumerate(names):
-        if len(stack) <= position:
-            break
-        path, directory_id, _ = stack[-1]
-        # A file that was read in part comes again.
-        is_open = cursor.block and position == len(names) - 1
-        stack[-1] = (path, directory_id, name if is_open else name + "\0")
-        child_id = tx.get(EDGES, (directory_id, name))
-        child = None if child_id is None else tx.get(INODES, child_id)
-        if child is not None and child.is_directory and may_list(context, child):
-            stack.append((paths.join(path, name), child.id, ""))
-    while stack:
-        path, directory_id, first = stack.pop()
-        for name, child_id in children(tx, directory_id, first):
-            child = inode_of(tx, child_id)
-            child_path = paths.join(path, name)
-            yield child_path, child
-            if child.is_directory and may_list(context, child):
-                stack += [(path, directory_id, name + "\0"), (child_path, child_id, "")]
+    try:
+        for name in rest.split("/") if rest else ():
+            below = enter(folder, name).directory(context, folder, name)
+            is_open = cursor.block and paths.join(folder.path, name) == cursor.after
+            if is_open and (inode := inode_at(context.tx, cursor.after)) is not None:
+                yield cursor.after, inode  # a file that was read in part comes again
+            if below is None or not may_list(context, below.inode):
                 break
+            folder = below
+        else:
+            enter(folder, "")
+        while stack:
+            folder, children = stack[-1]
+            for name, child in children:
+                if child is None:
+                    continue
+                path = paths.join(folder.path, name)
+                if isinstance(child, ObjectRun) or (child.id == STAND_IN_ID and not child.is_directory):
+                    yield path, _objects(path, child)
+                    continue
+                yield path, child
+                if child.is_directory and may_list(context, child):
+                    enter(folder.below(context, child), "")
+                    break
+            else:
+                stack.pop()
+    except Unlisted as unlisted:
+        yield folder.path, unlisted.with_traceback(None)
 
 
 def _part(

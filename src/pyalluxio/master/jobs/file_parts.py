@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 
 class Block(Struct, frozen=True):
@@ -41,3 +41,41 @@ class FilePart(Struct, frozen=True):
     problem: str = ""
     lacking_count: int | None = None
     block_ids: Sequence[int] = ()
+
+
+class ListedObject(Struct, frozen=True, gc=False):
+    """A file without an inode, as a page of its bucket shows it."""
+
+    path: str
+    length_bytes: int
+    modified_ms: int
+    content_hash: str
+
+
+class GroupResult(Struct):
+    """What has become of the objects of a group.
+
+    done   the paths that are cached now
+    parts  of the others, which have got inodes or have failed
+    """
+
+    done: list[str] = field(default_factory=list)
+    parts: list[FilePart] = field(default_factory=list)
+    loaded_count: int = 0
+    loaded_bytes: int = 0
+    cached_bytes: int = 0
+
+
+class ObjectGroup(Struct, eq=False):
+    """Objects of one worker, which a load schedules like one block: a task for each would limit the leader.
+
+    key       negative, unlike the ids of blocks
+    owner_id  the worker of their paths; 0 if none can own them
+    result    of the last attempt
+    """
+
+    key: int
+    owner_id: int
+    objects: list[ListedObject]
+    length_bytes: int = 0
+    result: GroupResult = field(default_factory=GroupResult)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from typing import Any, Protocol
 
 from msgspec import Struct
@@ -83,11 +83,16 @@ class Walk:
         self.waits_for = ""  # why the walk does not continue now
 
     async def steps(
-        self, top: str, read: Callable[[ReadContext, Cursor], Page], cursor: Cursor
+        self,
+        top: str,
+        read: Callable[[ReadContext, Cursor], Page],
+        cursor: Cursor,
+        prepare: Callable[[str], Awaitable[str]] | None = None,
     ) -> AsyncGenerator[Step, None]:
         """Yield all files at and below `top`, from a cursor on.
 
-        read  finds the next files
+        read     finds the next files
+        prepare  takes the place of `load_children`
 
         Raises:   Unavailable: the under storage lists no directory.
         """
@@ -105,7 +110,7 @@ class Walk:
             then = position or end_of(top)
             if page.directory:
                 yield Step(page.parts)
-                problem = await self._load_children(page.directory)
+                problem = await (prepare or self.load_children)(page.directory)
                 yield Step((), then, page.directory if problem else "", problem)
             else:
                 yield Step(page.parts, then)
@@ -115,7 +120,7 @@ class Walk:
         """Return whether the under storage may have files in a directory that are not known here."""
         return not inode.direct_children_loaded or self._metadata.is_sync_due(path, Wanted(), Descendants.ONE)
 
-    async def _load_children(self, directory: str) -> str:
+    async def load_children(self, directory: str) -> str:
         """Load what the under storage has in a directory; return why that failed, "" if it did not."""
         problem: Any = ""
         try:

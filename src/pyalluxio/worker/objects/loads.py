@@ -15,7 +15,7 @@ from contextlib import nullcontext
 from functools import partial
 from typing import Any
 
-from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, DataLoss, InvalidArgument
+from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, InvalidArgument
 from pyalluxio.ids import BlockId
 from pyalluxio.parallel import in_parallel
 from pyalluxio.wire.auth import users
@@ -92,7 +92,8 @@ class ObjectLoads:
         """Scrub a block if it is here. One that cannot be mended is removed, so that the load fetches it again."""
         try:
             scrubbed = await scrub(self._fetches.new_blocks.readers, self._fetches.metrics, block_id)
-        except DataLoss:
+        except AlluxioError as error:
+            log.warning("Block %d is loaded again: %s", block_id, error)
             await self._fetches.blocks.remove(block_id)
             scrubbed = Scrubbed(is_missing=True)
         reply.verifiedBytes += scrubbed.verified_bytes

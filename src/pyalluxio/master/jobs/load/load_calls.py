@@ -7,11 +7,15 @@ from collections.abc import Sequence
 from typing import Any
 
 from pyalluxio.errors import Internal, Status
-from pyalluxio.master.jobs.file_parts import Block
+from pyalluxio.master.jobs.file_parts import Block, ListedObject
 from pyalluxio.master.jobs.load.load_scrub import Verified
+from pyalluxio.master.jobs.scheduling.dispatcher import ANSWER_TIMEOUT_S
 from pyalluxio.master.jobs.scheduling.task_queue import Refusal
+from pyalluxio.wire.auth import users
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.gen.lease_pb2 import CheckLoadedRequest, LoadObjectsRequest
+from pyalluxio.wire.leases import OWNERS
 from pyalluxio.wire.methods import method
 
 # For 256 MB over a slow line. Connections to workers that died end much earlier, as do calls of workers that the master
@@ -68,11 +72,31 @@ class LoadCalls:
         request = pb.LoadRequest(blocksToCompare=[_message(block)], options=_NO_OPTIONS)
         return bool((await self._call(address, request, LOAD_TIMEOUT_S)).mendedBlocks)
 
+    async def load_objects(self, address: str, user: str, objects: Sequence[ListedObject], *, verifies: bool) -> Any:
+        """Make a worker cache objects that it may own; return its response."""
+        request = LoadObjectsRequest(
+            user=users.text_of(user),
+            paths=[each.path for each in objects],
+            lengths=[each.length_bytes for each in objects],
+            modifiedMs=[each.modified_ms for each in objects],
+            hashes=[each.content_hash for each in objects],
+            verifies=verifies,
+        )
+        return await self._channel(address).unary(method(OWNERS, "LoadObjects"), request, LOAD_TIMEOUT_S)
+
+    async def check_loaded(self, address: str, block_ids: Sequence[int]) -> Any:
+        """Ask a worker which of the blocks of such objects it no longer has; return its response."""
+        request = CheckLoadedRequest(blockIds=block_ids)
+        return await self._channel(address).unary(method(OWNERS, "CheckLoaded"), request, ANSWER_TIMEOUT_S)
+
     async def _call(self, address: str, request: Any, timeout_s: float) -> Any:
+        return await self._channel(address).unary(method("alluxio.grpc.block.BlockWorker", "Load"), request, timeout_s)
+
+    def _channel(self, address: str) -> Channel:
         channel = self._channels.get(address)
         if channel is None:
             channel = self._channels[address] = Channel(address, self._options)
-        return await channel.unary(method("alluxio.grpc.block.BlockWorker", "Load"), request, timeout_s)
+        return channel
 
     async def close(self) -> None:
         """End all connections; later calls connect again."""

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from msgspec import Struct
 
-from pyalluxio.master.jobs.file_parts import Block, FilePart
+from pyalluxio.master.jobs.file_parts import Block, FilePart, GroupResult, ObjectGroup
 from pyalluxio.master.jobs.load.load_placement import LoadPlacement
 from pyalluxio.master.jobs.scheduling.settled import Settled
 from pyalluxio.master.jobs.scheduling.task_queue import FAILURES_LISTED_MAX, Candidate, Failure, Refusal, Task, Work
@@ -22,6 +22,8 @@ PASSES_MAX = 20
 DONE_LISTED_MAX = 1_000
 # The first blocks of a load are evicted first, so it is enough to check so many at its end: they take 32 MB.
 CHECKED_BLOCKS_MAX = 4_000_000
+# In the groups that were found and have not ended; about 300 bytes each.
+OBJECTS_MAX = 16_000
 
 
 class Counts(Struct):
@@ -75,8 +77,11 @@ class _OpenFile(Struct, eq=False):
     is_listed: bool = False
 
 
-class LoadJob(Work[Block]):
-    """The work of one load; its pieces are blocks. A load of several copies needs `holders_of` for `LoadPlacement`."""
+class LoadJob(Work[Block | ObjectGroup]):
+    """The work of one load; its pieces are blocks, and groups of objects without inodes.
+
+    A load of several copies needs `holders_of` for `LoadPlacement`.
+    """
 
     pieces_name, done_name = "blocks", "loaded"
 
@@ -94,6 +99,7 @@ class LoadJob(Work[Block]):
         self.counts = Counts()
         self.pass_number = 1
         self._files: dict[str, _OpenFile] = {}
+        self._object_count = 0
         self._missing_count = 0  # in this pass
         self._missing_before: int | None = None  # in the pass before
         # The workers whose caches this pass counts on: they loaded a block, or had one already.
@@ -148,8 +154,21 @@ class LoadJob(Work[Block]):
 
     # --- files -----------------------------------------------------------------------------------------------------
 
-    def found(self, part: FilePart) -> None:
-        """Add a file, or the next part of one."""
+    @property
+    def has_room(self) -> bool:
+        return super().has_room and self._object_count < OBJECTS_MAX
+
+    def found(self, part: FilePart | ObjectGroup) -> None:
+        """Add a file, the next part of one, or a group."""
+        if isinstance(part, FilePart):
+            self._found_file(part)
+            return
+        self._add((part,))
+        self._object_count += len(part.objects)
+        self.pending_bytes += self._expected_bytes(part)
+        self.settled.found((part.key,))
+
+    def _found_file(self, part: FilePart, group_key: int | None = None) -> None:
         file = self._files.setdefault(part.path, _OpenFile())
         file.block_count += len(part.missing)
         file.is_read = part.is_last
@@ -169,6 +188,7 @@ class LoadJob(Work[Block]):
             (block.key for block in part.missing),
             *_settled(part.is_last and is_first, failure is not None, cached_bytes),
             failure=None if file.is_listed else failure,
+            within=group_key,
         )
         self._close_if_done(part.path, file)
 
@@ -196,16 +216,52 @@ class LoadJob(Work[Block]):
         self._fail_file(failure)
         return failure
 
+    # --- groups ----------------------------------------------------------------------------------------------------
+
+    def _expected_bytes(self, group: ObjectGroup) -> int:
+        """A later pass finds most objects cached, and the first one has counted them."""
+        return group.length_bytes if self.pass_number == 1 else 0
+
+    def _group_ended(self, group: ObjectGroup, result: GroupResult, worker_id: int) -> None:
+        counts, is_first = self.counts, self.pass_number == 1
+        self._object_count -= len(group.objects)
+        self.pending_bytes -= self._expected_bytes(group)
+        self.placement.group_ended(group, worker_id, result.loaded_bytes + result.cached_bytes)
+        for part in result.parts:
+            self._found_file(part, group.key)
+        if result.done:
+            self.relied_on.add(worker_id)
+        for path in result.done if self._earlier else ():
+            self._earlier.pop(path, None)
+        done, cached_bytes = (result.done, result.cached_bytes) if is_first else ([], 0)
+        self.done_paths += done
+        self._missing_count += result.loaded_count
+        counts.file_count += len(done)
+        counts.cached_bytes += cached_bytes
+        counts.loaded_bytes += result.loaded_bytes
+        counts.loaded_block_count += result.loaded_count
+        self.settled.ended(group.key, *_settled(len(done), 0, cached_bytes, result.loaded_bytes, result.loaded_count))
+
+    def _is_progress(self, task: Task[Block | ObjectGroup]) -> bool:
+        return isinstance(task.piece, Block) or task.piece.result.loaded_count > 0
+
     # --- blocks ----------------------------------------------------------------------------------------------------
 
-    def _succeeded(self, task: Task[Block]) -> None:
+    def _succeeded(self, task: Task[Block | ObjectGroup]) -> None:
+        if isinstance(task.piece, ObjectGroup):
+            self._group_ended(task.piece, task.piece.result, task.worker_id)
+            return
         self.relied_on.add(task.worker_id)
         self.counts.loaded_block_count += 1
         self.counts.loaded_bytes += task.piece.length_bytes
         self.settled.ended(task.piece.key, *_settled(loaded_bytes=task.piece.length_bytes, loaded_block_count=1))
         self._ended(task.piece)
 
-    def _given_up(self, task: Task[Block], refusal: Refusal) -> None:
+    def _given_up(self, task: Task[Block | ObjectGroup], refusal: Refusal) -> None:
+        if isinstance(task.piece, ObjectGroup):
+            parts = [FilePart(each.path, problem=refusal.reason) for each in task.piece.objects]
+            self._group_ended(task.piece, GroupResult(parts=parts), task.worker_id)
+            return
         block = task.piece
         self.counts.failed_block_count += 1
         self.counts.failed_bytes += block.length_bytes
@@ -230,12 +286,12 @@ class LoadJob(Work[Block]):
         task = self.placement.next_for(worker_id)
         return None if task is None else self._waiting.index(task)
 
-    def _begins_to_wait(self, task: Task[Block]) -> None:
+    def _begins_to_wait(self, task: Task[Block | ObjectGroup]) -> None:
         if task.lost_count:
             self.placement.failed(task)
         self.placement.add(task)
 
-    def _taken(self, task: Task[Block], worker_id: int) -> None:
+    def _taken(self, task: Task[Block | ObjectGroup], worker_id: int) -> None:
         self.placement.taken(task, worker_id)
 
     def set_workers(self, workers: Sequence[Candidate]) -> None:
@@ -281,6 +337,7 @@ class LoadJob(Work[Block]):
             return False
         self._missing_before, self._missing_count = self._missing_count, 0
         self.relied_on.clear()
+        self.placement.forget_groups()
         del self.block_ids[:]
         self._has_lost_part = self._is_read = False
         # What failed is missing, and gets another chance.

@@ -5,6 +5,8 @@ Rule 1: a block goes to its owner among the workers that answer and that the job
 Rule 2: hashing fills workers unevenly. When a job has given a worker as much as it holds, further blocks go to the next
         one in their order, so that a load that fits the cluster does not evict its own blocks.
 Rule 3: a worker that has not answered lately gets a few blocks that it would own. That shows when it is back.
+
+A group of objects is placed like a block whose owner is the worker of their paths.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ from itertools import islice
 from typing import Any
 
 from pyalluxio.client.ownership import score
+from pyalluxio.master.jobs.file_parts import ObjectGroup
 from pyalluxio.master.jobs.scheduling.task_queue import LOOKED_AT_MAX, Candidate, Task
 
 
@@ -30,6 +33,7 @@ class LoadPlacement:
         self._answering: list[Candidate] = []
         self._queues: defaultdict[int, deque[Task[Any]]] = defaultdict(deque)
         self._given_bytes: Counter[int] = Counter()  # by worker: what it has taken, and what waits for it
+        self._object_bytes: Counter[int] = Counter()  # the part of that from groups that have ended
 
     @property
     def has_workers(self) -> bool:
@@ -82,15 +86,27 @@ class LoadPlacement:
         """Note that a block takes no space on the worker that got it."""
         self._given_bytes[task.worker_id] -= task.piece.length_bytes
 
+    def group_ended(self, group: ObjectGroup, worker_id: int, cached_bytes: int) -> None:
+        """Note how much of a group takes space on the worker that got it."""
+        self._given_bytes[worker_id] -= group.length_bytes - cached_bytes
+        self._object_bytes[worker_id] += cached_bytes
+
+    def forget_groups(self) -> None:
+        """Begin another pass. It places all objects again, also the cached ones."""
+        self._given_bytes.subtract(self._object_bytes)
+        self._object_bytes.clear()
+
     def _best(self, task: Task[Any], workers: Sequence[Candidate]) -> Candidate:
         block_id, length_bytes = task.piece.key, task.piece.length_bytes
         holders = () if self.holders_of is None else self.holders_of(block_id)
+        owner_id = task.piece.owner_id if isinstance(task.piece, ObjectGroup) else None
 
-        def claim(worker: Candidate) -> tuple[bool, bool, bool, float]:
+        def claim(worker: Candidate) -> tuple[bool, bool, bool, bool, float]:
             return (
                 worker.id not in holders,
                 length_bytes <= worker.capacity_bytes,
                 self._given_bytes[worker.id] + length_bytes <= worker.capacity_bytes,
+                worker.id == owner_id,
                 score(block_id, worker.host, worker.rpc_port, worker.capacity_bytes),
             )
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Protocol
 
 from msgspec import Struct
@@ -18,18 +18,20 @@ from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.jobs import cursor as cursors
 from pyalluxio.master.jobs.cursor import Cursor
 from pyalluxio.master.jobs.file_feed import feed, total
-from pyalluxio.master.jobs.file_parts import Block, FilePart
+from pyalluxio.master.jobs.file_parts import Block, FilePart, ObjectGroup
 from pyalluxio.master.jobs.job import JobRequest
 from pyalluxio.master.jobs.journaled_jobs import request_of, user_of
+from pyalluxio.master.jobs.load.bucket_walk import BucketWalk, take_over_for_scrub
 from pyalluxio.master.jobs.load.load_comparison import Comparing, LoadComparison
 from pyalluxio.master.jobs.load.load_job import LoadJob
 from pyalluxio.master.jobs.load.load_scrub import LoadScrub, Verified
 from pyalluxio.master.jobs.load.name_pattern import NamePattern
+from pyalluxio.master.jobs.load.object_loads import ObjectLoads, Ownership, parts_of_file
 from pyalluxio.master.jobs.load.worker_choice import WorkerChoice
 from pyalluxio.master.jobs.scheduling.dispatcher import Dispatcher
 from pyalluxio.master.jobs.scheduling.scheduler import Batch
 from pyalluxio.master.jobs.scheduling.task_queue import Failure, Refusal
-from pyalluxio.master.jobs.walk import Page, Walk, leads_again
+from pyalluxio.master.jobs.walk import Page, Step, Walk, leads_again
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
@@ -80,6 +82,7 @@ class LoadParts(Struct, frozen=True):
     workers: Workers
     dispatcher: Dispatcher
     leasing: Callable[[str], AbstractContextManager[object]] = nullcontext  # surrounds the load of a path
+    ownership: Ownership | None = None  # without it, every file gets an inode
 
 
 class LoadKind:
@@ -142,8 +145,21 @@ class LoadRun:
         self._walk = Walk(parts.master, parts.metadata, user_of(record))
         self._has_changes = asyncio.Event()
         self._lacks_copies = False
+        self._scrubbing = asyncio.Lock()
         self._scrub = LoadScrub(parts.master, parts.blocks, parts.workers.verify, self.work.bandwidth)
         self._comparison = LoadComparison(parts.master, parts.blocks, parts.workers, self.work.bandwidth, self._answers)
+        self._objects: ObjectLoads | None = None
+        if parts.ownership and record.copies == 1 and self._choice.takes_all and not record.metadata_only:
+            is_named = self._is_named if self._names else None
+            self._objects = ObjectLoads(
+                parts.master,
+                parts.metadata,
+                parts.blocks.registry,
+                parts.dispatcher,
+                parts.ownership,
+                self.work,
+                is_named,
+            )
         # An earlier leader that has settled any file had finished the scrub. Else it starts again.
         self._is_scrubbed = bool(last.cursor) or last.pass_number > 1
         if self._is_scrubbed:
@@ -228,10 +244,11 @@ class LoadRun:
                     await self._scrub_cached()
             while True:
                 self._lacks_copies = False
-                steps = self._walk.steps(self._path, self._reader(work.relied_on), Cursor(*work.settled.cursor))
+                steps = await self._steps(Cursor(*work.settled.cursor), only_counts=False)
                 await feed(work, steps, _unlisted, self._has_changes, dispatcher.wake, self._wanted)
                 await dispatcher.ask(work.relied_on - dispatcher.unreachable, self._ask)
-                evicted_count = await self._evicted_file_count()
+                evicted_count = await self._objects.evicted_count() if self._objects else 0
+                evicted_count += await self._evicted_file_count()
                 if not work.begin_next_pass(dispatcher.unreachable):
                     self._check_copies()
                     self._check_kept(evicted_count)
@@ -246,6 +263,7 @@ class LoadRun:
 
     async def _scrub_cached(self) -> None:
         """Verify what is cached. Damaged files fail: here if no pass will find them, and else in `_wanted`."""
+        await take_over_for_scrub(self._parts.master, self._parts.metadata, self._path, has_groups=bool(self._objects))
         await self._scrub.run(self._path, self._user, self._is_named)
         for path, damaged in self._scrub.damaged.items():
             if not damaged.is_persisted:
@@ -271,10 +289,15 @@ class LoadRun:
 
     async def _send(self, address: str, batch: Batch) -> Mapping[int, Refusal]:
         """Let a worker load a batch; return the blocks that it did not load."""
-        work = self.work
+        work, pieces = self.work, [task.piece for task in batch.tasks]
+        if self._objects and (groups := [each for each in pieces if isinstance(each, ObjectGroup)]):
+            verified = await self._objects.send(address, batch.worker_id, groups, self._parts_of)
+            self._scrub.verified_bytes += verified.verified_bytes
+            self._scrub.mended_block_count += verified.mended_block_count
+            self._totals.block_count += sum(group.result.loaded_count for group in groups)
         # Since they were found, a reader or a worker that returned may have brought some.
         is_done = self._is_done(batch.worker_id)
-        blocks = [task.piece for task in batch.tasks if not is_done(task.piece.block_id)]
+        blocks = [each for each in pieces if isinstance(each, Block) and not is_done(each.block_id)]
         unfreed = await self._still_to_free(batch.worker_id, blocks)
         blocks = [block for block in blocks if block.block_id not in unfreed]
         refused = await self._parts.workers.load(address, batch.job_id, work.user, blocks) if blocks else {}
@@ -284,6 +307,15 @@ class LoadRun:
         self._totals.block_count += len(blocks) - len(refused)
         self._totals.refusal_count += len(refused)
         return refused | dict.fromkeys(unfreed, BEING_FREED)
+
+    async def _parts_of(self, path: str) -> list[FilePart]:
+        """Return the parts of an object that has got its inode after the walk had passed it."""
+        if self.work.verifies and self.work.pass_number == 1:
+            async with self._scrubbing:
+                await self._scrub.run(path, self._user, self._is_named)
+            if (damaged := self._scrub.damaged.get(path)) is not None:
+                return [FilePart(path, problem=damaged.reason)]
+        return await parts_of_file(self._parts.master, path, self._has_copy(self.work.relied_on))
 
     async def _still_to_free(self, worker_id: int, blocks: Sequence[Block]) -> set[int]:
         """Wait until a worker has removed those of the blocks that were just freed; return those that it has not.
@@ -382,21 +414,28 @@ class LoadRun:
 
     # --- files -----------------------------------------------------------------------------------------------------
 
-    def _reader(self, relied_on: set[int]) -> Callable[[ReadContext, Cursor], Page]:
-        has_copy = self._has_copy(relied_on)
+    async def _steps(self, cursor: Cursor, *, only_counts: bool) -> AsyncGenerator[Step, None]:
+        """Return a walk through the files from a cursor on."""
+        has_copy, objects = self._has_copy(set() if only_counts else self.work.relied_on), self._objects
+        if objects is not None and await objects.are_possible():
+            length_max = None if only_counts else objects.length_max
+            walk = BucketWalk(self._parts.master, self._parts.metadata, self._walk, self._path, length_max)
+            return objects.grouped(walk.steps(cursor, has_copy), only_counts=only_counts)
 
         def read(context: ReadContext, cursor: Cursor) -> Page:
             return cursors.read(context, self._path, cursor, has_copy, self._walk.may_lack_children)
 
-        return read
+        return self._walk.steps(self._path, read, cursor)
 
-    def _wanted(self, parts: Sequence[FilePart]) -> Iterator[FilePart]:
+    def _wanted(self, parts: Sequence[FilePart | ObjectGroup]) -> Iterator[FilePart | ObjectGroup]:
         """Yield what the user wants of the files that were found."""
         copies = self._request.copies
         for part in parts:
-            if not part.problem and not self._is_named(part.path):
+            if isinstance(part, ObjectGroup):
+                yield part
+            elif not part.problem and not self._is_named(part.path):
                 continue
-            if (damaged := self._scrub.damaged.get(part.path)) is not None:
+            elif (damaged := self._scrub.damaged.get(part.path)) is not None:
                 if damaged.is_persisted:
                     yield replace(part, problem=damaged.reason)
             elif self._request.metadata_only:
@@ -409,13 +448,16 @@ class LoadRun:
 
     async def _count(self) -> None:
         """Count the files and bytes to load, so that users see what remains."""
-        steps = self._walk.steps(self._path, self._reader(set()), Cursor())
-        self._total = await total(self._path, steps, _size_of, self._wanted)
+        with suppress(NotLeader):
+            steps = await self._steps(Cursor(), only_counts=True)
+            self._total = await total(self._path, steps, _size_of, self._wanted)
 
 
 def _unlisted(directory: str, problem: str) -> FilePart:
     return FilePart(directory, problem=problem)
 
 
-def _size_of(part: FilePart) -> tuple[int, int]:
+def _size_of(part: FilePart | ObjectGroup) -> tuple[int, int]:
+    if isinstance(part, ObjectGroup):
+        return len(part.objects), part.length_bytes
     return part.is_last, part.cached_bytes + sum(block.length_bytes for block in part.missing)

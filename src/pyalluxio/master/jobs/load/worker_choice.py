@@ -22,12 +22,16 @@ class WorkerChoice:
         """Return a relative clause for messages, with a space after it; "" if every worker takes part."""
         return "that the job may use " if any(self._all()) else ""
 
+    @property
+    def takes_all(self) -> bool:
+        return not any(self._all())
+
     def _all(self) -> tuple[frozenset[str], ...]:
         return self._hosts, self._localities, self._excluded, self._excluded_localities
 
     def suits(self, worker: Worker) -> bool:
         """Return whether a worker takes part."""
-        if not any(self._all()):
+        if self.takes_all:
             return True
         message = worker.address.message
         host, localities = message.host.casefold(), _folded(tier.value for tier in message.tieredIdentity.tiers)

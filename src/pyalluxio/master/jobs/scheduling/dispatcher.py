@@ -91,6 +91,15 @@ class Dispatcher:
         """The workers that did not answer the last call."""
         return self._scheduler.unreachable
 
+    @property
+    def bytes_per_s(self) -> int | None:
+        """The bandwidth of all jobs together."""
+        return self._limits.bytes_per_s
+
+    def refund(self, work: Work[Any], length_bytes: int) -> None:
+        """See `Scheduler.refund`."""
+        self._scheduler.refund(work, length_bytes)
+
     async def wait(self) -> None:
         """Wait until there may be something to do, at most for a second."""
         due_ms = self._scheduler.due_in_ms(self._now_ms())

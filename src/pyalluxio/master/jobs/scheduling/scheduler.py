@@ -205,6 +205,11 @@ class Scheduler:
             else:
                 job.refused(task, refusal, now_ms)
 
+    def refund(self, job: Work[Any], length_bytes: int) -> None:
+        """Give back the bandwidth for bytes of a batch that were not transferred."""
+        job.bandwidth.spend(-length_bytes)
+        self._bandwidth.spend(-length_bytes)
+
     def unanswered(self, batch: Batch, reason: str, now_ms: int) -> None:
         """Record that a worker did not answer: others get its blocks, and it gets nothing for a while."""
         if batch.number not in self._batches:

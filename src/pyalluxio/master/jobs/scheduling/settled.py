@@ -42,9 +42,14 @@ class Settled:
         self._pages_of: dict[int, list[_Page]] = {}
         self._failures_listed = failures_listed
 
-    def found(self, keys: Iterable[int], *counts: int, failure: Failure | None = None) -> None:
-        """Add pieces that have to end, and what counts as soon as they have."""
-        page = self._open_page()
+    def found(
+        self, keys: Iterable[int], *counts: int, failure: Failure | None = None, within: int | None = None
+    ) -> None:
+        """Add pieces that have to end, and what counts as soon as they have.
+
+        within  the key of an open piece from which they come, instead of from the cursor
+        """
+        page = self._open_page() if within is None else self._pages_of[within][-1]
         for key in keys:
             self._pages_of.setdefault(key, []).append(page)
             page.open_count += 1

@@ -226,8 +226,13 @@ class Work(ABC, Generic[P]):
     def done(self, task: Task[P]) -> None:
         """Note that a worker has done a piece."""
         self._out_count -= 1
-        self._failed_in_row = 0
+        if self._is_progress(task):
+            self._failed_in_row = 0
         self._succeeded(task)
+
+    def _is_progress(self, task: Task[P]) -> bool:
+        """Return whether a piece that is done shows that the job can succeed."""
+        return True
 
     def refused(self, task: Task[P], refusal: Refusal, now_ms: int) -> None:
         """Note that a worker could not do a piece; it is tried again, or given up."""

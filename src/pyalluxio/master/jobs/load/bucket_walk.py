@@ -1,0 +1,176 @@
+"""Finds the files of a load, and leaves the small objects of buckets without inodes.
+
+An inode takes the leader thirty times as long as all else that it does for a loaded file. So a bucket is read like a
+recursive listing without ids, whose pages it shares. Only the objects that no worker can own get inodes on the way.
+Other storages, and trees under a pin, a sync interval or a very short age, are loaded directory by directory.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Sequence
+from functools import partial
+
+from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.errors import AlluxioError, NotLeader
+from pyalluxio.master.jobs import cursor as cursors
+from pyalluxio.master.jobs.cursor import Cursor, Page
+from pyalluxio.master.jobs.file_parts import ListedObject
+from pyalluxio.master.jobs.walk import LIST_RETRIES, Step, Walk, leads_again
+from pyalluxio.master.namespace.calls.listings import Listing
+from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.list_children import NAMESPACE, Children, Folder, Unlisted
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.parallel import in_parallel
+
+INODES_AT_ONCE = 16  # they share their commits
+TRIED_MAX = 10_000  # more than the objects of one step
+
+
+async def give_inodes(master: FileSystemMaster, metadata: Metadata, paths: Sequence[str]) -> list[str]:
+    """Load some listed objects, but not their neighbours; return for each why that has failed, or "".
+
+    Raises:   NotLeader: another master continues.
+    """
+
+    async def load(path: str) -> str:
+        while True:
+            try:
+                await metadata.take_over(path, Wanted(), Descendants.NONE)
+                if master.inode_at(path) is None:
+                    with master.view() as context:
+                        top = context.mounts.mount_of(path).path
+                    await metadata.load_entry(path, top, Wanted())
+                if master.inode_at(path) is None:  # its page is no longer kept
+                    await metadata.load_missing(path, Wanted(), even_if_absent=True)
+                return ""
+            except NotLeader:
+                await leads_again(master)
+            except AlluxioError as error:
+                return str(error)
+
+    return await in_parallel([partial(load, path) for path in paths], INODES_AT_ONCE)
+
+
+def _may_stay_owned(master: FileSystemMaster, context: ReadContext, tree: str) -> bool:
+    ages, _ = master.freshness.ages_at(context, tree, Wanted(), Descendants.ALL)
+    is_pinned = (inode := inode_at(context.tx, tree)) is not None and inode.pinned
+    return not is_pinned and (ages is IMMUTABLE or (ages.may_reuse and not ages.is_interval))
+
+
+async def take_over_for_scrub(master: FileSystemMaster, metadata: Metadata, top: str, *, has_groups: bool) -> None:
+    """Give inodes now to the owned objects that a load would take over later, so that its scrub finds them.
+
+    has_groups  the load leaves objects to their workers where it can
+    """
+    while True:
+        try:
+            with master.view() as context:
+                trees = [top, *(mount.path for mount in context.mounts.below(top))]
+                trees = [tree for tree in trees if not (has_groups and _may_stay_owned(master, context, tree))]
+            for tree in filter(metadata.revalidation.lists_pages, trees):
+                await metadata.take_over(tree, Wanted(), Descendants.ALL)
+            return
+        except NotLeader:
+            await leads_again(master)
+
+
+class BucketWalk:
+    """One walk through the path of a load.
+
+    length_max  of the objects that workers can own; None if the walk only counts, and so needs no inodes
+    """
+
+    def __init__(
+        self, master: FileSystemMaster, metadata: Metadata, walk: Walk, top: str, length_max: int | None
+    ) -> None:
+        self._master = master
+        self._metadata = metadata
+        self._walk = walk
+        self._top = top
+        self._length_max = length_max
+        self._sources: dict[str, Children] = {}  # by tree: the path of the load, and each mount point below it
+        self._given_up: set[str] = set()  # trees that cannot be listed
+        self._tried: BoundedMap[str, None] = BoundedMap(TRIED_MAX)
+        self._failure_count = 0  # in a row
+        self._page = Page([])
+
+    def steps(self, cursor: Cursor, has_copy: Callable[[int], bool]) -> AsyncGenerator[Step, None]:
+        """Yield all files from a cursor on; see `Walk.steps`."""
+
+        def read(context: ReadContext, position: Cursor) -> Page:
+            may_lack_children = partial(self._may_lack_children, context)
+            self._page = cursors.read(context, self._top, position, has_copy, may_lack_children, self)
+            if self._page.unlisted is not None:
+                self._page.directory = self._tree_of(context.mounts.mount_of(self._page.directory).path)
+            return self._page
+
+        return self._walk.steps(self._top, read, cursor, self._prepare)
+
+    def _tree_of(self, mount_point: str) -> str:
+        return max(self._top, mount_point, key=len)
+
+    def source_of(self, context: ReadContext, folder: Folder) -> Children:
+        if (tree := self._tree_of(folder.mount.path)) not in self._sources:
+            is_paged = _may_stay_owned(self._master, context, tree) and self._metadata.revalidation.lists_pages(tree)
+            self._sources[tree] = self._listing(tree) if is_paged else NAMESPACE
+        return self._sources[tree]
+
+    def _listing(self, tree: str) -> Listing:
+        return Listing(self._master, self._metadata, tree, Wanted(), recursive=True, with_ids=False, counts=False)
+
+    def _may_lack_children(self, context: ReadContext, path: str, inode: Inode) -> bool:
+        folder = Folder.at(context, inode, path)
+        if self.source_of(context, folder) is not NAMESPACE or self._tree_of(folder.mount.path) in self._given_up:
+            return False
+        return self._walk.may_lack_children(path, inode)
+
+    def needing_inodes(self, objects: Sequence[ListedObject], *, are_pinned: bool) -> list[str]:
+        """An object is tried once. If that fails, a worker declines it, and the load then reports the reason."""
+        if self._length_max is None:
+            return []
+        limit = 0 if are_pinned else self._length_max
+        return [each.path for each in objects if not 0 < each.length_bytes <= limit and each.path not in self._tried]
+
+    async def _prepare(self, directory: str) -> str:
+        """Get what the last step lacked; return why that has failed for good, or ""."""
+        if self._page.unloaded:
+            self._tried.update(dict.fromkeys(self._page.unloaded))
+            await give_inodes(self._master, self._metadata, self._page.unloaded)
+            return ""
+        if self._page.unlisted is not None:
+            return await self._list(directory, self._page.unlisted)
+        return await self._walk.load_children(directory)
+
+    async def _list(self, tree: str, unlisted: Unlisted) -> str:
+        listing = self._sources[tree]
+        assert isinstance(listing, Listing)
+        try:
+            await unlisted.fill()
+        except NotLeader:
+            await leads_again(self._master)
+            self._sources[tree] = self._listing(tree)
+            return ""
+        except AlluxioError as error:
+            listing.wanted.note(error)
+        if not listing.wanted.unanswered:
+            self._failure_count = 0
+            return ""
+        problem = str(listing.wanted.unanswered[0])
+        self._failure_count += 1
+        if self._failure_count >= LIST_RETRIES.attempts_max:
+            self._given_up.add(tree)
+            self._sources[tree], self._failure_count = NAMESPACE, 0
+            return problem
+        self._walk.waits_for = f"{tree} cannot be listed; trying again: {problem}"
+        try:
+            await asyncio.sleep(LIST_RETRIES.pause_s(self._failure_count))
+        finally:
+            self._walk.waits_for = ""
+        self._sources[tree] = self._listing(tree)  # the old one would go on with pages of any age
+        return ""
