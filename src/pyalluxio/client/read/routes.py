@@ -49,6 +49,7 @@ class Routes:
         with_attributes: bool = False,
         expects_missing: bool = False,
         folder_may_lag: bool = False,
+        passes_folder: bool = False,
         may_fetch: bool = False,
         early_open_bytes: int | None = None,
     ) -> FileVersion:
@@ -58,12 +59,14 @@ class Routes:
         with_attributes   include the content type and user metadata that the object has in its bucket
         expects_missing   the name is probably about to be created
         folder_may_lag    the times of a directory, and its number of children, may be a moment old
+        passes_folder     a directory may come without `has_id`, and then only its type and its stable id count
         may_fetch         a small file that is not cached is worth fetching, with the request that gets its status
         early_open_bytes  if the result is a `Hit`, it also counts as an `open` with these `content_bytes`
         """
         flags = frames.WITH_STATUS if early_open_bytes is None else _OPEN
         flags |= frames.WITH_ATTRIBUTES if with_attributes else 0
         flags |= frames.FOLDERS if folder_may_lag else 0
+        flags |= frames.PASSES_FOLDER if passes_folder else 0
         flags |= frames.FETCHES if may_fetch else 0
         flags |= frames.CONFIRMS_ABSENCE if confirm_absence or with_attributes else 0
         hit = None if expects_missing else await self._ask_worker(path, flags, 0, early_open_bytes or 0)
@@ -103,6 +106,10 @@ class Routes:
         request = options.exists(self._context.defaults_at(path), load_metadata_type=load_metadata_type)
         await on_loop(self._context.loop)
         return await self._context.lookups.exists(path, request)
+
+    async def is_readable_at_worker(self, path: str) -> bool:
+        """Return True if a worker would let this user read a file; after False, the leader decides. Raises NotFound."""
+        return await self._ask_worker(path, 0, 0, 0) is not None
 
     async def open(self, path: str, read_type: str, content_bytes: int) -> FileVersion:
         """Check the permission to read a file, record the access, and return its status.

@@ -81,7 +81,7 @@ class Attributes(Struct, array_like=True, gc=False):
             status.group,
             status.last_access_time_ms,
             status.last_modification_time_ms,
-            status.is_completed or kind != stat.S_IFREG,
+            status.has_id if status.is_directory else status.is_completed or kind != stat.S_IFREG,
             status.ufs_fingerprint,
             xattr,
             status.is_volatile and not status.is_directory,  # names below a directory are looked up by their whole path
@@ -168,6 +168,11 @@ class Attributes(Struct, array_like=True, gc=False):
     def is_direct(self) -> bool:
         """Whether they come from the storage, with a made-up id, since no master has answered."""
         return self.file_id < NO_FILE_ID
+
+    @property
+    def is_only_passed(self) -> bool:
+        """Whether a worker has only said that this directory exists. A `stat` has to ask for the rest."""
+        return not self.is_complete and self.kind == stat.S_IFDIR
 
     def is_same_file(self, now: Attributes) -> bool:
         """Return whether the kernel may keep what it has cached, given a later status of the same path."""

@@ -86,7 +86,7 @@ class Links:
         Raises:   AlluxioError: the file cannot be read now, so its type is unknown.
         """
         if not status.has_id:
-            status = await self._fs().get_status(status.path)
+            status = (await self._fs().routes.stat(status.path, may_fetch=True)).status
             if not is_unclear(status):
                 return status
         target = self._targets.get(status.file_id)

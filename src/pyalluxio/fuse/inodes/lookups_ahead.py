@@ -2,13 +2,14 @@
 
 A listing gives the kernel the attributes of its entries. But `os.walk`, `rsync` and `tar` read a whole directory before
 they look at its first file. In a large one, those attributes have expired by then, or the kernel has forgotten them.
-Workers answer for cached files; this spares the master a call for each of the others.
+Workers answer for cached files and small objects; this spares the master a call for each of the others.
 
 Rule 1: only a directory that was listed through this mount is read ahead, and only after RUN_MIN lookups with rising
         names, which a shuffled reader practically never makes.
 Rule 2: a page is twice as long as the part of the last one that was used. If hardly any was, the run starts again.
 Rule 3: a page only saves calls. It answers each name at most once, never says that a name is missing, and is void after
         its age or any change by this process.
+Rule 4: a page gives its files inodes, so a run starts again at each object that a worker owns.
 
 Reads no clock.
 """
@@ -68,6 +69,10 @@ class LookupsAhead:
         run.last_name, run.length = name, run.length + 1
         self._runs[directory.id] = run
         return run if run.length >= RUN_MIN else None
+
+    def end_run(self, directory: Node) -> None:
+        """Apply rule 4."""
+        self._runs.pop(directory.id, None)
 
     def answer(self, run: Run, directory: Node, path: str, now_s: float) -> Kept | None:
         """Return the status for the latest lookup of a run, if its page has one that may be used."""

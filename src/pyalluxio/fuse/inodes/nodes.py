@@ -14,6 +14,7 @@ Rule 7: a directory's node stands for whichever directory has its path. But if o
         with other permissions gets a new node: descriptors and working directories have passed the old one's checks.
 Rule 8: what the storage says in an outage takes neither its id nor its path from a written file. A master's status
         of the same file replaces it even if that was requested earlier.
+Rule 9: so does the status of a directory that `is_only_passed`.
 """
 
 from __future__ import annotations
@@ -39,6 +40,7 @@ class Node:
 
     known_s     when `attributes` were requested or changed
     changed_s   when this mount last changed the directory's entries, or found one of them outdated
+    found_s     when a lookup in the directory last found a file that a worker owns, or could have owned
     opened_s    when the cluster last allowed to open the file for reading, or a file in the directory
     is_dirty    `attributes` describe a draft that the cluster does not have yet
     is_deleted  it was unlinked or replaced through this mount
@@ -61,7 +63,7 @@ class Node:
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
         *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
         *("former", "is_pinned", "leased", "locked", "read_bytes", "readers", "shown_bytes", "was_resized"),
-        *("cached_attributes", "cached_name", "expired_s", "has_moved"),
+        *("cached_attributes", "cached_name", "expired_s", "found_s", "has_moved"),
     )
 
     def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
@@ -71,7 +73,7 @@ class Node:
         self.attributes = attributes
         self.known_s = known_s
         self.changed_s = 0.0
-        self.opened_s = self.expired_s = -math.inf
+        self.opened_s = self.expired_s = self.found_s = -math.inf
         self.parent: Node | None = None
         self.last_parent: Node | None = None
         self.name = ""
@@ -248,7 +250,8 @@ class Nodes:
         """Take in what the master had at a node's path; return False if that was another file, or none."""
         old = node.attributes
         brings_id = old.is_direct and found is not None and not found.is_direct and old.is_same_file(found)
-        if node.is_dirty or (asked_s < node.known_s and not brings_id):
+        completes = old.is_only_passed and not (found is not None and found.is_only_passed)
+        if node.is_dirty or (asked_s < node.known_s and not (brings_id or completes)):
             return True
         if found is not None and found.is_direct:
             stays_directory = found.kind == old.kind == stat.S_IFDIR
@@ -261,7 +264,7 @@ class Nodes:
             return False
         if found.file_id != node.attributes.file_id:
             self.unsaved.add(node)
-            if found.kind == stat.S_IFDIR and not found.stable_id and min(found.file_id, node.attributes.file_id) > 0:
+            if found.kind == stat.S_IFDIR and not found.stable_id and found.file_id > 0 and not old.is_direct:
                 node.inode = inode_number(found.file_id)  # a new directory; the old one may have another name now
         node.has_moved |= found.owner != node.attributes.owner
         node.attributes, node.known_s = found, asked_s

@@ -15,6 +15,8 @@ from collections.abc import Awaitable, Callable
 from time import monotonic, time
 from typing import Any
 
+from msgspec.structs import replace
+
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.file_version import FileVersion
@@ -135,7 +137,7 @@ class Tree:
         """Note that a program has opened a file for reading."""
         if self._opens_early and opened.length <= DATA_BYTES_MAX:
             self.early_opens.earn()
-        if opened.is_fetched if isinstance(opened, Hit) else is_cold(opened):
+        if _was_uncached(opened) if isinstance(opened, Hit) else is_cold(opened):
             self._expected_reads = EXPECTED_READS
 
     def note_link(self, node: Node, source: Node) -> None:
@@ -197,8 +199,9 @@ class Tree:
         listed = None if run is None else self._ahead.answer(run, parent, path, asked_s)
         if listed is not None and not is_unclear(listed.status):
             return self._learn(parent, name, *listed)
-        # Each creation begins with the lookup of a missing name.
-        is_new = confirm_absence or (known is None and asked_s - parent.changed_s < CHANGING_S)
+        # Each creation begins with the lookup of a missing name, which only the master answers without a request.
+        may_be_created = known is None and asked_s - parent.changed_s < CHANGING_S
+        is_new, folder_may_lag = confirm_absence or may_be_created, self._folder_may_lag(known, asked_s)
         # Open the file too, if the kernel will probably do so next. Threads outside the pid namespace share id 0.
         may_open = not is_new and pid != 0 and self._may_open_early(known, asked_s)
         opens = may_open and not self.fs.prefetcher.scheduler.is_wanted(path) and self.early_opens.guess()
@@ -206,15 +209,21 @@ class Tree:
             path,
             confirm_absence=confirm_absence,
             will_read=self._expected_reads > 0,
-            expects_missing=is_new,
-            folder_may_lag=self._folder_may_lag(known, asked_s),
+            expects_missing=may_be_created and asked_s - parent.found_s >= CHANGING_S,
+            folder_may_lag=folder_may_lag,
+            passes_folder=folder_may_lag and not (is_new or is_forced or self.options.kernel_checks_permissions),
             may_fetch=self._expected_reads > 0 and run is None and (opens or known is None),
             early_open_bytes=self.page_cache.bytes_to_bring(known) if opens else None,
         )
         if isinstance(status := await self._answer(known, path, lookup, confirm_absence), Hit):
+            if status.is_owned:
+                parent.found_s = asked_s
+                self._ahead.end_run(parent)
             return await self._learn_hit(parent, name, status, asked_s, pid if opens else None)
         if opens:
             self.early_opens.withdraw()
+        if known is None and status is not None and status.loaded_id and not status.is_directory:
+            parent.found_s = asked_s
         if status is not None and is_cold(status):
             self._expected_reads = max(0, self._expected_reads - 1)
         if run is not None and listed is None and status is not None and not status.is_volatile:
@@ -320,6 +329,8 @@ class Tree:
             return None  # it is probably not cached, or a worker waits with it
         if (hit := await fs.routes.open_if_cached(path, self.page_cache.bytes_to_bring(node))) is None:
             return None
+        if not node.was_read and _was_uncached(hit):  # an open that may fetch it saves requests
+            return None
         if not self.nodes.update(node, await self._attributes_in(hit, node), asked_s):
             raise stale()
         self._note_hit(node, hit, asked_s)
@@ -340,6 +351,8 @@ class Tree:
         if known is not None and known.leased == (hit.stamp, known.known_s):
             return known.attributes
         status = hit.status
+        if not status.has_id and known is not None and known.attributes.stable_id == status.stable_id:
+            return replace(known.attributes, is_complete=False)
         return Attributes.of(await self.links.cleared(status) if is_unclear(status) else status)
 
     def _note_hit(self, node: Node, hit: Hit, asked_s: float) -> None:
@@ -484,6 +497,10 @@ class Tree:
             return 4096
         is_large = facts.is_complete and facts.size_bytes > TRANSFER_BYTES_MAX
         return READ_BUFFER_BYTES if is_large and not self.options.direct_io else TRANSFER_BYTES_MAX
+
+
+def _was_uncached(hit: Hit) -> bool:
+    return hit.is_fetched or (hit.is_owned and hit.data is None and not hit.is_cached)
 
 
 def is_cold(status: FileInfo) -> bool:

@@ -173,6 +173,8 @@ class Files:
         if flags & os.O_APPEND:
             self._appending.add(handle_id)
         try:
+            if node.parent is not None and node.parent.attributes.file_id == NO_FILE_ID:
+                await self._tree.refresh(node.parent)  # `rotation` follows a renamed folder by its id
             if is_created:
                 draft.state.may_replace = flags & (os.O_TRUNC | os.O_EXCL) == os.O_TRUNC
             elif flags & os.O_TRUNC:

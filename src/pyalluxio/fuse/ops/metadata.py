@@ -90,7 +90,9 @@ class Metadata:
             if not mask:
                 return
         async with self._tree.gate.using(node):
-            await self._tree.fs.check_access(self._tree.nodes.path(node), mode_bits(mask))
+            fs, path = self._tree.fs, self._tree.nodes.path(node)
+            if not (mask == os.R_OK and facts.kind == stat.S_IFREG and await fs.routes.is_readable_at_worker(path)):
+                await fs.check_access(path, mode_bits(mask))
 
     async def xattr(self, node: Node, raw_name: bytes) -> bytes:
         """Return the value of an extended attribute."""

@@ -93,6 +93,8 @@ class Pages:
             numbers = {name: rows[name] for name in in_slots(folder, (rows.keys() & existing) - {*loaded}, slots)}
             add_rows(message, span.page, dict(sorted(numbers.items())))
             names -= rows.keys() & existing
+            folders = {at[:-1] for at in existing if at[-1] == "/"}.difference(existing)
+            message.folders.extend(in_slots(folder, sorted(folders), slots))
         message.others.extend(in_slots(folder, sorted(names.union(loaded)), slots))
         return message
 

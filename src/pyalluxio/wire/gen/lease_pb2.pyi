@@ -212,7 +212,7 @@ class PageRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., mayList: _Optional[bool] = ...) -> None: ...
 
 class Page(_message.Message):
-    __slots__ = ("listing", "names", "lengths", "modifiedMs", "hashes", "areHashesOpaque", "others", "slots", "leadership", "holder")
+    __slots__ = ("listing", "names", "lengths", "modifiedMs", "hashes", "areHashesOpaque", "others", "folders", "slots", "leadership", "holder")
     LISTING_FIELD_NUMBER: _ClassVar[int]
     NAMES_FIELD_NUMBER: _ClassVar[int]
     LENGTHS_FIELD_NUMBER: _ClassVar[int]
@@ -220,6 +220,7 @@ class Page(_message.Message):
     HASHES_FIELD_NUMBER: _ClassVar[int]
     AREHASHESOPAQUE_FIELD_NUMBER: _ClassVar[int]
     OTHERS_FIELD_NUMBER: _ClassVar[int]
+    FOLDERS_FIELD_NUMBER: _ClassVar[int]
     SLOTS_FIELD_NUMBER: _ClassVar[int]
     LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
     HOLDER_FIELD_NUMBER: _ClassVar[int]
@@ -230,10 +231,11 @@ class Page(_message.Message):
     hashes: _containers.RepeatedScalarFieldContainer[str]
     areHashesOpaque: _containers.RepeatedScalarFieldContainer[bool]
     others: _containers.RepeatedScalarFieldContainer[str]
+    folders: _containers.RepeatedScalarFieldContainer[str]
     slots: bytes
     leadership: int
     holder: int
-    def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ...) -> None: ...
+    def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ...) -> None: ...
 
 class LoadObjectsRequest(_message.Message):
     __slots__ = ("user", "paths", "lengths", "modifiedMs", "hashes", "verifies")

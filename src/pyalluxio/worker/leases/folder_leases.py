@@ -44,11 +44,13 @@ class FolderLease:
         self.lengths = deque(filter(None, [message.listedBytes]), LENGTHS_KEPT)  # of its latest objects
         self.name_count = len(self._exceptions) + len(self._folders)
 
-    def covers(self, path: str) -> bool:
-        """path  at or below the top"""
+    def covers(self, path: str, or_folder: bool = False) -> bool:
+        """path       at or below the top
+        or_folder  it may also be a folder whose inode only repeats the bucket
+        """
         if self._is_name != (path == self.top) or not has_slot(self._slots, slot_of(path.encode())):
             return False
-        if (rest := paths.relative(path, self.top)) in self._folders:
+        if (rest := paths.relative(path, self.top)) in self._folders and not or_folder:
             return False
         while rest and rest not in self._exceptions:
             rest = rest.rpartition("/")[0]
@@ -58,13 +60,13 @@ class FolderLease:
         """Return whether all changes are claimed that follow a request with this stamp."""
         return self.arrival_stamp < stamp
 
-    def stable_id(self, path: str, content_hash: str, length: int) -> int:
-        """Return the one that a version gets with its inode; see `master/state/loaded.py`."""
+    def stable_id(self, path: str, content_hash: str = "", length: int = 0) -> int:
+        """Return the one that a version, or else a folder, gets with its inode; see `master/state/loaded.py`."""
         *folders, name = paths.relative(path, self._base).split("/")
         number = self._base_id
         for folder in folders:
             number = stable_id(number, folder, "", 0)
-        return stable_id(number, name, self.form.fingerprint(content_hash), length)
+        return stable_id(number, name, content_hash and self.form.fingerprint(content_hash), length)
 
 
 class FolderLeases:
@@ -94,13 +96,17 @@ class FolderLeases:
         """Return when a lease at or below a path was last asked for."""
         return self._asked_s.get(top, -math.inf)
 
-    def covering(self, path: str) -> FolderLease | None:
+    def covering(self, path: str, or_folder: bool = False) -> FolderLease | None:
         """Return the oldest lease under which this worker may own the object at a path."""
         chain, claims = paths.upwards(path), self._claims
         claimed = max(self._oldest, claims.get(claim_of(path, is_tree=False), 0))
         for above in chain:
             claimed = max(claimed, claims.get(claim_of(above, is_tree=True), 0))
-        leases = (each for each in map(self._leases.use, chain) if each and each.stamp > claimed and each.covers(path))
+        leases = (
+            each
+            for each in map(self._leases.use, chain)
+            if each and each.stamp > claimed and each.covers(path, or_folder)
+        )
         return min(leases, key=lambda lease: lease.stamp, default=None)
 
     def claim(self, path: str, *, is_tree: bool) -> None:

@@ -39,6 +39,7 @@ from pyalluxio.wire.blocks.read_frames import (
     FOLDERS,
     IS_AHEAD,
     KEEPS_ACCESS_TIME,
+    LOOKS,
     OPENS,
     WITH_ATTRIBUTES,
 )
@@ -215,7 +216,8 @@ class LeaseTable:
     def find(self, subject: bytes, identity: Identity, flags: int) -> Leased | Owned | Expired | None:
         """Return the file at a path; None if the leader has to answer. Call it on the event loop.
 
-        subject, flags  of a PATH in `read_frames`. Only CHECKS finds an `Expired`; after FETCHES, `note_miss` is due
+        subject, flags  of a PATH in `read_frames`. Only CHECKS finds an `Expired`. After FETCHES or LOOKS, the caller
+                        has to `note_miss` if it finds no answer either
         """
         if self._environment is None:
             return None
@@ -228,7 +230,7 @@ class LeaseTable:
             if record is None or path.startswith(head.hidden):
                 if (owned := self._find_owned(tx, head, path, identity, flags)) is not None:
                     return owned
-                if not flags & FETCHES:
+                if not flags & (FETCHES | LOOKS):
                     self._note_miss("missed", path)
                 return None
             leased = decode_leased(record)

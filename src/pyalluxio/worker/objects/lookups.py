@@ -42,6 +42,7 @@ from pyalluxio.wire.blocks.read_frames import (
     IS_AHEAD,
     LOOKS,
     OPENS,
+    PASSES_FOLDER,
     STORAGE_WAIT_S,
     WITH_ATTRIBUTES,
     WITH_STATUS,
@@ -56,6 +57,7 @@ from pyalluxio.worker.objects import versions
 from pyalluxio.worker.objects.contents import Contents, block_of
 from pyalluxio.worker.objects.loaded_files import LoadedFiles
 from pyalluxio.worker.objects.pages import Pages
+from pyalluxio.worker.objects.passed_folders import folder_in
 from pyalluxio.worker.objects.questions import Questions
 from pyalluxio.worker.objects.wishes import Answer, Get, Getter, Version, Wish
 from pyalluxio.worker.rpc.read_stream import ReadStreams
@@ -140,7 +142,7 @@ class Lookups:
             pass
         except lmdb.Error as error:
             log.warning("The table of objects cannot be written, so readers ask the leader: %s", error)
-        if wish.flags & FETCHES:
+        if wish.flags & (FETCHES | LOOKS):
             self._table.note_miss(path.encode())
         return None
 
@@ -179,6 +181,8 @@ class Lookups:
         fetched_bytes = self._bytes_to_fetch(lookup, lease, row)
         if row is not None and is_current and not fetched_bytes:
             return await self._answer(lookup, row) if await self._may_read(lookup, catalog.form_of(row).acls) else None
+        if lease is None and flags & PASSES_FOLDER and (above := catalog.leases.covering(path, or_folder=True)):
+            return await self._pass_folder(lookup, above)
         if lease is None:
             return await self._ask_leader(lookup, is_known=row is not None)
         if not await self._may_read(lookup, lease.form.acls):
@@ -200,6 +204,8 @@ class Lookups:
                 await self.pages.get(lease, path)
                 return None
             if page is not None and (version := page.versions.get(paths.name(path))) is None:
+                if flags & PASSES_FOLDER and (folder := folder_in(page, lease, path)):
+                    return folder
                 return await self._missing(lookup, lease, fetched_bytes, is_lacking=page.lacks(paths.name(path)))
             if page is not None and version is not None and lookup.last is None:
                 self._note_length(lookup, lease, version.length)
@@ -258,6 +264,18 @@ class Lookups:
         if directory is not None or not wish.flags & FETCHES:
             return Answer(file)
         return Answer(file, True, await self._contents.read(file, wish))
+
+    async def _pass_folder(self, lookup: _Lookup, lease: FolderLease) -> Answer | None:
+        """Go on with a folder that has an inode, as after a listing of it."""
+        if not await self._may_read(lookup, lease.form.acls):
+            return None
+        if (page := self.pages.kept(lease, lookup.path)) is None and not lookup.has_tried_page:
+            lookup.has_tried_page = True
+            await self.pages.get(lease, lookup.path)
+            return None
+        if page is None or (folder := folder_in(page, lease, lookup.path)) is None:
+            raise _Declined
+        return folder
 
     async def _missing(
         self, lookup: _Lookup, lease: FolderLease, fetched_bytes: int, *, is_lacking: bool

@@ -42,7 +42,7 @@ class Page:
         self.confirmed_s, self.stamp, self._slots = confirmed_s, stamp, message.slots
         rows = map(Version, message.lengths, message.modifiedMs, message.hashes, message.areHashesOpaque)
         self.versions: dict[str, Version] = dict(zip(message.names, rows, strict=True))
-        self._others = frozenset(message.others)
+        self._others, self.folders = frozenset(message.others), frozenset(message.folders)
         self.name_count = 1 + len(self.versions) + len(self._others)
 
     def has_slot_of(self, path: str) -> bool:
