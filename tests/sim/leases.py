@@ -1,8 +1,8 @@
 """The rules of leases under random faults: the real `Ledger` and `Tenure`, with a journal and tables of a few lines.
 
 After every event, each worker whose lease has not run out on its own clock must have only committed statuses, even
-while it is paused: its other processes may be answering. And no batch may wait for longer than a lease. A leased
-ticket counts as the status that its file had when it was issued, for as long as its worker would honour it.
+while it is paused: its other processes may be answering. And no batch may wait for longer than a lease.
+`folder_leases.py` adds the objects that workers own.
 """
 
 from __future__ import annotations
@@ -17,24 +17,20 @@ from typing import Any
 
 from pyalluxio.master.leases.ledger import Ledger
 from pyalluxio.path import has_prefix
-from pyalluxio.wire.leases import FETCHED_WITHIN_S, Renewal, Standing, scopes_of
-from pyalluxio.worker.leases.tenure import Tenure, is_honoured, standing_after
+from pyalluxio.wire.leases import Renewal, scopes_of
+from pyalluxio.worker.leases.tenure import Tenure
 
 FOLDERS = ["/", "/a", "/a/x", "/b"]
 FILES = ["/f", "/a/x/0", "/a/x/1", "/b/0", *(f"/a/{number}" for number in range(9))]
-OBJECTS = ["/new", "/a/new", "/a/x/new", "/b/new"]  # they have no status, only tickets
 DELAY_MAX_S = 3.0
 TICK_S = 0.05
-RULES = {each.__name__: each for each in (Ledger, Tenure, is_honoured, standing_after)}
 
 
-@dataclass
+@dataclass(eq=False)
 class Worker:
     tenure: Tenure
     rate: float  # of its clock
     table: dict[str, int] = field(default_factory=dict)
-    tickets: list[tuple[str, int, Standing]] = field(default_factory=list)  # each with the version of its file
-    standing: Standing = field(default_factory=Standing)
     call: int = 0  # the one under way
     paused_until_s: float = 0
     mute_until_s: float = 0  # its requests get lost
@@ -46,7 +42,7 @@ class Batch:
     began_s: float
     changed: dict[str, bool]
     leases: list[tuple[int, str, bool]]
-    created: dict[str, bool] = field(default_factory=dict)
+    versions: dict[str, int] = field(default_factory=dict)  # further ones that its commit sets
     recalls: list[Any] = field(default_factory=list)
     is_proposed: bool = False
     successors: dict[int, tuple[Worker, float, float, int]] = field(default_factory=dict)  # as `World.held`
@@ -55,16 +51,16 @@ class Batch:
 class World:
     """is_calm  the only faults are fail-overs of less than a second, which no reader may notice"""
 
-    def __init__(self, seed: int, rules: dict[str, Any] = RULES, *, is_calm: bool = False) -> None:
+    status_counts: tuple[int, ...] = (0, 3, len(FILES))  # in a renewal
+
+    def __init__(self, seed: int, *, is_calm: bool = False) -> None:
         self.seed, self.chance, self.is_calm = seed, random.Random(seed), is_calm
-        self.rules, self.new_ledger, self.new_tenure = rules, rules["Ledger"], rules["Tenure"]
-        self.has_tickets = seed % 2 == 1  # their recalls would hide some missing recalls of statuses
         self.now_s = 0.0
         self.counts: Counter[str] = Counter()
         self.numbers = count(1)
         self.events: list[tuple[float, int, Callable[..., None], tuple[Any, ...]]] = []
         # The journal, and a copy that an operator may go back to.
-        self.versions = dict.fromkeys(FILES + OBJECTS, 0)
+        self.versions = dict.fromkeys(FILES, 0)
         self.leases: set[tuple[int, str]] = set()
         self.sequence = self.first_sequence = self.settings = 0
         self.copy: Any = None
@@ -73,7 +69,7 @@ class World:
         self.batch: Batch | None = None
         self.successions: list[Batch] = []  # they wait for their turn
         self.held: dict[int, tuple[Worker, float, float, int]] = {}  # by call: when asked and arrived, and the holder
-        self.workers = [Worker(self.new_tenure(), self.chance.choice((0.975, 1, 1.02))) for _ in range(3)]
+        self.workers = [Worker(Tenure(), self.chance.choice((0.975, 1, 1.02))) for _ in range(3)]
 
     def run(self, duration_s: float = 40) -> Counter[str]:
         """Return what has happened. Raises AssertionError."""
@@ -87,14 +83,14 @@ class World:
             event(*arguments)
             for worker in self.workers:
                 if self.now_s * worker.rate < worker.tenure.until_s:
-                    honoured = [each for each in worker.tickets if self.rules["is_honoured"](each[2], worker.standing)]
-                    for table in (worker.table.items(), {each[:2] for each in honoured}):
-                        self.require(table <= self.versions.items(), "a worker has an old answer")
-                    self.counts["tickets"] += len(honoured)
-                    self.counts["answers"] += len(worker.table)
+                    self.check(worker)
                 else:
                     self.require(not (self.is_calm and worker.table), "a healthy worker's lease has run out")
         return self.counts
+
+    def check(self, worker: Worker) -> None:
+        self.require(worker.table.items() <= self.versions.items(), "a worker has an old answer")
+        self.counts["answers"] += len(worker.table)
 
     def require(self, claim: bool, otherwise: str) -> None:
         assert claim, f"seed {self.seed}, at {self.now_s:.3f} s: {otherwise}"
@@ -126,28 +122,35 @@ class World:
         if self.now_s < worker.paused_until_s:
             self.later(0.2, self.receive, worker, call, asked_s, renewal, statuses)
         elif worker.call == call and self.now_s >= worker.deaf_until_s:
-            if worker.tenure.accept(renewal, asked_s):
+            if is_void := worker.tenure.accept(renewal, asked_s):
                 self.require(not (self.is_calm and worker.table), "a healthy worker has lost its table")
                 worker.table = {}
             worker.table |= statuses
-            worker.standing = self.rules["standing_after"](renewal, worker.standing)
+            self.renewed(worker, renewal, is_void=is_void)
             if recalled := set(renewal.recalled):
                 worker.table = {path: it for path, it in worker.table.items() if recalled.isdisjoint(scopes_of(path))}
             self.counts["saved answers"] += len(worker.table) if renewal.predecessor else 0
             self.ask(worker, call)
 
+    def renewed(self, worker: Worker, renewal: Renewal, *, is_void: bool) -> None:
+        """Apply a renewal to what else a worker has."""
+
+    def restart(self, worker: Worker) -> None:
+        worker.tenure, worker.table, worker.paused_until_s = Tenure(), {}, 0
+        self.ask(worker, worker.call)
+
     def restart_with_table(self, worker: Worker, until_s: float) -> None:
         """The request that parks its holder may be lost, or arrive after the next process has begun."""
         last = worker.tenure.last
         self.later(self.chance.choice((0, 0, 0, 2, 1000)), self.park, last)
-        worker.tenure = self.new_tenure(last)
+        worker.tenure = Tenure(last)
         worker.call, worker.paused_until_s = next(self.numbers), until_s
         self.ask(worker, worker.call)
 
     # --- the leader ------------------------------------------------------------------------------------------------
 
     def lead(self) -> None:
-        self.ledger = self.new_ledger(next(self.numbers), sorted(self.leases), self.now_s, 1024)
+        self.ledger = Ledger(next(self.numbers), sorted(self.leases), self.now_s, 1024)
         self.first_sequence = self.sequence
 
     def arrive(self, worker: Worker, call: int, asked_s: float, last: Renewal, wait_s: float) -> None:
@@ -181,7 +184,7 @@ class World:
     def reply(self, call: int) -> None:
         if call in self.held:
             worker, asked_s, arrived_s, holder = self.held.pop(call)
-            wanted = self.chance.sample(FILES, self.chance.choice((0, 3, len(FILES))))
+            wanted = self.chance.sample(FILES, self.chance.choice(self.status_counts))
             statuses = {path: self.versions[path] for path in wanted if self.ledger.hand_out(holder, path, self.now_s)}
             renewal = self.ledger.renew(holder, arrived_s)._replace(
                 settings=self.settings, first_sequence=self.first_sequence, sequence=self.sequence
@@ -198,9 +201,6 @@ class World:
         if self.batch is None and self.successions:
             self.batch = self.successions.pop(0)
             self.batch.began_s = self.now_s
-        ledger.expire_tickets(self.now_s)
-        if self.has_tickets and self.chance.random() < 0.5:
-            self.issue(self.chance.choice(self.workers), self.chance.choice(FILES[:4] + OBJECTS))
         if self.batch is None and self.chance.random() < 0.3:
             self.begin_batch()
         if self.chance.random() < 0.02:
@@ -216,18 +216,6 @@ class World:
                 batch.leases += ledger.unjournaled()
                 self.later(self.chance.choice((0.002, 0.002, 0.5)), self.commit, batch)
 
-    def issue(self, worker: Worker, path: str) -> None:
-        ledger, holder = self.ledger, worker.tenure.last.holder
-        if holder in ledger.holders and (ticket := ledger.issue(holder, path, self.now_s)):
-            held_s = self.chance.choice((0.05, 1, FETCHED_WITHIN_S))
-            if ticket.is_leased:
-                worker.tickets.append(
-                    held := (path, self.versions[path], Standing(holder, ledger.leadership, ledger.number))
-                )
-                self.later(held_s, worker.tickets.remove, held)
-            if self.chance.random() < 0.95:  # or its return is lost
-                self.later(held_s + self.latency_s(), ledger.tickets.pop, path, None)
-
     def begin_batch(self) -> None:
         chance, batch = self.chance, Batch(self.now_s, {}, [])
         kind = chance.random()
@@ -236,17 +224,11 @@ class World:
         elif kind < 0.35 and (trees := sorted(row for row in self.leases if row[0] in self.ledger.trees)):
             holder, tree = chance.choice(trees)
             batch.leases, batch.changed = [(holder, tree, False)], {tree: True}
-        elif self.has_tickets and chance.random() < 0.7:
-            batch.created = {(path := chance.choice(FOLDERS + OBJECTS)): path in FOLDERS}
         elif kind < 0.55:
             batch.changed = {chance.choice(FOLDERS): True}
         else:
             batch.changed = dict.fromkeys(chance.sample(FILES, chance.choice((1, 1, 11))), False)
         batch.recalls = self.ledger.begin_change(batch.changed, self.now_s)
-        for path in batch.changed | batch.created:
-            if chance.random() < 0.3:  # for another operation, which waits by itself
-                self.ledger.void(path, self.now_s, is_folder=False)
-        batch.recalls += self.ledger.touch(batch.changed | batch.created, self.now_s)
         self.batch = batch
 
     def commit(self, batch: Batch) -> None:
@@ -255,10 +237,10 @@ class World:
         self.batch, self.sequence = None, self.sequence + 1
         self.counts["commits"] += 1
         self.versions |= {path: next(self.numbers) for top in batch.changed for path in FILES if has_prefix(path, top)}
-        for top in batch.created:
-            self.versions |= {path: next(self.numbers) for path in OBJECTS if has_prefix(path, top)}
+        self.versions |= batch.versions
         for holder, top, is_held in batch.leases:
-            self.leases = {row for row in self.leases if row[0] != holder or not has_prefix(row[1], top)}
+            if not top.endswith("?"):  # no record of a parked holder replaces another
+                self.leases = {row for row in self.leases if row[0] != holder or not has_prefix(row[1], top)}
             self.leases |= {(holder, top)} if is_held else set()
         self.ledger.committed(batch.leases)
         self.held |= batch.successors
@@ -298,7 +280,7 @@ class World:
             self.restart_with_table(chance.choice(self.workers), self.now_s + chance.uniform(0, 3))
         if self.is_calm or kind < 0.3:
             self.lose_leader(chance.uniform(0, 1))
-            if self.has_tickets and kind < 0.15 and not self.is_calm:
+            if self.seed % 2 and kind < 0.15 and not self.is_calm:
                 worker.deaf_until_s = end_s
         elif kind < 0.45:
             worker.paused_until_s = end_s
@@ -309,8 +291,7 @@ class World:
         elif kind < 0.85:  # a restart, orderly or not
             if kind < 0.8 and self.ledger is not None and worker.tenure.last.holder in self.ledger.holders:
                 self.ledger.end(worker.tenure.last.holder)
-            worker.tenure, worker.table, worker.paused_until_s = self.new_tenure(), {}, 0
-            self.ask(worker, worker.call)
+            self.restart(worker)
         elif kind < 0.88:
             self.lose_leader(DELAY_MAX_S, self.change_settings)
         elif self.copy is None or self.now_s < 25:
