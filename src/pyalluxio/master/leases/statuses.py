@@ -69,6 +69,8 @@ def _bits_of_all(acl: Acl) -> int:
 
 def may_read(context: ReadContext, acls: bytes) -> bool:
     """Return whether the caller passes a result of `acls_of`. Workers apply the limits of its credential."""
+    if not acls:
+        return True
     try:
         root_owner, needs = _decode(acls)
     except (msgspec.DecodeError, UnicodeError):
