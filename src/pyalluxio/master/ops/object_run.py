@@ -18,8 +18,8 @@ from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.stored_etag import etag_of
 
-OBJECTS_MAX = 250
-OBJECTS_PER_PATH = 10  # take as long as one path of a `StepBudget`
+OBJECTS_MAX = 1000
+OBJECTS_PER_PATH = 40  # take as long as one path of a `StepBudget`
 
 
 class Siblings(Struct, frozen=True):

@@ -34,7 +34,7 @@ class TreeOfKeys:
         self._permissions = permissions
         self._last = after
         self._above = after[: after.rfind("/") + 1]
-        self._files: list[str] = []  # that may hide a directory; each begins with the one before
+        self._files: set[str] = set()  # that may hide a directory
         self._hidden = "/"  # a directory that is not shown
 
     def entries(self, page: Page) -> Entries:
@@ -74,10 +74,9 @@ class TreeOfKeys:
             )
             found.append((at, msgspec.structs.replace(status, is_hash_opaque=True) if each.is_hash_opaque else status))
             if each.length_bytes:
-                files = self._files
-                while files and not at.startswith(files[-1]):
-                    files.pop()
-                files.append(at)
+                self._files.add(at)
+        # The directories of all others would have come by now.
+        self._files &= {self._last[: end + 1] for end in range(len(self._last))}
         return found
 
     def _enter(self, directory: str, found: Entries) -> bool:

@@ -76,10 +76,10 @@ async def test_runs_change_no_answer(seed, monkeypatch):
 
 
 async def test_a_folder_of_objects_takes_few_statuses():
-    """Each status costs the leader as much as twenty objects in a run."""
+    """Each status costs the leader as much as forty objects in a run."""
     async with MemoryBucket(f"d/{number:04}" for number in range(1000)).disk().master() as master:
         for infos in (await streamed(master, "/d"), (await partial(master, "/d", batchSize=1000)).fileInfos):
-            assert (len(infos), len(listed_files(infos))) == (4, 1000)
+            assert (len(infos), len(listed_files(infos))) == (1, 1000)
 
 
 async def history(seed):
