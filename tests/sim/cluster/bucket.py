@@ -81,6 +81,11 @@ class Bucket:
         self._changed(key, f"stores {key}, {len(data)} bytes")
         return content_hash
 
+    def preload(self, key: str, data: bytes, *, age_s: float) -> None:
+        """Add an object that another program has stored before the run."""
+        modified_ms = int((EPOCH_S + UPTIME_S + self.skew_s - age_s) * 1000)
+        self.objects[key] = Object(Stored(key, len(data), modified_ms, hash_of(data)), data)
+
     def remove(self, key: str) -> None:
         if self.objects.pop(key, None) is not None:
             self._changed(key, f"deletes {key}")

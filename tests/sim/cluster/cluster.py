@@ -87,7 +87,9 @@ class Cluster(World):
     module = "tests.sim.cluster.cluster"
     client_type = Client
     operations = OPERATIONS
+    master_counts: tuple[int, ...] = (1, 1, 1, 3)
     worker_counts: tuple[int, ...] = (1, 2, 2, 2, 3, 3)
+    fault_pauses_s: tuple[float, ...] = (0.6, 1.2, 2.5)  # the longest, between two faults
     quotas: tuple[int, ...] = (1_200_000, 2_500_000, 8_000_000)
     loop: ClusterLoop
     members: dict[PeerId, MasterHost]  # type: ignore[assignment]
@@ -104,7 +106,7 @@ class Cluster(World):
         self.idle_tasks: Counter[str] = Counter()
         self.last_path = ""
         self.write_options: dict[str, Any] = {}
-        self.peers = tuple(peer_of(number) for number in range(1, rng.choice([1, 1, 1, 3]) + 1))
+        self.peers = tuple(peer_of(number) for number in range(1, rng.choice(self.master_counts) + 1))
         self.block_bytes = rng.choice([128 << 10, 300_000, 1 << 20])
         self.weights = {name: weight * rng.choice([0.3, 1, 1, 2.5]) for name, weight in self.operations.items()}
         chunk_bytes = str(rng.choice([64 << 10, 200_000]))

@@ -72,7 +72,7 @@ class Faults:
 
     async def run(self) -> None:
         cluster, rng = self._cluster, self._rng
-        pause_s = rng.choice([0.6, 1.2, 2.5])
+        pause_s = rng.choice(cluster.fault_pauses_s)
         while self.kinds:
             await asyncio.sleep(pause_s * rng.random())
             if cluster.is_calm:

@@ -60,8 +60,14 @@ class History:
     def __init__(self, paths: tuple[str, ...], now_s: Callable[[], float], changed: Callable[[], None]) -> None:
         self._now_s = now_s
         self._changed = changed
-        self.changes = {path: [Change(path, "start", -1.0, ABSENT, end_s=-1.0)] for path in paths}
+        self.changes: dict[str, list[Change]] = {}
         self.names: dict[bytes, str] = {}  # of every version that was ever written
+        for path in paths:
+            self.start(path, ABSENT)
+
+    def start(self, path: str, content: Content) -> None:
+        """Say what a path has before the run."""
+        self.changes[path] = [Change(path, "start", -1.0, content, end_s=-1.0)]
 
     def begin(self, path: str, kind: str, content: Content | None = None, **more: object) -> Change:
         change = Change(path, kind, self._now_s(), content, **more)  # type: ignore[arg-type]

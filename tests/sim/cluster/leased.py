@@ -1,9 +1,9 @@
-"""A run in which clients mostly read small files, so that workers answer under leases and with tickets.
+"""A run in which clients mostly read small files, so that workers answer under leases.
 
     python -m tests.sim.cluster.leased SEED [EVENTS]       replays a run, and prints its last events
 
 In other runs files change so often that few of them stay leased. Here the folder /a also has a data
-set, whose first reads take tickets. Its few other files are changed now and then, under the usual checks.
+set, whose objects the workers own. Its few other files are changed now and then, under the usual checks.
 """
 
 from __future__ import annotations

@@ -25,19 +25,21 @@ from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.streamed import _Replica
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.master.commit.whole_changes import WholeChanges
+from pyalluxio.master.leases.ledger import Ledger
 from pyalluxio.master.leases.recalls import Recalls
+from pyalluxio.master.leases.survey import Survey
 from pyalluxio.master.namespace.freshness import max_ages
 from pyalluxio.master.namespace.freshness.freshness import Freshness
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
-from pyalluxio.master.namespace.sync.absences import Absences
 from pyalluxio.master.ops import complete_file, conflicts, delete, lost_files, older_version, rename
 from pyalluxio.master.persist.publications import Publications
-from pyalluxio.master.rpc.files import openings
+from pyalluxio.master.state.ids import IdAllocator
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.tx import BLOCKS, INTENTS
 from pyalluxio.ufs import ABSENT, Condition
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.gen.file_system_master_pb2 import ASYNC_THROUGH
+from pyalluxio.wire.gen.lease_pb2 import Owned
 from pyalluxio.wire.links import call_frames
 from pyalluxio.wire.links.read_link import ReadLink
 from pyalluxio.wire.server import read_port
@@ -46,6 +48,8 @@ from pyalluxio.worker.disk.blocks import PINNED_BIT, BlockFiles
 from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.leases import tenure
+from pyalluxio.worker.leases.catalog import Catalog
+from pyalluxio.worker.leases.folder_leases import FolderLeases
 from pyalluxio.worker.masters.writers_pins import Judgement, WritersPins
 from pyalluxio.worker.rpc import cache_requests
 from pyalluxio.worker.store import BlockStore
@@ -56,11 +60,13 @@ from tests.sim.checker import Violation
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.faults import OUTAGES
 from tests.sim.cluster.leased import LeasedCluster
+from tests.sim.cluster.owned import OwningCluster
 from tests.sim.cluster.shared import AGES, SharedCluster
 from tests.sim.cluster.system import Change, StandIn, changed
 
 RUNS_MAX = 100
 WRONG_READ = "has read|is persisted and has"
+OLD_ANSWER = "has read|does not find"
 TOO_OLD = "an answer is older than"
 ONLY_COPY = "the only copy of its blocks"
 BROKEN_PROMISE = "must have one of"
@@ -376,7 +382,7 @@ def unlisted_directory_counts_as_known() -> list[Change]:
     return [(KnownNames, "has_all", lambda self, found: True)]
 
 
-# --- leases and tickets ----------------------------------------------------------------------------------------------
+# --- leases ----------------------------------------------------------------------------------------------------------
 
 
 @mutant(WRONG_READ, "cut_off_worker", calls=("change_and_read",), run=LeasedCluster)
@@ -395,16 +401,61 @@ def recall_not_awaited() -> list[Change]:
     return [(Recalls, "_wait_for", wait_for)]
 
 
-@mutant(WRONG_READ, run=LeasedCluster)
-def ticket_for_any_file() -> list[Change]:
-    """A ticket is issued whatever the inode says, so workers fetch the older version of a file that is only cached."""
-    real = openings.lookup
+# --- objects that workers own ----------------------------------------------------------------------------------------
 
-    def without_file(tx: Any, path: str) -> Any:
-        found = real(tx, path)
-        return replace(found, inodes=found.inodes[: len(found.names)])
 
-    return [(openings, "lookup", without_file), (Absences, "has_lacked", lambda *_: False)]
+@mutant("has read the closed", calls=("close_folder",), run=OwningCluster)
+def tree_not_claimed() -> list[Change]:
+    """The change of a folder claims only its name."""
+    real = Ledger.claim
+    return [(Ledger, "claim", lambda self, claimed, now_s: real(self, dict.fromkeys(claimed, False), now_s))]
+
+
+@mutant("has read the closed", calls=("close_folder",), run=OwningCluster)
+def folder_lease_for_all_users() -> list[Change]:
+    """A folder lease lacks the ACLs on the way to its objects."""
+    real = Survey.look
+    return [(Survey, "look", lambda *arguments: replace(real(*arguments), acls=b""))]
+
+
+@mutant(OLD_ANSWER, calls=("replace_file", "close_file"), run=OwningCluster)
+def folder_lease_without_exceptions() -> list[Change]:
+    """A survey finds no inodes, so workers take from the bucket what the cluster has replaced or closed."""
+    return [(Survey, "walk", lambda *_, **__: True)]
+
+
+@mutant(OLD_ANSWER, calls=("create_file", "close_file"), run=OwningCluster)
+def folder_lease_outlives_its_claims() -> list[Change]:
+    """A worker drops the row of a claimed name, and then looks it up again under the same lease."""
+    return [(FolderLeases, "claim", lambda *_, **__: None)]
+
+
+@mutant(OLD_ANSWER, "cut_off_worker", run=OwningCluster)
+def objects_outlive_the_lease() -> list[Change]:
+    """A worker that hears no leader goes on answering for its objects."""
+    return [(tenure, "CLOCK_RATE_MIN", 1000.0)]
+
+
+@mutant(OLD_ANSWER, "kill_some_master", run=OwningCluster)
+def objects_not_declared() -> list[Change]:
+    """A worker does not tell a new leader where it owns objects."""
+    return [(Catalog, "declaration", lambda self: Owned())]
+
+
+@mutant(f"two versions have the id|{WRONG_READ}", run=OwningCluster)
+def ids_not_reserved() -> list[Change]:
+    """The leader gives new files the ids that it has handed to workers."""
+
+    def containers(self: IdAllocator, tx: Any, emit: Any, count: int) -> range:
+        return range(first := self.container(tx, emit), first + count)
+
+    return [(IdAllocator, "containers", containers)]
+
+
+@mutant("the leader does not know that|unreported blocks", run=OwningCluster)
+def block_withheld_after_hand_over() -> list[Change]:
+    """A block stays out of the reports although its object has got an inode."""
+    return [(BlockStore, "disclose", lambda self, block_id: False)]
 
 
 # --- links -----------------------------------------------------------------------------------------------------------

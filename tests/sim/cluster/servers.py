@@ -27,6 +27,7 @@ from pyalluxio.master.master import Master
 from pyalluxio.master.rpc.meta_service import MasterStatus
 from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
 from pyalluxio.obs import request_id
+from pyalluxio.path import ROOT
 from pyalluxio.processes.master.master_services import Parts, handlers
 from pyalluxio.processes.worker import disks as worker_disks
 from pyalluxio.processes.worker import master_sync, worker_port
@@ -61,6 +62,12 @@ if TYPE_CHECKING:
 
 USER = "alluxio"
 MASTER_PORT = 19998
+OWNED, CLAIMED, HANDED_OVER, CONFIRMED = OF_OBJECTS = (
+    "object: a worker owns it",
+    "object: the leader claims it",
+    "object: its worker hands it over",
+    "object: it is owned again after a claim or a crash",
+)
 
 
 class _Machine(ImaginedMachine):
@@ -90,10 +97,6 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         blocks = cluster.workers[current().host].blocks = open_blocks(conf, saved)
         return blocks
 
-    def remembering_catalog(*arguments: Any) -> catalog.Catalog:
-        own = cluster.workers[current().host].catalog = catalog.Catalog(*arguments)
-        return own
-
     def announce(**addresses: str) -> None:
         cluster.workers[current().host].is_ready = True
 
@@ -119,7 +122,7 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (read_port.ReadLink, "__hash__", serial),
         *((module, "memfd_create", memory_for_leases) for module in (renewals, catalog, saved_catalog)),
         *((module, "os", StandIn(os, close=_nothing)) for module in (renewals, catalog, saved_catalog)),
-        (worker_process, "Catalog", remembering_catalog),
+        (worker_process, "Catalog", _CountingCatalog),
         (grpc_after_fork, "keep_in_children", _nothing),
         (tls_trouble, "may_be_tls", lambda text: False),
         (groups, "system_groups", lambda user: (user,)),
@@ -149,6 +152,33 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
 
 def _nothing(*_: object) -> None:
     pass
+
+
+class _CountingCatalog(catalog.Catalog):
+    """Lets a run show that its objects take each of these ways."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        current().cluster.workers[current().host].catalog = self
+
+    def _count(self, what: str, path: str) -> None:
+        current().cluster.count(what)
+        current().cluster.trace(current().name, f"{path}, {what}")
+
+    def put(self, path: str, *arguments: Any) -> None:
+        if (old := self.get(path)) is None or self.is_void(path, old):
+            self._count(OWNED if old is None else CONFIRMED, path)
+        super().put(path, *arguments)
+
+    def claim(self, path: str, *, is_tree: bool) -> None:
+        if path != ROOT and (self.get(path) or (is_tree and self.rows(path))):
+            self._count(CLAIMED, path)
+        super().claim(path, is_tree=is_tree)
+
+    def remove(self, rows: Any, *, keeps_blocks: bool = False) -> None:
+        for path, _ in rows if keeps_blocks else ():
+            self._count(HANDED_OVER, path)
+        super().remove(rows, keeps_blocks=keeps_blocks)
 
 
 class _SetOfProcess:

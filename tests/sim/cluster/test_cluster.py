@@ -24,19 +24,21 @@ from pyalluxio.errors import FailedPrecondition, UfsAccessDenied, Unavailable
 from pyalluxio.master.ops import live_writers
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.checker import Violation
-from tests.sim.cluster import damage, disks, leased, logs, shared, sockets, traffic, truth
+from tests.sim.cluster import damage, disks, leased, logs, owned, servers, shared, sockets, traffic, truth
 from tests.sim.cluster.checker import CHECKS
 from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.forgetful import CONTINUED, FORGOTTEN, ForgetfulCluster
 from tests.sim.cluster.history import ABSENT, Content
 from tests.sim.cluster.leased import LeasedCluster
 from tests.sim.cluster.logs import LoggingCluster
+from tests.sim.cluster.owned import OwningCluster
 from tests.sim.cluster.shared import SharedCluster
 from tests.sim.cluster.workload import OPERATIONS, Client, key_of
 from tests.support.scale import IS_FULL
 
 FIXED = {
-    LeasedCluster: 150 if IS_FULL else 3,
+    LeasedCluster: 100 if IS_FULL else 1,
+    OwningCluster: 50 if IS_FULL else 3,
     LoggingCluster: 150 if IS_FULL else 2,
     Cluster: 150 if IS_FULL else 6,
     SharedCluster: 150 if IS_FULL else 3,
@@ -88,7 +90,13 @@ EXPECTED = {
         *(f"done: {each}" for each in OPERATIONS),
     ),
     LoggingCluster: (logs.ONE_ORDER, "done: add_record", "done: read_log"),
-    LeasedCluster: (traffic.LEASED, traffic.FETCHED, *(f"done: {each}" for each in leased.OPERATIONS)),
+    OwningCluster: (
+        *owned.CHECKS,
+        *servers.OF_OBJECTS,
+        traffic.MISSING,
+        *(f"done: {each}" for each in owned.OPERATIONS),
+    ),
+    LeasedCluster: (traffic.LEASED, traffic.FETCHED, servers.OWNED, *(f"done: {each}" for each in leased.OPERATIONS)),
     ForgetfulCluster: (FORGOTTEN, CONTINUED),
     SharedCluster: (
         *truth.CHECKS,

@@ -19,6 +19,7 @@ from tests.sim.cluster.process import Process
 GRPC, DIRECT_LINK, READ_LINK = "gRPC", "a direct link", "a read link"
 LEASED = "path: a worker answers for a path"
 FETCHED = "path: a worker fetches a file that it was asked for"
+MISSING = "path: a worker says that a name is missing"
 _METHOD = re.compile(rb"/[\w.]+/(\w+)")
 
 Parser = Generator[int, bytes, None]
@@ -146,6 +147,8 @@ class Traffic:
             self._note("reply" if marks & read_frames.LAST else "chunk", 0)
             if code == read_frames.MISS:
                 self._is_streaming = False
+            elif marks & read_frames.IS_ABSENT:
+                self._client.cluster.count(MISSING)
             elif stamp or marks & read_frames.IS_FETCHED:
                 self._client.cluster.count(FETCHED if marks & read_frames.IS_FETCHED else LEASED)
             yield -text_bytes - data_bytes
