@@ -49,7 +49,13 @@ ADDITIONS = {
         "blockMarks": 10142,
     },
     "alluxio.grpc.block.RegisterWorkerPResponse": {"knowsBlocks": 10140},
-    "alluxio.grpc.file.FileInfo": {"isVolatile": 10001, "grant": 10040, "stableId": 10120, "siblings": 10121},
+    "alluxio.grpc.file.FileInfo": {
+        "isVolatile": 10001,
+        "grant": 10040,
+        "stableId": 10120,
+        "siblings": 10121,
+        "isOwned": 10130,
+    },
     "alluxio.grpc.block.GetBlockInfoPRequest": {"askedBlockIds": 10001, "wantsReplicaCounts": 10002},
     "alluxio.grpc.block.GetBlockInfoPResponse": {"lengths": 10001, "replicaCounts": 10002},
     "alluxio.grpc.block.GetWorkerInfoListPOptions": {"knownVersion": 10120},
@@ -145,6 +151,7 @@ ADDITIONS = {
         "directories": 10009,
         **PARTIAL_BLOCKS,
         "reads": 10030,
+        "owned": 10031,
     },
     "alluxio.grpc.journal.GetQuorumInfoPOptions": {"anyMember": 10001, "admits": 10002, "problemsFor": 10003},
     "alluxio.grpc.journal.GetQuorumInfoPResponse": {

@@ -82,6 +82,7 @@ class FileInfo(NamedTuple):
     when the path never expires; percentages are 0..100. `is_volatile`: its maximum age is too short to reuse it.
     In secure mode the `grant` of an opened file shows workers that this login may read it; no other one can use it.
     `loaded_id` is the `stable_id` of a path that came from the under storage, and otherwise 0.
+    `is_owned`: the file is an object that only the worker of its path knows, and no master.
     """
 
     file_id: int
@@ -120,6 +121,7 @@ class FileInfo(NamedTuple):
     is_volatile: bool = False
     grant: bytes = b""
     loaded_id: int = 0
+    is_owned: bool = False
 
     @property
     def stable_id(self) -> int:
@@ -323,6 +325,7 @@ def file_info(message: Any) -> FileInfo:
         message.isVolatile,
         message.grant,
         message.stableId,
+        message.isOwned,
     )
 
 

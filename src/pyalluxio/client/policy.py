@@ -324,6 +324,9 @@ def source_for_block(
     copies = [location.address for location in block.locations]
     healthy = [address for address in copies if address in live and address not in failed]
     if not healthy:
+        if file.is_owned and (holders := [one for one in workers if one.holds_leases and one.address not in failed]):
+            # No other worker could cache it. The owner of its id is the same one only until a further worker joins.
+            return Source(owner(slot_of(file.path.encode()), holders).address, SourceKind.UFS)
         if is_in_ufs(file):
             # A block that no worker can hold is still read, through one of the largest.
             fetcher = worker_for_block(workers, block.length, locality, policy, failed, block.block_id, least_bytes=0)

@@ -45,6 +45,10 @@ class Sources(ABC):
         """Close a source that has not failed."""
         await source.close()
 
+    def has_got_inode(self, read: BlockRead) -> bool:
+        """Return whether all workers can look the file up now, while only its owner could when a source was chosen."""
+        return False
+
     async def check_version(self, error: AlluxioError, block: BlockInfo, *, is_last: bool) -> BlockInfo:
         """Raise a better error than that of a source whose block ended early, if the file has changed.
 
@@ -82,12 +86,14 @@ class BlockRead:
         "may_open_file",
         "offset",
         "source",
+        "was_owned",
     )
 
     def __init__(
         self, sources: Sources, block: BlockInfo, offset: int, end: int, *, is_positioned: bool = False
     ) -> None:
         self._sources = sources
+        self.was_owned = False  # its file, when the latest source was chosen
         self.block = block
         self.offset = offset  # of the next byte that the caller gets
         self.end = end
@@ -210,7 +216,7 @@ class BlockRead:
         if source is not None and error.status is Status.OUT_OF_RANGE:
             before, is_last = self.block, not sources.has_other_replica(self.block, source)
             self.block = await sources.check_version(error, before, is_last=is_last)
-            if self.block.block_id != before.block_id:
+            if self.block.block_id != before.block_id or sources.has_got_inode(self):
                 return
         step = after_failure(
             error.status,

@@ -190,6 +190,7 @@ class FileSources(Sources):
         ruled_out = () if is_in_ufs(self.status) else self.failed
         workers = await context.answering_workers(ruled_out, settings.ufs_read_policy)
         block = self.block_at(read.block.offset)  # with the latest locations
+        read.was_owned = self.status.is_owned
         if not self._has_listed_workers and self._is_on_unlisted_worker(block):
             self._has_listed_workers = True
             workers = await context.answering_workers(ruled_out, settings.ufs_read_policy, fresh=True)
@@ -283,8 +284,8 @@ class FileSources(Sources):
         concurrency = self._settings.ufs_read_concurrency_max
         no_cache = self.read_type == "NO_CACHE"
         if status.is_persisted:
-            # Only a cold small file is worth the time that this takes.
-            is_small = not block.locations and status.length <= SMALL_BLOCK_BYTES_MAX
+            # Only a cold small file is worth the time that this takes. No master could confirm an owned one.
+            is_small = (status.is_owned or not block.locations) and status.length <= SMALL_BLOCK_BYTES_MAX
             version = fingerprint.parse(status.ufs_fingerprint) if is_small else None
             content_hash = (version and version.content_hash) or ""
             place = (status.ufs_path, block.offset, block.length, status.mount_id)
@@ -463,6 +464,10 @@ class FileSources(Sources):
         retry.exclude(
             self._context.clock() - asked_s
         )  # after a restart of the cluster, the workers still need their time
+
+    def has_got_inode(self, read: BlockRead) -> bool:
+        was_owned, read.was_owned = read.was_owned, False
+        return was_owned and not self.status.is_owned
 
     async def check_version(self, error: AlluxioError, block: BlockInfo, *, is_last: bool) -> BlockInfo:
         failure = await self._explain(error, sync_interval_ms=0)

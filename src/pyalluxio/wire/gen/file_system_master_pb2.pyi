@@ -707,7 +707,7 @@ class FileBlockInfo(_message.Message):
     def __init__(self, blockInfo: _Optional[_Union[_common_pb2.BlockInfo, _Mapping]] = ..., offset: _Optional[int] = ..., ufsLocations: _Optional[_Iterable[_Union[_common_pb2.WorkerNetAddress, _Mapping]]] = ..., ufsStringLocations: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class FileInfo(_message.Message):
-    __slots__ = ("fileId", "name", "path", "ufsPath", "length", "blockSizeBytes", "creationTimeMs", "completed", "folder", "pinned", "cacheable", "persisted", "blockIds", "lastModificationTimeMs", "ttl", "owner", "group", "mode", "persistenceState", "mountPoint", "fileBlockInfos", "ttlAction", "mountId", "inAlluxioPercentage", "inMemoryPercentage", "ufsFingerprint", "acl", "defaultAcl", "replicationMax", "replicationMin", "lastAccessTimeMs", "xattr", "mediumType", "isVolatile", "grant", "stableId", "siblings")
+    __slots__ = ("fileId", "name", "path", "ufsPath", "length", "blockSizeBytes", "creationTimeMs", "completed", "folder", "pinned", "cacheable", "persisted", "blockIds", "lastModificationTimeMs", "ttl", "owner", "group", "mode", "persistenceState", "mountPoint", "fileBlockInfos", "ttlAction", "mountId", "inAlluxioPercentage", "inMemoryPercentage", "ufsFingerprint", "acl", "defaultAcl", "replicationMax", "replicationMin", "lastAccessTimeMs", "xattr", "mediumType", "isVolatile", "grant", "stableId", "siblings", "isOwned")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -752,6 +752,7 @@ class FileInfo(_message.Message):
     GRANT_FIELD_NUMBER: _ClassVar[int]
     STABLEID_FIELD_NUMBER: _ClassVar[int]
     SIBLINGS_FIELD_NUMBER: _ClassVar[int]
+    ISOWNED_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     name: str
     path: str
@@ -789,7 +790,8 @@ class FileInfo(_message.Message):
     grant: bytes
     stableId: int
     siblings: _key_listing_pb2.Siblings
-    def __init__(self, fileId: _Optional[int] = ..., name: _Optional[str] = ..., path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., length: _Optional[int] = ..., blockSizeBytes: _Optional[int] = ..., creationTimeMs: _Optional[int] = ..., completed: _Optional[bool] = ..., folder: _Optional[bool] = ..., pinned: _Optional[bool] = ..., cacheable: _Optional[bool] = ..., persisted: _Optional[bool] = ..., blockIds: _Optional[_Iterable[int]] = ..., lastModificationTimeMs: _Optional[int] = ..., ttl: _Optional[int] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., persistenceState: _Optional[str] = ..., mountPoint: _Optional[bool] = ..., fileBlockInfos: _Optional[_Iterable[_Union[FileBlockInfo, _Mapping]]] = ..., ttlAction: _Optional[_Union[_common_pb2.TtlAction, str]] = ..., mountId: _Optional[int] = ..., inAlluxioPercentage: _Optional[int] = ..., inMemoryPercentage: _Optional[int] = ..., ufsFingerprint: _Optional[str] = ..., acl: _Optional[_Union[PAcl, _Mapping]] = ..., defaultAcl: _Optional[_Union[PAcl, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., lastAccessTimeMs: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., mediumType: _Optional[_Iterable[str]] = ..., isVolatile: _Optional[bool] = ..., grant: _Optional[bytes] = ..., stableId: _Optional[int] = ..., siblings: _Optional[_Union[_key_listing_pb2.Siblings, _Mapping]] = ...) -> None: ...
+    isOwned: bool
+    def __init__(self, fileId: _Optional[int] = ..., name: _Optional[str] = ..., path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., length: _Optional[int] = ..., blockSizeBytes: _Optional[int] = ..., creationTimeMs: _Optional[int] = ..., completed: _Optional[bool] = ..., folder: _Optional[bool] = ..., pinned: _Optional[bool] = ..., cacheable: _Optional[bool] = ..., persisted: _Optional[bool] = ..., blockIds: _Optional[_Iterable[int]] = ..., lastModificationTimeMs: _Optional[int] = ..., ttl: _Optional[int] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., persistenceState: _Optional[str] = ..., mountPoint: _Optional[bool] = ..., fileBlockInfos: _Optional[_Iterable[_Union[FileBlockInfo, _Mapping]]] = ..., ttlAction: _Optional[_Union[_common_pb2.TtlAction, str]] = ..., mountId: _Optional[int] = ..., inAlluxioPercentage: _Optional[int] = ..., inMemoryPercentage: _Optional[int] = ..., ufsFingerprint: _Optional[str] = ..., acl: _Optional[_Union[PAcl, _Mapping]] = ..., defaultAcl: _Optional[_Union[PAcl, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., lastAccessTimeMs: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., mediumType: _Optional[_Iterable[str]] = ..., isVolatile: _Optional[bool] = ..., grant: _Optional[bytes] = ..., stableId: _Optional[int] = ..., siblings: _Optional[_Union[_key_listing_pb2.Siblings, _Mapping]] = ..., isOwned: _Optional[bool] = ...) -> None: ...
 
 class GetFilePathPResponse(_message.Message):
     __slots__ = ("path",)

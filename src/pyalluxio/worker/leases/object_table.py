@@ -111,6 +111,7 @@ class Form:
             inMemoryPercentage=100 if place and place[1] else 0,
             ufsFingerprint=self.fingerprint(row.content_hash),
             stableId=row.stable_id,
+            isOwned=True,
             blockIds=(row.block_id,),
             xattr=row.xattr,
         )
