@@ -106,7 +106,7 @@ async def test_the_last_replica_does_not_stay_spare(holder: WorkerUnderTest, wor
     async def replica_counts(block_ids: Sequence[BlockId]) -> list[int]:
         return [counts[block_ids[0]]]  # as of an official master, which answers for a few at a time
 
-    upkeep = SpareReplicas(worker.blocks.store, cast("Peers", SimpleNamespace(replica_counts=replica_counts)), 0)
+    upkeep = SpareReplicas(worker.blocks.store, cast("Peers", SimpleNamespace(replica_counts=replica_counts)), 0, None)
     for one in (A, B):
         await request_spare(worker, holder, one)
         upkeep.note_spare(one)

@@ -27,7 +27,6 @@ from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.masters.persist import Persister
 from pyalluxio.worker.metrics import BYTES_WRITTEN_PER_UFS, WorkerMetrics
 from pyalluxio.worker.objects.loads import ObjectLoads
-from pyalluxio.worker.objects.own_files import OwnFiles
 from pyalluxio.worker.objects.owner_service import OwnerService
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
 from pyalluxio.worker.rpc.extending import Extending
@@ -68,12 +67,12 @@ class DataPath:
         self._mounts = UfsMounts(link.mount_info, conf, link.take_allowance)
         on_exit.push_async_callback(self._mounts.close)
         self._ranges = RangeHosts()
-        files = KnownFiles(OwnFiles(masters.renewals.catalog, link))
+        files = KnownFiles(masters.files)
         ufs_blocks = UfsBlocks(self._mounts, files, masters.attributes, self._ranges.open)
         mender = Mender(
             blocks,
             ufs_blocks,
-            link.file_info,
+            masters.files.file_info,
             metrics,
             masters.peers.channels,
             lambda place: place.workerId == masters.worker_id(),

@@ -17,7 +17,7 @@ from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.properties import properties_of
 from pyalluxio.worker.leases.renewals import Renewals
-from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
+from pyalluxio.worker.masters.block_lengths import LengthCheck
 from pyalluxio.worker.masters.heartbeat import ReportSettings
 from pyalluxio.worker.masters.lowered_quota import settle
 from pyalluxio.worker.masters.master_link import MasterLink
@@ -27,6 +27,7 @@ from pyalluxio.worker.masters.reporting import Reporting
 from pyalluxio.worker.masters.shares import ShareSync
 from pyalluxio.worker.masters.spare_replicas import SpareReplicas
 from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.objects.own_files import OwnFiles
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 
 KEEP_TIMEOUT_S = 10.0
@@ -50,6 +51,7 @@ class MasterSync:
         self._disks = disks
         self.link = link
         self.renewals = renewals
+        self.files = files = OwnFiles(renewals.catalog, link)
         # The address holds the RPC port, which is known once the server listens; the server needs the reporter.
         self.address = common_pb2.WorkerNetAddress()
         self.reporting = Reporting(
@@ -69,12 +71,12 @@ class MasterSync:
         self.peers = Peers(link, self.worker_id, channel_options(conf, streaming=True))
         on_exit.push_async_callback(self.peers.close)
         self.spares = SpareReplicas(
-            disks.blocks.store, self.peers, conf.size_bytes("alluxio.worker.block.hot.read.rate")
+            disks.blocks.store, self.peers, conf.size_bytes("alluxio.worker.block.hot.read.rate"), files.require_inode
         )
-        self.attributes = FetchedAttributes(link.report_attributes)
+        self.attributes = FetchedAttributes(link.report_attributes, files.keep_attributes)
         self.pins = PinList(link, disks.blocks, timeout_s=periodic_timeout_s(conf, REPORT_TIMEOUT_S))
-        self.shares = ShareSync(link, disks.blocks, self.worker_id, self.pins)
-        self.lengths = LengthCheck(disks.blocks, lengths_of(link), many_lengths_of(link))
+        self.shares = ShareSync(link, disks.blocks, self.worker_id, self.pins, files.path_of)
+        self.lengths = LengthCheck(disks.blocks, files.length, files.lengths)
 
     def worker_id(self) -> int:
         return self.reporting.worker_id
@@ -95,7 +97,7 @@ class MasterSync:
         await asyncio.gather(self.attributes.report(), self.reporting.report_changes())
 
     def loops(self) -> list[Coroutine[Any, Any, None]]:
-        parts = self.reporting, self.pins, self.shares, self.spares, self.attributes, self.lengths
+        parts = self.reporting, self.pins, self.shares, self.spares, self.attributes, self.lengths, self.files
         return [*(part.run() for part in parts), self.lengths.run_found(), self.renewals.run(self.worker_id)]
 
 

@@ -138,8 +138,10 @@ async def _serve(conf: Configuration) -> None:
         leases = LeaseTable()
         renewals = Renewals(leases, Catalog(store := disks.blocks.store), link.once)
         table_bytes = conf.size_bytes("alluxio.worker.lease.table.size")
-        catalog = SavedCatalog(renewals.catalog, lambda: disks.index.folder)
-        await catalog.load(table_bytes, has_blocks=bool(store.block_count or store.partial_count))
+        catalog = SavedCatalog(renewals.catalog, disks.index)
+        await catalog.load(
+            table_bytes, has_blocks=bool(store.block_count or store.partial_count or disks.blocks.beyond_quota)
+        )
         on_exit.push_async_callback(lambda: catalog.close(disks.index.stop_timeout_s))
         await renewals.open_saved(table_bytes, disks.index.folder, has_same_blocks=disks.blocks.is_as_saved)
         masters = MasterSync(conf, link, to_masters, disks, metrics, renewals, on_exit)

@@ -217,6 +217,7 @@ class BlockFiles:
         self._taken: set[Location] = set()  # by another worker, whose restart must not pass for a repair
         self._openers: dict[Location, threading.Thread] = {}
         self.headroom_bytes = dict.fromkeys(directories, 0)  # of the free space, not for blocks: see `headroom`
+        self.saving_bytes: dict[Location, int] = {}  # likewise: see `IndexFile.make_room`
         self.types: dict[Location, str] = {}  # of the file systems
         self._in_memory: set[Location] = set()
         self._found_count: dict[Location, int] = {}  # grows while a directory is opened
@@ -512,6 +513,9 @@ class BlockFiles:
             os.close(descriptor)
         os.unlink(path)
 
+    def kept_free_bytes(self, location: Location) -> int:
+        return self.headroom_bytes[location] + self.saving_bytes.get(location, 0)
+
     def room_bytes(self, location: Location, unfinished: Iterable[tuple[SessionId, BlockId]]) -> int | None:
         """Return the bytes that are free for blocks on a disk, plus those of unfinished blocks; None: unknown."""
         try:
@@ -520,7 +524,7 @@ class BlockFiles:
             return None  # `problem` judges the disk
         if not disk.f_blocks:
             return None  # ramfs has no size
-        room_bytes = disk.f_bavail * disk.f_frsize - self.headroom_bytes[location]
+        room_bytes = disk.f_bavail * disk.f_frsize - self.kept_free_bytes(location)
         for session_id, block_id in unfinished:
             # A block that is being committed may have its final name already.
             for path in (self.temporary_path(location, session_id, block_id), self.block_path(location, block_id)):

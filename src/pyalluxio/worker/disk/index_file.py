@@ -10,6 +10,7 @@ Without an index, or with a damaged one, every file is examined, and the policy 
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
 import os
 import stat
@@ -37,6 +38,7 @@ log = logging.getLogger(__name__)
 INTERVAL_S_MIN, BLOCKS_PER_S = 60.0, 2000
 READ_TIMEOUT_S, STOP_TIMEOUT_S, STOP_S_PER_BLOCK = 60.0, 5.0, 10e-6
 WRITE_BYTES = 64 << 10
+ROOM_SLACK_BYTES = 1 << 20  # new blocks measure their disk only once a second, and their files are rounded up
 # `.history` has about 72 bytes for each block, and a history for each account. A much larger one is not ours.
 BYTES_PER_BLOCK_MAX, SPARE_BYTES = 256, 128 << 20
 
@@ -78,9 +80,35 @@ class IndexFile:
         return None if self._disk is None else SavedFolder(self._disk.path)
 
     @property
+    def folders(self) -> list[SavedFolder]:
+        """Where an earlier process may have saved its state, also on read-only disks."""
+        return [SavedFolder(self._blocks.disk(where).path) for where in self._blocks.store.usable_locations]
+
+    @property
+    def _location(self) -> Location | None:
+        return next((each.location for each in reversed(self._blocks.store.directories) if each.is_writable), None)
+
+    @property
     def _disk(self) -> Disk | None:
-        writable = [each.location for each in self._blocks.store.directories if each.is_writable]
-        return self._blocks.disk(writable[-1]) if writable else None
+        return None if self._location is None else self._blocks.disk(self._location)
+
+    async def make_room(self, size_bytes: int) -> None:
+        """Keep so much of the disk of `folder` free from now on, beside a master's headroom. Copies give way to that.
+
+        Raises:   OSError: too little can be evicted.  Unavailable: the disk was given up.
+        """
+        if (where := self._location) is None:
+            return
+        blocks, disk = self._blocks, self._blocks.disk(where)
+        blocks.files.saving_bytes = {where: size_bytes + ROOM_SLACK_BYTES}
+
+        async def missing_bytes() -> int:
+            return -(await disk.after_changes(blocks.files.room_bytes, where, ()) or 0) - ROOM_SLACK_BYTES
+
+        if await missing_bytes() > 0:
+            await blocks.shrink_to_disk(where)
+            if (missing := await missing_bytes()) > 0:
+                raise OSError(errno.ENOSPC, f"its disk lacks {missing} of {size_bytes} bytes; free some space there")
 
     @property
     def stop_timeout_s(self) -> float:

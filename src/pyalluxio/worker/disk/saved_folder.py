@@ -74,6 +74,10 @@ class SavedFolder:
         with suppress(OSError), self._folder() as folder:
             os.unlink(name, dir_fd=folder)
 
+    def modified_ns(self, name: str) -> int:
+        with self._file(name, os.O_RDONLY) as descriptor:
+            return os.fstat(descriptor).st_mtime_ns
+
     def chunks(self, name: str, *, once: bool = False) -> Iterator[bytes]:
         """Yield the content of a file. Raises DataLoss after the last chunk if it is damaged.
 

@@ -111,7 +111,7 @@ class StorageCheck:
         files = self._blocks.files
         fault = files.problem(location)
         try:
-            return fault, shutil.disk_usage(files.directory(location)).free - files.headroom_bytes[location]
+            return fault, shutil.disk_usage(files.directory(location)).free - files.kept_free_bytes(location)
         except OSError:
             return fault, None
 

@@ -42,9 +42,10 @@ Change = tuple[bytes, bytes | None]
 class State(Struct):
     """What a catalog knows beside its rows.
 
-    trees, slots  where it may have rows, which it tells each leader
-    holder        under which its rows count
-    settings      the `objectSettings` of the leader, from which their forms follow
+    trees, slots     where it may have rows, which it tells each leader
+    holder           under which its rows count
+    may_have_inodes  its rows were saved, but not at the end of their holder: some may have been handed over since
+    settings         the `objectSettings` of the leader, from which their forms follow
     """
 
     cluster_id: str = ""
@@ -52,6 +53,7 @@ class State(Struct):
     stamp: int = 0
     trees: list[str] = field(default_factory=list)
     slots: bytes = b""
+    may_have_inodes: bool = False
     settings: int = 0
     highest_container: int = 0
 
@@ -73,6 +75,7 @@ class Catalog:
         self._store = store
         self._files = ExitStack()
         self._swept_key = IDS
+        self._has_saved_rows = False  # and no renewal yet
 
     def open(self, size_bytes: int, data: int | None = None) -> None:
         """Begin with an empty table, or with the saved one in `data`; then call `resume`. Raises OSError, too."""
@@ -84,6 +87,7 @@ class Catalog:
     def resume(self, state: State, head: ObjectsHead) -> None:
         self.state, self.leases = state, FolderLeases(state.stamp)
         self._write_head(head)
+        self._has_saved_rows = self.row_count > 0
         with self.environment.begin() as tx:
             for key, record in _following(tx, b"/", b"/"):
                 row = decode_row(record)
@@ -143,6 +147,11 @@ class Catalog:
                 start = key + b"\0" if slash < 0 else key[:slash] + b"0"  # "0" follows the slash
         return found
 
+    def ids_after(self, block_id: int, count_max: int) -> list[BlockId]:
+        with self.environment.begin() as tx:
+            following = islice(_following(tx, id_key(block_id + 1), IDS), count_max)
+            return [BlockId(int.from_bytes(key[1:])) for key, _ in following]
+
     def declaration(self) -> Any:
         return pb.Owned(trees=self.state.trees, slots=self.state.slots, highestContainer=self.state.highest_container)
 
@@ -176,6 +185,12 @@ class Catalog:
             apply(tx, changes)
         self._log(changes)
         self.unwanted += [] if keeps_blocks else [row.block_id for _, row in rows]
+
+    def release(self, rows: Sequence[tuple[str, Row]]) -> None:
+        """Delete rows whose ids have inodes, and have their blocks reported."""
+        self.remove(rows, keeps_blocks=True)
+        for _, row in rows:
+            self._store.disclose(row.block_id)
 
     def sweep(self) -> bool:
         """Drop some rows without blocks, the oldest first, if there are too many; return whether to go on."""
@@ -222,13 +237,13 @@ class Catalog:
         state = self.state
         if state.cluster_id != cluster_id:  # blocks with these ids are other files, and may be their only copies
             while rows := self.rows(ROOT):
-                self.remove(rows, keeps_blocks=True)
-                for _, row in rows:
-                    self._store.disclose(row.block_id)
+                self.release(rows)
             state.cluster_id, state.trees, state.highest_container = cluster_id, [], 0
         if is_void or settings != state.settings or (renewal.predecessor or renewal.holder) != state.holder:
             self.claim(ROOT, is_tree=True)
             self.containers.clear()
+            state.may_have_inodes |= self._has_saved_rows
+        self._has_saved_rows = False
         state.holder, state.settings = renewal.holder, settings
         for path, is_tree in filter(None, map(claimed_by, renewal.recalled)):
             self.claim(path, is_tree=is_tree)

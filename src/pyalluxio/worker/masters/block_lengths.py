@@ -9,7 +9,7 @@ Such a file exists, but its end is missing. Only the master knows the length, so
 
 A block of another length is deleted, so that clients get another copy; one that may be the only copy stays, and its
 missing pieces count as damaged. Python masters return thousands of lengths in one answer. Official masters are asked
-for each one separately.
+for each one separately. For the objects that this worker owns, `OwnFiles` answers in place of the master.
 """
 
 from __future__ import annotations

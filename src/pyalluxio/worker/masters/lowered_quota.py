@@ -45,7 +45,11 @@ async def settle(blocks: LocalBlocks, link: MasterLink, is_own: Callable[[Any], 
     def is_kept(place: Any) -> bool:
         return place.workerId in staying and not is_own(place)
 
-    spare = await _spare(link, (found.block_id for _, found in beyond), is_kept, keep)
+    async def spare_among(block_ids: list[BlockId]) -> set[BlockId]:
+        owned = {each for each in block_ids if each in blocks.store.unreported}  # these lie in a bucket
+        return owned | await _spare(link, (each for each in block_ids if each not in owned), is_kept, keep)
+
+    spare = await spare_among([found.block_id for _, found in beyond])
     for location, found in beyond:
         if found.block_id in spare:
             await blocks.disk(location).change(blocks.files.remove, location, found.block_id)
@@ -59,7 +63,7 @@ async def settle(blocks: LocalBlocks, link: MasterLink, is_own: Callable[[Any], 
         for part in blocks.store.parts():
             stored += [block for block in part if block.location in places]
             await asyncio.sleep(0)
-        spare = await _spare(link, (block.block_id for block in stored), is_kept, keep)
+        spare = await spare_among([block.block_id for block in stored])
         replaceable = {
             place: [b.block_id for b in stored if b.location == place and b.block_id in spare] for place in places
         }

@@ -301,6 +301,12 @@ class MasterLink(ReportCalls):
         reply = await self.call(method(FILE_CLIENTS, "GetFilePath"), files_pb.GetFilePathPRequest(fileId=file_id))
         return str(reply.path)
 
+    async def blocks_at(self, path: str) -> Sequence[int]:
+        """Return the block ids of a file, which gets an inode if it has none; one attempt. Raises NotFound."""
+        options = files_pb.GetStatusPOptions(loadMetadataType=files_pb.LoadMetadataPType.ONCE, updateTimestamps=False)
+        request = files_pb.GetStatusPRequest(path=path, options=options)
+        return list((await self.once(method(FILE_CLIENTS, "GetStatus"), request, CALL_TIMEOUT_S)).fileInfo.blockIds)
+
     async def resync(self, path: str) -> None:
         """Make the master compare a path with its under storage now, regardless of the sync interval.
 

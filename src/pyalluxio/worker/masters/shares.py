@@ -2,7 +2,8 @@
 
 The call reports the usage, and returns the quotas if they have changed. It also asks to which folder files belong and
 who has pinned them: new files at once, moved ones when the master names them, and all of them in steps after a start,
-a fail-over, or a change of the folders with quotas.
+a fail-over, or a change of the folders with quotas. An object that this worker owns has no pin, and its path is
+known here, so the master is not asked about it.
 
 The master limits the pins of the whole cluster, but their blocks may be unevenly spread, and workers may be lost. If
 too much of this worker cannot be evicted, it *waives* pins of files that the under storage has, until there is room.
@@ -21,6 +22,7 @@ from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import InodeId, file_id_of_block
+from pyalluxio.path import upwards
 from pyalluxio.wire.gen import quota_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -55,6 +57,7 @@ class ShareSync:
         blocks: LocalBlocks,
         worker_id: Callable[[], int],
         pins: PinList,
+        owned_path: Callable[[InodeId], str | None],
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._link = link
@@ -62,6 +65,7 @@ class ShareSync:
         self._shares = blocks.store.shares
         self._worker_id = worker_id
         self._pins = pins
+        self._owned_path = owned_path
         self._clock = clock
         self._table_id = self._places_id = self._moved_count = 0
         self._reported: list[pb.Usage] | None = None
@@ -97,6 +101,8 @@ class ShareSync:
 
     async def learn_pinner(self, file_id: InodeId) -> None:
         """Ask who is charged for a pinned file, before a block of it takes space. Without a reply, its reader is."""
+        if self._place_owned(file_id):
+            return
         request = self._request([file_id])
         with suppress(AlluxioError, TimeoutError):
             async with asyncio.timeout(WRITER_TIMEOUT_S):
@@ -141,9 +147,14 @@ class ShareSync:
         """Make one call; return whether another one is worth it at once."""
         shares = self._shares
         await self._continue_sweep()
-        asked = list(islice(shares.unplaced, ASKED_AT_ONCE))
-        for file_id in asked:  # before the call, so that a file which changes meanwhile is asked about again
+        taken, asked = list(islice(shares.unplaced, ASKED_AT_ONCE)), []
+        for position, file_id in enumerate(taken, 1):
+            # Before the call, so that a file which changes meanwhile is asked about again.
             del shares.unplaced[file_id]
+            if not self._place_owned(file_id):
+                asked.append(file_id)
+            if position % FILES_PER_STEP == 0:
+                await asyncio.sleep(0)
         request, usage, answered_count = self._request(asked), self._usage(), 0
         if usage != self._reported:
             request.hasUsage = True
@@ -168,7 +179,7 @@ class ShareSync:
         moved = list(map(InodeId, answer.movedFileIds))
         shares.forget_places(moved)
         shares.unplaced.update(dict.fromkeys(filter(self._store.has_blocks_of, moved)))
-        return answered_count == len(asked) and (is_all_moved or bool(moved) or len(asked) == ASKED_AT_ONCE)
+        return answered_count == len(asked) and (is_all_moved or bool(moved) or len(taken) == ASKED_AT_ONCE)
 
     async def _continue_sweep(self) -> None:
         """Queue further files to ask about. Without folders, only those that cannot be evicted matter."""
@@ -179,6 +190,14 @@ class ShareSync:
                 if has_folders or not block.is_evictable or shares.accounts[block.account].folder:
                     shares.unplaced[file_id_of_block(block.block_id)] = None
             await asyncio.sleep(0)
+
+    def _place_owned(self, file_id: InodeId) -> bool:
+        """Charge an object to the deepest folder with a quota; return False if this worker does not own it."""
+        if (rules := self._shares.rules) is None or (path := self._owned_path(file_id)) is None:
+            return False
+        folder = next((above for above in upwards(path) if above in rules.folders), "")
+        self._store.place(file_id, folder, "", is_pinned=False)
+        return True
 
     async def _place(self, asked: Sequence[InodeId], places: Sequence[pb.FilePlace]) -> None:
         for position, place in enumerate(places, 1):

@@ -4,6 +4,7 @@ Rule 1: a worker that finds one of its blocks hot asks the next worker in the bl
         one replica in each period, until its readers are spread thinly enough, or its file allows no more.
 Rule 2: a spare replica that turns out to be the last one becomes an ordinary block. Workers ask the master about their
         spare replicas in turn, since the others may have been evicted, or lost with their workers.
+Rule 3: an object that this worker owns gets an inode before it gets a replica.
 
 `rpc/cache_requests.py` makes the copies, including those for readers on a worker's host.
 """
@@ -13,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import OrderedDict
+from collections.abc import Awaitable, Callable
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -41,10 +43,14 @@ EVICTED_MAX = 16_384
 class SpareReplicas:
     """Run `run` while the worker serves.
 
-    heat  None if hot blocks get no replicas
+    heat           None if hot blocks get no replicas
+    require_inode  see `OwnFiles`
     """
 
-    def __init__(self, store: BlockStore, peers: Peers, hot_bytes_per_s: int) -> None:
+    def __init__(
+        self, store: BlockStore, peers: Peers, hot_bytes_per_s: int, require_inode: Callable[[BlockId], Awaitable[None]]
+    ) -> None:
+        self.require_inode = require_inode
         self._store = store
         self._peers = peers
         self.heat = Heat(int(hot_bytes_per_s * PERIOD_S)) if hot_bytes_per_s > 0 else None
@@ -88,6 +94,7 @@ class SpareReplicas:
         own = next(filter(peers.is_own, peers.workers), None)
         if own is None or len(peers.workers) < 2 or self._store.committed(block_id) is None:
             return
+        await self.require_inode(block_id)
         holders = {own.address, *await peers.holders(block_id)}
         others = [one for one in peers.workers if one.address not in holders and one.capacity_bytes >= length_bytes]
         if not others or 0 <= await peers.replicas_max(block_id) <= len(holders):

@@ -272,7 +272,8 @@ class CacheRequests:
             if source.worker:
                 source = replace(source, is_spare=True, is_hot=getattr(request, "isHot", False))
             elif source.block.ufs_path:
-                is_passed_on = self._relay is not None and await self._relay.pass_on(request)
+                relay = None if block_id in self._blocks.store.unreported else self._relay
+                is_passed_on = relay is not None and await relay.pass_on(request)
                 if is_passed_on or not self._blocks.store.admits(block_id, request.length):
                     return
             # A copy of an overflowed block would be pinned with its file, in a cache that had no space for it.

@@ -41,7 +41,8 @@ async def free_all(blocks: LocalBlocks, stored_files: StoredFiles) -> Freed:
     """
     freed = Freed()
     for part in _parts(blocks):
-        stored = set(await stored_files(sorted({file_id_of_block(block.block_id) for block in part})))
+        stored = {file_id_of_block(block.block_id) for block in part if block.block_id in blocks.store.unreported}
+        stored.update(await stored_files(sorted({file_id_of_block(block.block_id) for block in part} - stored)))
         for number, block in enumerate(part):
             if file_id_of_block(block.block_id) not in stored:
                 freed.only_copies += 1

@@ -66,11 +66,14 @@ class ReadStreams:
 
     @asynccontextmanager
     async def _opened(self, request: Any, *, may_relay: bool = True) -> AsyncIterator[Source]:
+        may_relay = may_relay and request.block_id not in self._blocks.store.unreported  # no other worker knows it
         relay = self._relay if may_relay and self._blocks.store.committed(request.block_id) is None else None
         if relay is not None and not is_copy(request) and (target := await relay.target_of(request)) is not None:
             async with relay.opened(request, target, partial(self._opened, may_relay=False)) as relayed:
                 yield relayed
             return
+        if request.wantsChecksum and self._relay is not None:  # another worker makes a replica
+            await self._relay.spares.require_inode(request.block_id)
         if request.forUser:
             count_for(request.forUser)
         self._metrics.active_reads += 1

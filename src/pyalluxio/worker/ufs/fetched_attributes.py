@@ -28,9 +28,17 @@ UNSUPPORTED_FOR_S = 60.0
 
 
 class FetchedAttributes:
-    """The attributes that wait for their report; `send` calls the leader, with a request and a timeout."""
+    """The attributes that wait for their report; `send` calls the leader, with a request and a timeout.
 
-    def __init__(self, send: Callable[[Any, float], Awaitable[object]]) -> None:
+    keep_own  see `OwnFiles.keep_attributes`
+    """
+
+    def __init__(
+        self,
+        send: Callable[[Any, float], Awaitable[object]],
+        keep_own: Callable[[int, Stored, dict[str, bytes], float], bool],
+    ) -> None:
+        self._keep_own = keep_own
         self._send = send
         self._waiting: dict[int, tuple[int, str, Stored, dict[str, bytes], float]] = {}  # by file id
         self._has_more = asyncio.Event()
@@ -44,6 +52,8 @@ class FetchedAttributes:
     def add(
         self, file_id: int, mount_id: int, ufs_path: str, found: Stored, xattr: dict[str, bytes], asked_at_s: float
     ) -> None:
+        if self._keep_own(file_id, found, xattr, time.monotonic() - asked_at_s):
+            return
         self._waiting[file_id] = mount_id, ufs_path, found, xattr, asked_at_s
         self._has_more.set()
 
