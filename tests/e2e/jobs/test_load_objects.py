@@ -7,7 +7,9 @@ from contextlib import contextmanager
 
 import pytest
 
+from pyalluxio.wire.blocks.read_frames import WITH_ATTRIBUTES
 from tests.support.e2e import cluster as clusters
+from tests.support.e2e.older_program import source_of
 from tests.support.e2e.worker_processes import calls, metric
 from tests.support.storage.generated_bucket import Folder, content, generated_bucket
 from tests.support.storage.odd_service import odd_service, s3_error
@@ -101,6 +103,7 @@ def test_a_load_costs_the_leader_nothing_for_each_file(site):
     assert counts(site.load("many")) == ("SUCCEEDED", 300, 0, 30_000)
     before = calls(master)
     site.read("many")
+    assert site.fs._run(site.fs._core.context.hits.look_up("/b/many/d000/f000000", WITH_ATTRIBUTES))
     assert not (calls(master) - before).keys() & {"GetStatus", "OpenFiles"}
     assert (site.bucket.counts().reads, site.inode_count()) == (0, inode_count + 1)
 
@@ -177,14 +180,18 @@ def test_objects_of_an_unsteady_bucket_are_loaded_and_moved(site):
         name, keys = service.new_bucket(), ["a/d/f000001", "a/d/g", "a/e/f", "a/f"]
         for key in keys:
             service.put(name, key, b"stored")
-        options = service.options | {"alluxio.underfs.s3.endpoint": odd.endpoint}
+        options = service.options | {
+            "alluxio.underfs.s3.endpoint": odd.endpoint,
+            "alluxio.underfs.s3.inherit.acl": "false",
+        }
         site.fs.mount("/odd", f"s3://{name}/", properties=options)
         odd.answer(lambda request: "list-type" in request.query, s3_error(403, "AccessDenied"), times=2)
         odd.answer(lambda request: request.path.endswith("f000001"), s3_error(503, "SlowDown"), times=5)
         inode_count, job = site.inode_count(), site.fs.jobs.ended(site.fs.jobs.load("/odd"))
         assert (job.file_count, job.failed_file_count, site.inode_count()) == (4, 0, inode_count)
 
-        assert site.fs.jobs.ended(site.fs.jobs.move("/odd/a", "/moved")).file_count == 4
+        job = site.fs.jobs.ended(site.fs.jobs.move("/odd/a", "/moved"))
+        assert job.file_count == 4, job.failures
         assert {site.fs.read_bytes(f"/moved/{key[2:]}") for key in keys} == {b"stored"}
         assert not any(site.fs.exists(f"/odd/{key}") for key in keys) and not {*keys} & {*service.keys(name)}
 
@@ -218,3 +225,23 @@ def test_a_load_survives_its_master_and_a_worker(tmp_path):
         site.cluster.workers[1].kill()
         assert counts(site.load("slow"))[:2] == ("SUCCEEDED", 60)
         assert sum(file.stat().st_size == 1000 for file in site.cluster.tier.iterdir()) == 60
+
+
+@pytest.mark.full
+def test_pins_expiry_and_an_older_worker_get_inodes(tmp_path):
+    """Their files would be left out, or be cached where the masters can neither keep nor free them."""
+    with running(tmp_path) as site:
+        site.fs.set_attribute("/b/private/d000", pinned=True)
+        site.fs.set_attribute("/b/private/d001", ttl_ms=3_600_000, ttl_action="FREE")
+        assert counts(site.load("private"))[:2] == ("SUCCEEDED", 4)
+        inode_count = site.inode_count()
+        assert [len(file.blocks[0].locations) for file in site.fs.find("/b/private")] == [1] * 4
+        assert site.inode_count() == inode_count
+
+        older = site.cluster.add_worker(
+            {"alluxio.worker.ramdisk.size": "10MB"}, source_of("612c462d", tmp_path / "old")
+        )
+        assert counts(site.load("slow")) == ("SUCCEEDED", 60, 60_000, 0)
+        its_count = sum(file.stat().st_size == 1000 for file in (older.home / "tier/alluxioworker").iterdir())
+        assert 0 < its_count <= site.inode_count() - inode_count < 60
+        assert counts(site.load("slow")) == ("SUCCEEDED", 60, 0, 60_000)

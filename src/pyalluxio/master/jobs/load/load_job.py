@@ -218,6 +218,11 @@ class LoadJob(Work[Block | ObjectGroup]):
 
     # --- groups ----------------------------------------------------------------------------------------------------
 
+    def waiting_count(self, now_ms: int) -> int:
+        """Groups count by their objects, so that the scheduler does not spread the last ones over many calls."""
+        count = super().waiting_count(now_ms)
+        return count and max(count, self._object_count)
+
     def _expected_bytes(self, group: ObjectGroup) -> int:
         """A later pass finds most objects cached, and the first one has counted them."""
         return group.length_bytes if self.pass_number == 1 else 0
