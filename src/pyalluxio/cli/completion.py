@@ -88,6 +88,6 @@ async def _matching(invocation: Invocation, incomplete: str) -> list[str]:
         )
         async with fs:
             found, _, _ = await fs.list_status_partial(
-                folder or "/", prefix=beginning or None, batch_size=NAMES_MAX, with_ids=False
+                folder or "/", prefix=beginning or None, batch_size=NAMES_MAX, with_ids=False, with_percentages=False
             )
     return [f"{folder}/{file.name}{'/' if file.is_directory else ''}" for file in found]

@@ -402,6 +402,8 @@ def list_status(
     exclude_mount_info: bool = False,
     sync_interval_ms: int | None = None,
     with_ids: bool = True,
+    with_percentages: bool = False,
+    with_locations: bool = False,
     prefix: str = "",
 ) -> Any:
     """Return the options of ListStatus."""
@@ -413,6 +415,8 @@ def list_status(
         messageLength=LISTED_AT_ONCE,
         withoutIds=not with_ids or None,
         takesSiblings=not with_ids or None,
+        withPercentages=(with_percentages and not with_ids) or None,
+        withLocations=with_locations or None,
         namePrefix=prefix or None,
     )
     if exclude_mount_info:

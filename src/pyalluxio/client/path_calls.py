@@ -236,15 +236,18 @@ class PathCalls:
         sync_interval_ms: int | None = None,
         with_ids: bool = True,
         prefix: str = "",
+        with_percentages: bool = True,
     ) -> AsyncIterator[FileInfo]:
         """Yield a directory's children, all descendants parents first when `recursive`, or a file itself.
 
         with_ids  False: the master keeps no record of objects that are new to it; see `FileInfo.has_id`
         prefix    only the children whose names begin with it, and what is below them
+        with_percentages  False: entries without an id count as uncached, which saves the master calls to workers
         """
         pages = self._status_pages(
             path,
             with_ids=with_ids,
+            with_percentages=with_percentages,
             prefix=prefix,
             recursive=recursive,
             load_metadata_type=load_metadata_type,
@@ -266,6 +269,8 @@ class PathCalls:
         exclude_mount_info: bool = False,
         sync_interval_ms: int | None = None,
         with_ids: bool = True,
+        with_percentages: bool = True,
+        with_locations: bool = False,
         prefix: str = "",
         unanswered: Callable[[str], None] | None = None,
         only: Callable[[FileInfo], bool] | None = None,
@@ -274,6 +279,7 @@ class PathCalls:
 
         unanswered  gets the reason if the under storage could not be checked; by default it is logged
         only        selects the statuses
+        with_locations  cached entries without an id have their `blocks`
         """
         path = self._path_to_read(path)
         wanted = options.list_status(
@@ -284,6 +290,8 @@ class PathCalls:
             exclude_mount_info=exclude_mount_info,
             sync_interval_ms=sync_interval_ms,
             with_ids=with_ids,
+            with_percentages=with_percentages,
+            with_locations=with_locations,
             prefix=prefix,
         )
         is_continued, begin = False, f"{path.rstrip('/')}/{prefix}"
@@ -312,6 +320,7 @@ class PathCalls:
         prefix: str | None = None,
         load_metadata_type: str | None = None,
         with_ids: bool = True,
+        with_percentages: bool = True,
     ) -> tuple[list[FileInfo], bool, int]:
         """Return one page of a listing: (files, more remain, number of direct children or -1 if recursive).
 
@@ -323,7 +332,11 @@ class PathCalls:
         page = await self._lookups.list_status_partial(
             path,
             options.list_status(
-                self._defaults_at(path), recursive=recursive, load_metadata_type=load_metadata_type, with_ids=with_ids
+                self._defaults_at(path),
+                recursive=recursive,
+                load_metadata_type=load_metadata_type,
+                with_ids=with_ids,
+                with_percentages=with_percentages,
             ),
             offset_id=offset_id,
             start_after=start_after,

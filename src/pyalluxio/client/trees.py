@@ -44,7 +44,7 @@ async def walk(fs: PathCalls, top: str) -> AsyncIterator[tuple[str, list[str], l
     while waiting:
         directory = waiting.pop()
         try:
-            children = await fs.list_status(directory, with_ids=False)
+            children = await fs.list_status(directory, with_ids=False, with_percentages=False)
         except _NOT_LISTABLE:
             if directory == top:
                 raise
@@ -70,7 +70,9 @@ async def glob(fs: PathCalls, pattern: str) -> list[str]:
     steps = [None if part == ANY_DEPTH else re.compile(fnmatch.translate(part)) for part in parts[fixed:]]
     try:
         if None in steps:
-            found = fs.iterate_status(base, recursive=True, with_ids=False, prefix=fixed_prefix(parts[fixed]))
+            found = fs.iterate_status(
+                base, recursive=True, with_ids=False, with_percentages=False, prefix=fixed_prefix(parts[fixed])
+            )
             below = [child.path async for child in found if child.path != base]
             return sorted(path for path in below if _matches(paths.relative(path, base).split("/"), steps))
         return sorted([path async for path in _matching(fs, base, parts[fixed:])])
@@ -81,7 +83,7 @@ async def glob(fs: PathCalls, pattern: str) -> list[str]:
 async def _matching(fs: PathCalls, base: str, parts: Sequence[str]) -> AsyncIterator[str]:
     """Yield what matches below a directory, listing only directories that match."""
     step, rest = re.compile(fnmatch.translate(parts[0])), parts[1:]
-    async for child in fs.iterate_status(base, with_ids=False, prefix=fixed_prefix(parts[0])):
+    async for child in fs.iterate_status(base, with_ids=False, with_percentages=False, prefix=fixed_prefix(parts[0])):
         if child.path == base or not step.match(child.name):
             continue
         if not rest:

@@ -30,7 +30,9 @@ async def expand(fs: PathCalls, path: str) -> AsyncIterator[str]:
         matching = []
         for base in found:
             try:
-                async for child in fs.iterate_status(base, with_ids=False, prefix=component.partition(WILDCARD)[0]):
+                async for child in fs.iterate_status(
+                    base, with_ids=False, with_percentages=False, prefix=component.partition(WILDCARD)[0]
+                ):
                     if child.path != base and pattern.match(child.name):
                         matching.append(child.path)
             except NotFound:

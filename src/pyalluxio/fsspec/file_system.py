@@ -305,7 +305,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         self, path: str, with_ids: bool, prefix: str, *, recursive: bool = False
     ) -> AsyncIterator[Details]:
         async for status in (await self.client()).iterate_status(
-            path, recursive=recursive, with_ids=with_ids and self._shows_ids, prefix=prefix
+            path, recursive=recursive, with_ids=with_ids and self._shows_ids, with_percentages=False, prefix=prefix
         ):
             if status.is_completed:
                 yield self._details_of(status)

@@ -363,7 +363,7 @@ class Master:
                 JobKind.COPY: copies,
                 JobKind.MOVE: copies,
                 JobKind.PERSIST: PersistKind(self.file_system, self.persistence, self.held_files),
-                JobKind.FREE: FreeKind(self.file_system, self.block_master),
+                JobKind.FREE: FreeKind(self.file_system, self.metadata, self.block_master),
                 JobKind.SYNC: SyncKind(self.file_system, self.metadata),
             },
             dispatcher,

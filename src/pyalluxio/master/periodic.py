@@ -14,6 +14,7 @@ from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.namespace.calls import lost_versions
+from pyalluxio.master.namespace.calls.owned_files import OwnedFiles
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed
@@ -115,6 +116,8 @@ class PeriodicChecks:
     async def _expire(self, due: ttl_expire.Due) -> None:
         try:
             if due.action is TtlAction.FREE:
+                if due.is_directory:
+                    await OwnedFiles(self._master, self._metadata, None, due.path).free()
                 await self._master.free(None, due.path, lambda context: ttl_expire.free_expired(context, due.inode_id))
             else:
                 if due.action is TtlAction.DELETE or due.user is not None:

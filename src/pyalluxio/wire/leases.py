@@ -4,7 +4,8 @@ A *scope* is what a recall names: a path with everything below it, or, with a sl
 in a folder. So `/a/b` is in the scopes `/a/b`, `/a/`, `/a` and `/`, and `/a` is also in `//`.
 
 A *claim* is a recall of the objects that a worker owns without inodes: `/a/?` claims those at and below `/a`, and
-`/a?/?` only `/a` itself. These scopes contain no path, since no name has a question mark.
+`/a?/?` only `/a` itself. These scopes contain no path, since no name has a question mark. A *release*, `/a/?free`,
+follows the claim of a tree: the worker then drops the claimed objects instead of keeping their bytes.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ IDS_PER_CALL: Final = 8192
 OWNED_BYTES_MAX: Final = 4 << 20  # from here on, several connections are faster than one
 TREES_MAX: Final = 64
 _CLAIM: Final = "/?"
+RELEASE: Final = "/?free"  # behind the top of its tree
 
 
 class Renewal(NamedTuple):

@@ -50,7 +50,7 @@ def command(invocation: Invocation, words: tuple[str, ...], limit: int, sample: 
         async def one(path: str) -> None:
             if not (await fs.get_status(path)).is_directory:
                 raise NotDirectory(f"{path} must be a directory.")
-            files = fs.iterate_status(path, exclude_mount_info=True)
+            files = fs.iterate_status(path, exclude_mount_info=True, with_ids=False)
             checked = Checked(await chosen(files, sample, limit, random.Random()))
             output(lambda: {"path": path, **checked.data()}, lambda: checked.text())
             failed = checked.counts[FAILED]

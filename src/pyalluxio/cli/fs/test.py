@@ -39,7 +39,7 @@ def command(invocation: Invocation, /, words: tuple[str, ...], **questions: bool
         status = await fs.get_status(words[0])
         if question == "not_empty" and status.is_directory and not status.length:
             # Its length counts only the children that are loaded.
-            first, _, _ = await fs.list_status_partial(words[0], batch_size=1, with_ids=False)
+            first, _, _ = await fs.list_status_partial(words[0], batch_size=1, with_ids=False, with_percentages=False)
             return TRUE if first else FALSE
         return TRUE if answer(question, status) else FALSE
 

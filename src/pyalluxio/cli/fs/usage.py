@@ -68,9 +68,8 @@ def du(
 
         async def one(path: str) -> None:
             total = Usage()
-            async for file in fs.iterate_status(path, recursive=True, exclude_mount_info=True):
-                if file.is_directory:
-                    continue
+            pages = fs._status_pages(path, recursive=True, exclude_mount_info=True, with_ids=False, with_locations=True)
+            async for file in (file async for page in pages for file in page if not file.is_directory):
                 usage = usage_of(file)
                 if summarize:
                     total.add(usage)
@@ -128,7 +127,9 @@ def count(invocation: Invocation, words: tuple[str, ...], human_readable: bool, 
 
         async def one(path: str) -> None:
             files, folders, total_bytes = 0, 0, 0
-            async for file in fs.iterate_status(path, recursive=True, exclude_mount_info=True):
+            async for file in fs.iterate_status(
+                path, recursive=True, exclude_mount_info=True, with_ids=False, with_percentages=False
+            ):
                 if file.is_directory:
                     folders += 1
                 else:

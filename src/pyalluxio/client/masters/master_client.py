@@ -18,6 +18,7 @@ from pyalluxio.background import BackgroundTasks
 from pyalluxio.client import file_info as info
 from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreachable
 from pyalluxio.client.masters.outage import Outage, Search
+from pyalluxio.client.masters.percentages import with_percentages
 from pyalluxio.client.masters.worker_list import WorkerList
 from pyalluxio.errors import (
     AlluxioError,
@@ -410,7 +411,8 @@ class MasterClient:
                                 unanswered(page.unanswered)
                             elif page.unanswered:
                                 log.warning("The listing of %s may be old: %s", path, page.unanswered)
-                            yield [one for one in info.listed_files(page.fileInfos) if yielded.is_new(one.path)]
+                            files = with_percentages(info.listed_files(page.fileInfos), page)
+                            yield [one for one in files if yielded.is_new(one.path)]
                         return
                     finally:
                         await pages.aclose()  # type: ignore[attr-defined]
@@ -454,7 +456,7 @@ class MasterClient:
             partial.prefix = prefix
         request = pb.ListStatusPartialPRequest(path=path, options=partial)
         reply = await self.call(method(FILES, "ListStatusPartial"), request)
-        return info.listed_files(reply.fileInfos), reply.isTruncated, reply.fileCount
+        return with_percentages(info.listed_files(reply.fileInfos), reply), reply.isTruncated, reply.fileCount
 
     async def list_keys(self, path: str, options: Any) -> Page:
         """Return one page of `key_listing.page`."""

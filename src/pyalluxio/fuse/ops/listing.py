@@ -74,6 +74,7 @@ class Listing:
                 batch_size=PAGE_ENTRIES,
                 start_after=self._last_name,
                 with_ids=False,
+                with_percentages=False,
             )
             if page and page[0].path == path:  # another client has replaced it by a file
                 raise stale()

@@ -14,6 +14,7 @@ import secrets
 from typing import Any
 
 from pyalluxio import path as paths
+from pyalluxio.client import options
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, NotDirectory, NotFound, PermissionDenied
 from pyalluxio.fuse.inodes.attributes import Attributes
@@ -66,10 +67,13 @@ async def find_renamed(tree: Tree, node: Node, file_id: int, *, is_log: bool = T
 async def _entries(tree: Tree, folder: str, name: str, *, is_known_only: bool) -> list[FileInfo]:
     """Return those of a folder; of a large one, only the first names and those that begin like the log's own."""
     entries, loading = list[FileInfo](), "NEVER" if is_known_only else None
+    context = tree.fs.context
+    wanted = options.list_status(context.defaults_at(folder), load_metadata_type=loading, with_ids=False)
+    wanted.skipsForgotten = is_known_only  # a renamed log has an inode, and a data set beside it should get none
     with contextlib.suppress(*((AlluxioError,) if is_known_only else _NOT_THERE)):
         for start in (None, name.partition(".")[0] or name):
-            page, has_more, _ = await tree.fs.list_status_partial(
-                folder, batch_size=SEARCHED_ENTRIES_MAX, start_after=start, load_metadata_type=loading, with_ids=False
+            page, has_more, _ = await context.lookups.list_status_partial(
+                folder, wanted, batch_size=SEARCHED_ENTRIES_MAX, start_after=start
             )
             entries += page
             if not has_more:

@@ -25,7 +25,7 @@ from pyalluxio.master.state import intents, loaded
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at, path_of
 from pyalluxio.master.state.tx import INODES, MOUNTS, ReadTx, WriteTx
-from pyalluxio.path import ROOT
+from pyalluxio.path import ROOT, parent
 from pyalluxio.ufs.attributes import AS_OF, OF_OBJECT
 
 OF_PROPERTIES = (PathPropertiesEntry, RemovePathPropertiesEntry)
@@ -91,6 +91,13 @@ def claimed_paths(
                 for path in named:
                     add(path, not inodes or any(inode.is_directory for inode in inodes))
     return claimed, loaded_files
+
+
+def removed_trees(committed: ReadTx, batch: WriteTx, claimed: dict[str, bool]) -> list[str]:
+    """Return the highest of the claimed folders that a batch deletes, unmounts or moves away."""
+    trees = (path for path, is_tree in claimed.items() if is_tree)
+    removed = {path for path in trees if inode_at(committed, path) and not inode_at(batch, path)}
+    return sorted(path for path in removed if parent(path) not in removed)
 
 
 def _differs_for_objects(old: Inode, new: Inode | None) -> bool:

@@ -36,6 +36,7 @@ from pyalluxio.path import upwards
 from pyalluxio.wire.leases import (
     IDLE_WAIT_S,
     LEASE_S,
+    RELEASE,
     Renewal,
     claim_of,
     has_slot,
@@ -244,6 +245,16 @@ class Ledger:
         """Return the holders that may own the object at a path, or any in a tree, and have not been asked for it."""
         holders = self._with_slot(path, is_tree)
         return [holder for holder in holders if self.loans[holder].claim_at(path, is_tree=is_tree) is None]
+
+    def keepers_at(self, path: str, *, is_tree: bool) -> list[int]:
+        """Like `owners_at`, but also those whose objects were claimed with a tree, and may still be cached."""
+        holders = self._with_slot(path, is_tree)
+        return [holder for holder in holders if self.loans[holder].may_keep(path, is_tree=is_tree)]
+
+    def release(self, top: str, now_s: float) -> Recall | None:
+        """Have holders drop the objects in a tree that was claimed. No change has to wait for that."""
+        holders = set(self.keepers_at(top, is_tree=True))
+        return self._send([top + RELEASE], holders, now_s) if holders else None
 
     def claim(self, claimed: Mapping[str, bool], now_s: float) -> list[Recall | None]:
         """Take paths from their owners, each as a name or as a tree; return what their change has to wait for."""

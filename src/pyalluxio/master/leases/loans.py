@@ -9,7 +9,7 @@ Forgetting a claim, or widening a tree, only costs a further claim. That keeps t
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Generic, NamedTuple, TypeVar
 
 from pyalluxio.bounded_map import BoundedMap
@@ -73,12 +73,21 @@ class Loans(Generic[Wait]):
 
     def claim_at(self, path: str, *, is_tree: bool) -> Claim[Wait] | None:
         """Return the claim that has taken a name or a whole tree back; None if the holder may own something there."""
+        return next((claim for claim, _ in self._claims_at(path, is_tree)), None)
+
+    def may_keep(self, path: str, *, is_tree: bool) -> bool:
+        """Return whether the holder may have rows there. The recall of a tree only makes them void."""
+        return all(is_of_tree and claim.wait is not None for claim, is_of_tree in self._claims_at(path, is_tree))
+
+    def _claims_at(self, path: str, is_tree: bool) -> Iterator[tuple[Claim[Wait], bool]]:
+        """Yield the claims since the last loan, the highest first, and whether each is that of a tree."""
         chain, lent = upwards(path), self._assumed | self._lent if self._assumed else self._lent
         numbers = [lent[above] for above in chain if above in lent]
         if is_tree:
             numbers += [number for top, number in lent.items() if is_below(top, path)]
         if not numbers:
-            return Claim(0, None)
-        scopes = [claim_of(path, is_tree=is_tree), *(claim_of(above, is_tree=True) for above in chain)]
-        claims = filter(None, map(self._claims.use, reversed(scopes)))
-        return next((claim for claim in claims if claim.number > max(numbers)), None)
+            yield Claim(0, None), True
+            return
+        for claimed, is_of_tree in (*((above, True) for above in reversed(chain)), (path, is_tree)):
+            if (claim := self._claims.use(claim_of(claimed, is_tree=is_of_tree))) and claim.number > max(numbers):
+                yield claim, is_of_tree

@@ -3,6 +3,9 @@
 The inode gets the id that the worker has chosen. So its block stays cached, and its readers notice nothing. A worker's
 record is evidence like a kept page, and needs no request. If the leader has younger evidence, or the worker
 has missed claims, the caller asks the bucket as usual, and the id is used if the version is still the same.
+
+During an outage the bucket cannot be asked. Then a void record counts, too, if this leader has seen all changes since
+its time, and none has concerned its path. And an object proves that the folders above it exist.
 """
 
 from __future__ import annotations
@@ -16,17 +19,20 @@ from typing import Any
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import slot_of
 from pyalluxio.errors import AlluxioError, DiskFull
 from pyalluxio.master.commit.waits import Wait, waiting_for
+from pyalluxio.master.leases.cached_objects import CachedObjects
 from pyalluxio.master.leases.ledger import Recall
 from pyalluxio.master.leases.loans import Claim
 from pyalluxio.master.leases.owner_calls import OwnerCalls
 from pyalluxio.master.leases.pages import add_rows
 from pyalluxio.master.leases.recalls import Recalls
-from pyalluxio.master.namespace.freshness.sync_times import Span
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, found_status
+from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.context import Chunks, OpContext
@@ -35,9 +41,11 @@ from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs import UfsStatus
+from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.wire.gen import lease_pb2 as pb
 
 STEP_OBJECTS = 48
+VOID_MAX = 10_000
 HANGING_S = 0.25
 
 
@@ -51,6 +59,8 @@ class OwnedObjects:
         self._metadata = metadata
         self._recalls = recalls
         self._calls = calls
+        self.caches = CachedObjects(recalls, calls)
+        self._void: BoundedMap[str, tuple[Any, float]] = BoundedMap(VOID_MAX)  # with the time of their hand-over
         self._options = load_metadata.LoadOptions(block_size_bytes)
         # By path or folder. Until they end, their objects are neither at a worker nor in the namespace.
         self._under_way: dict[asyncio.Task[Any], str] = {}
@@ -59,12 +69,12 @@ class OwnedObjects:
         ledger = self._recalls.ledger
         if ledger.loans and self._master.inode_at(path) is None:
             if path not in self._under_way.values():
-                for holder in ledger.owners_at(path, is_tree=False):
+                for holder in self._keepers(path, is_tree=False):
                     self._start(path, self._take(pb.HandOverRequest(holder=holder, path=path)))
             await self._wait(partial(paths.has_prefix, path), HANGING_S if may_hang else None)
 
     async def take_over_all(self, area: Area, after: str, upto: str) -> None:
-        holders = self._recalls.ledger.owners_at(area.path, is_tree=True)
+        holders = self._keepers(area.path, is_tree=True)
         while holders:
             listing = _listing(area, after, upto)
             tasks = [
@@ -72,6 +82,45 @@ class OwnedObjects:
             ]
             await self._wait(lambda other: paths.has_prefix(other, area.path) or paths.has_prefix(area.path, other))
             holders = [holder for holder, task in zip(holders, tasks, strict=True) if task.result()]
+
+    def _keepers(self, path: str, *, is_tree: bool) -> list[int]:
+        """Return the holders to ask. One that has yet to apply a claim would call its void rows valid."""
+        ledger = self._recalls.ledger
+        claims = {
+            one: ledger.loans[one].claim_at(path, is_tree=is_tree) for one in ledger.keepers_at(path, is_tree=is_tree)
+        }
+        return [holder for holder, claim in claims.items() if not (claim and claim.wait and claim.wait.waiting)]
+
+    async def has_any_in(self, folder: str) -> bool:
+        return await self._object_in(folder) is not None
+
+    async def _object_in(self, folder: str) -> str | None:
+        listing, sent_s = _listing(Area(folder, recursive=True), "", END), self._master.freshness.now_s()
+        holders = self._keepers(folder, is_tree=True)
+        requests = [pb.HandOverRequest(holder=holder, range=listing, isPreview=True) for holder in holders]
+        replies = await asyncio.gather(*(self._calls.call(each.holder, "HandOver", each) for each in requests))
+        objects = (each for reply in filter(None, replies) for each in reply.objects)
+        return next((each.path for each in objects if self._counts(each, sent_s)), None)
+
+    async def load_in_outage(self, path: str) -> None:
+        if path not in self._void and (below := await self._object_in(path)) is not None:
+            await self.take_over(below)
+        else:  # the last object in it may just be getting its inode
+            await self._wait(lambda other: paths.has_prefix(other, path))
+        named = [path] if path in self._void else [each for each in self._void if paths.is_below(each, path)]
+        for owned, sent_s in map(self._void.__getitem__, named):
+            if self._master.inode_at(path) is None and self._counts(owned, sent_s):
+                with suppress(DiskFull):
+                    await self._load_all([owned], sent_s, is_outage=True)
+                return
+
+    def _counts(self, owned: Any, sent_s: float) -> bool:
+        """Return whether the cluster has certainly not changed an object since its worker has asked the bucket."""
+        if owned.HasField("ageS"):
+            return True
+        times, asked_s = self._metadata.times, sent_s - owned.voidAgeS
+        forgotten_s = times.since_s(owned.path, Descendants.NONE, NEVER_S, is_missing=True)
+        return asked_s > max(self._recalls.began_s, forgotten_s) and not times.may_be_outdated(owned.path, asked_s)
 
     async def compare(self, area: Area, span: Span) -> int:
         ledger, page = self._recalls.ledger, span.page
@@ -116,19 +165,18 @@ class OwnedObjects:
             return False
         for path in [request.path] if request.path else [each.path for each in reply.objects]:
             loans.claimed(path, claim, is_tree=False)
+        for each in reply.objects:
+            self._void.pop(each.path, None)
+            if not each.HasField("ageS"):
+                self._void[each.path] = each, sent_s
         if reply.objects:
             with suppress(DiskFull):
                 await self._load_all(reply.objects, sent_s)
                 return bool(reply.hasMore)
         return False
 
-    async def _load_all(self, objects: Sequence[Any], sent_s: float) -> None:
+    async def _load_all(self, objects: Sequence[Any], sent_s: float, *, is_outage: bool = False) -> None:
         loaded: dict[str, FoundStatus] = {}
-        with self._master.view() as context:
-            mount_ids = {context.mounts.mount_of(each.path).mount_id for each in objects}
-        for mount_id in sorted(mount_ids):
-            with suppress(StorageFailed):
-                await self._metadata.keys.bucket(mount_id)
 
         def load(context: OpContext) -> Chunks[None]:
             budget = StepBudget(STEP_OBJECTS)
@@ -137,7 +185,8 @@ class OwnedObjects:
                     context = yield
                 context.ids.handed_over[each.ufsPath, each.version.contentHash, each.version.lengthBytes] = each.fileId
                 with suppress(AlluxioError):  # it leads through a file, for example
-                    if each.HasField("ageS") and (status := self._load(context, each, sent_s)) is not None:
+                    counts = self._counts(each, sent_s) if is_outage else each.HasField("ageS")
+                    if counts and (status := self._load(context, each, sent_s)) is not None:
                         loaded[each.path] = status
 
         end_loading = self._metadata.begin_loading(loaded)
@@ -148,12 +197,13 @@ class OwnedObjects:
         self._recalls.counts.adoptions += len(loaded)
         for each in objects:
             if each.path in loaded:
-                self._metadata.times.checked(each.path, sent_s - each.ageS)
+                self._metadata.times.checked(each.path, _asked_s(each, sent_s))
 
     def _load(self, context: OpContext, owned: Any, sent_s: float) -> FoundStatus | None:
         path, times, found = owned.path, self._metadata.times, lookup(context.tx, owned.path)
         ufs_path, mount = context.mounts.resolve(path)
-        bucket = self._metadata.keys.known_bucket(mount.mount_id)
+        shared = Permissions(owned.permissions.owner, owned.permissions.group, owned.permissions.mode)
+        bucket = self._metadata.keys.bucket_with(mount.mount_id, shared)
         if bucket is None or found.is_complete or ufs_path != owned.ufsPath or self._master.locks.blocks(path):
             return None
         new = [found.path_of(depth) for depth in range(len(found.inodes), len(found.names) + 1)]
@@ -162,13 +212,17 @@ class OwnedObjects:
         status = found_status(bucket.ufs, _status_of(owned.version, bucket.folder), paths.name(path))
         listed = times.entry(path, mount.path)
         is_listed = listed and listed.status and listed.status.fingerprint == status.fingerprint
-        if not is_listed and times.confirmed_s(path, mount.path) > sent_s - owned.ageS:
+        if not is_listed and times.confirmed_s(path, mount.path) > _asked_s(owned, sent_s):
             return None
         if listed is not None and not is_listed:
-            times.changed(path, mount.path, sent_s - owned.ageS)
+            times.changed(path, mount.path, _asked_s(owned, sent_s))
         options = replace(self._options, accessed_ms=owned.accessedMs)
         load_metadata.load_path(context, path, {**dict.fromkeys(new, bucket.implied), path: status}, options)
         return status
+
+
+def _asked_s(owned: Any, sent_s: float) -> float:
+    return float(sent_s - max(owned.ageS, owned.voidAgeS))
 
 
 def _listing(area: Area, after: str, upto: str) -> Any:

@@ -16,7 +16,7 @@ from msgspec import Struct
 from pyalluxio.errors import NotLeader
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.commit.batch import Batch
-from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths, claimed_paths
+from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths, claimed_paths, removed_trees
 from pyalluxio.master.leases.ledger import Ledger, Recall
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import inode_at
@@ -45,7 +45,7 @@ class Recalls:
         self._properties_changed = properties_changed
         self.ledger = Ledger(0, (), 0.0)
         self.counts = LeaseCounts()
-        self.first_sequence = 0
+        self.first_sequence, self.began_s = 0, 0.0
         self.is_stopping = False
         self.has_waited = asyncio.Event()  # for a holder, in this leadership
         self._waits: dict[asyncio.Future[None], list[Recall]] = {}
@@ -57,7 +57,7 @@ class Recalls:
         """Begin a leadership with the journaled leases."""
         with self._store.read() as tx:
             self.ledger = Ledger(new_number(), (key for key, _ in tx.scan(LEASES)), self._now_s())
-            self.first_sequence = self.sequence()
+            self.first_sequence, self.began_s = self.sequence(), self._now_s()
         self._sent_number = 0
         self.has_waited.clear()
 
@@ -118,6 +118,8 @@ class Recalls:
                     # Loading changes no answer, so only a later change of such a file waits for this claim.
                     self._wake_holders(ledger.claim(dict.fromkeys(loaded, False), now_s))
                     claims = ledger.claim(claimed, now_s)
+                    releases = [ledger.release(top, now_s) for top in removed_trees(tx, batch.tx, claimed)]
+                    self._wake_holders([*claims, *releases])
         return self._wait_for([*claims, *ledger.begin_change(changed, now_s)])
 
     def complete(self, batch: Batch) -> None:
@@ -141,6 +143,12 @@ class Recalls:
     async def withdraw(self, top: str) -> None:
         """Like `recall`, but also claim the objects there."""
         if (wait := self._wait_for(self._withdraw(top))) is not None:
+            await wait
+
+    async def release(self, top: str) -> None:
+        """Make workers drop their objects in a tree, also those that are restarting, or that cannot be called."""
+        ledger, now_s = self.ledger, self._now_s()
+        if (wait := self._wait_for([*ledger.claim({top: True}, now_s), ledger.release(top, now_s)])) is not None:
             await wait
 
     def _withdraw(self, top: str) -> list[Recall | None]:

@@ -129,6 +129,9 @@ class Recalling(Protocol):
     def send(self, path: str) -> None:
         """Recall a tree without waiting."""
 
+    async def recall(self, *tops: str) -> None:
+        """Return when no worker has the status of an inode in some trees."""
+
     async def withdraw(self, top: str) -> None:
         """Return when no worker answers for a tree."""
 
@@ -568,7 +571,7 @@ class FileSystemMaster:
             result: FreeResult = await self.pipeline.submit_long(lambda one: in_batches(one, context_of, start), lock)
         self._locations.drop(result.block_ids)
         if result.block_ids:
-            await self.recalls.withdraw(path)
+            await self.recalls.recall(path)
         if result.error is not None:
             raise result.error
 

@@ -49,7 +49,7 @@ def run(context: OpContext, request: FreeRequest) -> Chunks[FreeResult]:
         return (yield from _named_again(context, request))
     top = check(context, request.path)
     if top.is_directory and top.child_count and not request.recursive:
-        raise Unknown(f"Cannot free the directory {request.path}: it is not empty. Free it recursively.")
+        raise not_empty(request.path)
     result = FreeResult()
     walk = TreeWalk(top, request.path)
     while not walk.is_done:
@@ -71,6 +71,14 @@ def check(context: ReadContext, path: str) -> Inode:
     return checks.existing(context, path, bits=WRITE if context.settings.is_secure else READ)[1]
 
 
+def not_empty(path: str) -> Unknown:
+    return Unknown(f"Cannot free the directory {path}: it is not empty. Free it recursively.")
+
+
+def partly_refused(user: str, path: str) -> AccessDenied:
+    return AccessDenied(f"user={user} may not write some files below {path}, so only the other ones were freed.")
+
+
 def _may_free(context: ReadContext, path: str) -> bool:
     if not context.settings.is_secure or checks.is_superuser(context):
         return True
@@ -86,9 +94,7 @@ def _free(context: OpContext, request: FreeRequest, path: str, inode: Inode, res
     if inode.is_directory:
         return True
     if not _may_free(context, path):
-        result.error = AccessDenied(
-            f"user={context.user} may not write some files below {request.path}, so only the other ones were freed."
-        )
+        result.error = partly_refused(context.user, request.path)
         return True
     if inode.persistence_state != PERSISTED:
         result.error = Unknown(f"Cannot free file {path} which is not persisted")

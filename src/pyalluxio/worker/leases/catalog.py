@@ -1,7 +1,7 @@
 """Writes the table of the objects that a worker owns (`object_table.py`), and applies claims to it.
 
 Rule 1: an id stands for one version of one object. Masters hear of its block only once its row has been handed over.
-Rule 2: a claimed name loses its row. The rows in a claimed tree become void, and keep their bytes.
+Rule 2: a claimed name loses its row. The rows in a claimed tree become void, and keep their bytes until a release.
 Rule 3: all rows are void when the holder changes, since it may have missed claims.
 Rule 4: a row outlives its block for a while, so that the eviction policy recognizes an object that returns.
 """
@@ -18,13 +18,14 @@ from typing import Any
 from msgspec import Struct, field, msgpack
 from msgspec.structs import replace
 
+from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import BlockId, InodeId
 from pyalluxio.obs.read_counts import top_folder
-from pyalluxio.path import ROOT, parent, upwards
+from pyalluxio.path import ROOT, parent, relative, upwards
 from pyalluxio.system_calls import memfd_create
 from pyalluxio.ufs.key_order import END
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import PATH_BYTES_MAX, Renewal, Trees, claimed_by, joined_slots
+from pyalluxio.wire.leases import PATH_BYTES_MAX, RELEASE, Renewal, Trees, claimed_by, joined_slots
 from pyalluxio.worker.leases import table
 from pyalluxio.worker.leases.folder_leases import FolderLease, FolderLeases
 from pyalluxio.worker.leases.object_table import HEAD, IDS, Form, ObjectsHead, Row, decode_row, form_in, id_key
@@ -34,6 +35,7 @@ from pyalluxio.worker.store import BlockStore
 SPARE_BYTES = 256 << 20  # for the pages that a transaction copies
 STEP_ROWS = 500
 ROWS_PER_BLOCK, ROWS_MIN = 3, 150_000  # as far as the policy remembers
+RELEASED_MAX = 10_000
 UNSAVED_MAX = 200_000
 
 Change = tuple[bytes, bytes | None]
@@ -76,6 +78,7 @@ class Catalog:
         self._files = ExitStack()
         self._swept_key = IDS
         self._has_saved_rows = False  # and no renewal yet
+        self._released: BoundedMap[str, str] = BoundedMap(RELEASED_MAX)  # trees, with the position that is reached
 
     def open(self, size_bytes: int, data: int | None = None) -> None:
         """Begin with an empty table, or with the saved one in `data`; then call `resume`. Raises OSError, too."""
@@ -205,6 +208,16 @@ class Catalog:
         self.remove(rows)
         return self._swept_key != IDS
 
+    def drop_released(self) -> bool:
+        """Drop some of the void rows in released trees; return whether there were any trees."""
+        if (top := next(iter(self._released), None)) is None:
+            return False
+        rows = self.rows(top, self._released.pop(top))
+        self.remove([(path, row) for path, row in rows if self.is_void(path, row)])
+        if len(rows) == STEP_ROWS:
+            self._released[top] = relative(rows[-1][0], top)
+        return True
+
     def _log(self, changes: list[Change]) -> None:
         if self.unsaved is not None:
             self.unsaved += changes
@@ -247,6 +260,9 @@ class Catalog:
         state.holder, state.settings = renewal.holder, settings
         for path, is_tree in filter(None, map(claimed_by, renewal.recalled)):
             self.claim(path, is_tree=is_tree)
+        self._released.update(
+            {scope.removesuffix(RELEASE): "" for scope in renewal.recalled if scope.endswith(RELEASE)}
+        )
 
     def claim(self, path: str, *, is_tree: bool) -> None:
         if len(path.encode()) > PATH_BYTES_MAX:

@@ -11,5 +11,6 @@
 | `pages` | answers lookups from the leader's listings |
 | `loads` | caches the objects that a load job has listed |
 | `owner_service` | the leader's calls |
+| `cached_objects` | those of them that find and free blocks |
 | `own_files` | answers for these objects where other parts would ask the leader about an id |
 """

@@ -6,6 +6,7 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from heapq import nlargest
 from typing import Any
 
 from pyalluxio import path as paths
@@ -19,6 +20,7 @@ from pyalluxio.worker.leases.object_table import Row
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
 from pyalluxio.worker.objects import versions
+from pyalluxio.worker.objects.cached_objects import CachedObjects
 from pyalluxio.worker.objects.loads import ObjectLoads
 from pyalluxio.worker.objects.pages import Page, Pages
 from pyalluxio.worker.ufs.fetches import Fetches
@@ -46,6 +48,8 @@ class OwnerService:
         self._pages = pages
         self._fetches = fetches
         self._report = report
+        cached = CachedObjects(renewals.catalog, fetches, self._check_holder)
+        self.find_objects, self.free_objects = cached.find_objects, cached.free_objects
         self.load_objects, self.check_loaded = loads.load_objects, loads.check_loaded
 
     async def hand_over(self, request: Any, call: Call) -> Any:
@@ -55,6 +59,10 @@ class OwnerService:
             folder = paths.parse(wanted.folder)
             rows = catalog.rows(folder, wanted.after, wanted.upto, recursive=wanted.isRecursive)
             reply.hasMore = len(rows) == STEP_ROWS
+            if request.isPreview:  # of the best proof that the folder exists
+                for path, row in nlargest(1, rows, key=lambda each: (not catalog.is_void(*each), each[1].confirmed_s)):
+                    self._describe(reply.objects.add(path=path), row)
+                return reply
         else:
             folder = paths.parent(path := paths.parse(request.path))
             catalog.leases.claim(path, is_tree=False)
@@ -79,8 +87,12 @@ class OwnerService:
         version.lengthBytes, version.modifiedMs, version.contentHash = row.length, row.modified_ms, row.content_hash
         version.isHashOpaque, owned.accessedMs = row.is_hash_opaque, row.accessed_ms
         version.xattr.update(row.xattr or {})
-        if not catalog.is_void(owned.path, row):
-            owned.ageS = (catalog.now_s() - row.confirmed_s) / CLOCK_RATE_MIN
+        owned.permissions.CopyFrom(catalog.form_of(row).permissions)
+        age_s = (catalog.now_s() - row.confirmed_s) / CLOCK_RATE_MIN
+        if catalog.is_void(owned.path, row):
+            owned.voidAgeS = age_s
+        else:
+            owned.ageS = age_s
 
     async def sum_folders(self, request: pb.FolderSumsRequest, call: Call) -> pb.FolderSums:
         self._check_holder(request.holder)
@@ -118,7 +130,7 @@ class OwnerService:
                     row.confirmed_s, row.is_listed = max(row.confirmed_s, confirmed_s), True
                     row.xattr = versions.attributes_after(row, version)
                 elif page.has_slot_of(path):
-                    row.stamp = 0
+                    row.stamp, row.confirmed_s = 0, -math.inf
             catalog.update(rows)
             await asyncio.sleep(0)
             self._check_holder(request.holder)
@@ -151,7 +163,7 @@ class OwnerService:
             if catalog.environment is not None:
                 catalog.set_places(places())
                 for _ in range(SWEEPS_MAX):
-                    if not catalog.sweep():
+                    if not (catalog.drop_released() or catalog.sweep()):
                         break
                     await asyncio.sleep(0)
             for _ in range(len(catalog.unwanted)):

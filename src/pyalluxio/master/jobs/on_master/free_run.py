@@ -14,7 +14,9 @@ from pyalluxio.master.jobs.job import JobRequest
 from pyalluxio.master.jobs.on_master.master_run import OwnRun
 from pyalluxio.master.jobs.scheduling.task_queue import Failure
 from pyalluxio.master.jobs.walk import leads_again
+from pyalluxio.master.namespace.calls.owned_files import OwnedFiles
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import free
 from pyalluxio.master.ops.context import OpContext, run_at_once
 from pyalluxio.master.ops.free import FreeRequest
@@ -25,7 +27,8 @@ from pyalluxio.master.state.tx import BLOCKS
 class FreeKind:
     """Makes the runs of jobs that free files."""
 
-    def __init__(self, master: FileSystemMaster, blocks: BlockMaster) -> None:
+    def __init__(self, master: FileSystemMaster, metadata: Metadata, blocks: BlockMaster) -> None:
+        self._metadata = metadata
         self._master = master
         self._blocks = blocks
 
@@ -36,7 +39,7 @@ class FreeKind:
 
     def begin(self, record: JobEntry, last: JobProgressEntry, failures: Sequence[Failure]) -> FreeRun:
         """Return the run of a job."""
-        return FreeRun(self._master, self._blocks, record, last, failures)
+        return FreeRun(self._master, self._metadata, self._blocks, record, last, failures)
 
 
 class FreeRun(OwnRun):
@@ -45,6 +48,7 @@ class FreeRun(OwnRun):
     def __init__(
         self,
         master: FileSystemMaster,
+        metadata: Metadata,
         blocks: BlockMaster,
         record: JobEntry,
         last: JobProgressEntry,
@@ -52,12 +56,20 @@ class FreeRun(OwnRun):
     ) -> None:
         super().__init__(record, last, failures)
         self._master = master
+        self._metadata = metadata
         self._blocks = blocks
 
     async def carry_out(self) -> None:
         """Free all files, page by page."""
         position: Cursor | None = Cursor(*self.cursor)
-        async with self.counting(self._master, self._cached_bytes) as counted:
+        while not self.cursor[0]:
+            try:
+                await self._free_owned()
+                break
+            except NotLeader:
+                await leads_again(self._master)
+        freed = self._file_count + self._failed_file_count, self._done_bytes
+        async with self.counting(self._master, self._cached_bytes, freed) as counted:
             while position is not None:
                 await counted()
                 try:
@@ -68,6 +80,15 @@ class FreeRun(OwnRun):
                 if position is not None:
                     self.cursor = (position.after, position.block)
                 await asyncio.sleep(0)
+
+    async def _free_owned(self) -> None:
+        """Free the objects without inodes. That needs no cursor: the next leader only finds those that are left."""
+        owned = OwnedFiles(self._master, self._metadata, self.user, self.path)
+        async for freed in owned.freed(lists=True):
+            for path, held_bytes in zip(freed.paths, freed.heldBytes, strict=True):
+                self.done(path, held_bytes)
+        if owned.refused_count:
+            self.failed(self.path, f"user {self.user} may not free some files below this directory")
 
     def _cached_bytes(self, inode: Inode) -> int:
         size_bytes, workers_of = inode.block_size_bytes, self._blocks.registry.blocks.workers_of
@@ -108,7 +129,7 @@ class FreeRun(OwnRun):
         await self._master.write(self.user, free_all)
         self._blocks.registry.free_blocks(freed)
         if freed:
-            await self._master.recalls.withdraw(self.path)
+            await self._master.recalls.recall(self.path)
         for path, outcome in outcomes:
             if isinstance(outcome, str):
                 self.failed(path, outcome)

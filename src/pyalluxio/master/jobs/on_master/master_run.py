@@ -68,18 +68,19 @@ class OwnRun:
 
     @asynccontextmanager
     async def counting(
-        self, master: FileSystemMaster, length_of: Callable[[Inode], int | None]
+        self, master: FileSystemMaster, length_of: Callable[[Inode], int | None], earlier: tuple[int, int] = (0, 0)
     ) -> AsyncIterator[Callable[[], Awaitable[None]]]:
         """Count the files while the job processes them; yield what to await before each of its pages.
 
         The job may change what it has to do with a file, so it must not be ahead of the count.
 
         length_of  returns None for files that need no work
+        earlier    the number and the bytes of further files, which have no inodes
         """
         if self._total_file_count is not None or self.cursor[0]:
             yield _nothing
             return
-        counter = asyncio.create_task(self._count(master, length_of), name=f"count {self.path}")
+        counter = asyncio.create_task(self._count(master, length_of, *earlier), name=f"count {self.path}")
         page_count = 0
 
         async def counted() -> None:
@@ -95,8 +96,9 @@ class OwnRun:
         finally:
             counter.cancel()
 
-    async def _count(self, master: FileSystemMaster, length_of: Callable[[Inode], int | None]) -> None:
-        file_count = size_bytes = 0
+    async def _count(
+        self, master: FileSystemMaster, length_of: Callable[[Inode], int | None], file_count: int, size_bytes: int
+    ) -> None:
         position: Cursor | None = Cursor()
         while position is not None:
             began_s = time.perf_counter()

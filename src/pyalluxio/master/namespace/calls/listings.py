@@ -84,7 +84,8 @@ class Listing(Children):
     with_ids   every entry gets an inode
     counts     the caller shows the number of children of the directories that it enters
     is_forced  the storage is asked for new names even where answers never expire
-    skips_forgotten  under the load type NEVER, which otherwise lists the folders that have forgotten children
+    skips_forgotten  under the load type NEVER, which otherwise lists the folders that have forgotten children,
+                     and loads the objects of workers
     """
 
     def __init__(
@@ -126,7 +127,7 @@ class Listing(Children):
         metadata, path, wanted = self._metadata, self._path, self.wanted
         with self._master.view() as context:
             tree = self._tree_of(context, path, context.mounts.mount_of(path))
-        if wanted.loading is Loading.NEVER:
+        if wanted.loading is Loading.NEVER and not self._skips_forgotten:
             await metadata.take_over(path, wanted, self._descendants)
         if is_whole and tree.ages.is_interval and not tree.only_new:
             was_synced = await metadata.access(path, wanted, Descendants.NONE if tree.has_pages else self._descendants)

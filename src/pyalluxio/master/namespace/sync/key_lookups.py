@@ -24,7 +24,9 @@ from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs import UfsStatus
 from pyalluxio.ufs.attributes import dated
+from pyalluxio.ufs.objects.key_tree import directory_status
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
+from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.ufs.objects.unusual_keys import is_path
 
 MOUNTS_MAX = 1000
@@ -67,6 +69,14 @@ class KeyLookups:
     def known_bucket(self, mount_id: int) -> Bucket | None:
         """Return an earlier result of `bucket`."""
         return self._buckets.get(mount_id)
+
+    def bucket_with(self, mount_id: int, permissions: Permissions) -> Bucket | None:
+        """Return `known_bucket`, or else the bucket as an earlier leader has found it. Raises like `is_new`."""
+        if mount_id in self._buckets or not isinstance(
+            ufs := self._master.under_storages.of_mount(mount_id), ObjectUfs
+        ):
+            return self.known_bucket(mount_id)
+        return Bucket(ufs, folder := directory_status("", permissions), found_status(ufs, folder, ""))
 
     async def bucket(self, mount_id: int, what: str = "A bucket cannot be read") -> Bucket | None:
         """Return a mount if it is a bucket; only the first call may take a request. Raises StorageFailed."""

@@ -2,15 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Protocol
+from collections.abc import AsyncIterator, Callable, Iterable
+from typing import Any, Protocol
 
 from pyalluxio.master.namespace.freshness.sync_times import Span
 from pyalluxio.master.ops.sync_tree import Area
 
 
+class Caches(Protocol):
+    """The blocks of these objects. Results are the CachedObjects of the workers that answer."""
+
+    def may_have(self, top: str) -> bool:
+        """Return whether a worker may have an object in a tree."""
+
+    async def among(self, top: str, versions: Iterable[tuple[str, bytes]]) -> list[Any]:
+        """Find some objects in a tree, each by its path and ETag."""
+
+    async def below(self, top: str, after: str) -> list[Any]:
+        """Find the first objects of each worker behind a position in a tree."""
+
+    def free(self, top: str, select: Callable[[Iterable[str]], list[str]] | None) -> AsyncIterator[Any]:
+        """Free the objects in a tree, or only the selected ones. Raises NotLeader."""
+
+
 class Owners(Protocol):
     """Each method returns at once where no worker may own anything. They raise NotLeader and Busy."""
+
+    @property
+    def caches(self) -> Caches: ...
+
+    async def has_any_in(self, folder: str) -> bool:
+        """Return whether a worker has an object below a folder."""
+
+    async def load_in_outage(self, path: str) -> None:
+        """Load a missing file or folder whose storage has failed, if a worker has seen it exist."""
 
     async def take_over(self, path: str, *, may_hang: bool = False) -> None:
         """Give an inode to the object at a path, if a worker owns it. may_hang  the caller has waited for it before"""

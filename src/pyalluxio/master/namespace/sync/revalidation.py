@@ -31,6 +31,7 @@ from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segment, Span
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted
+from pyalluxio.master.namespace.sync.owners import GetOwners
 from pyalluxio.master.namespace.sync.sync_portion import SyncTally
 from pyalluxio.master.namespace.sync.tree_sync import FULL_PAGE, TreeSync
 from pyalluxio.master.ops.context import ReadContext
@@ -38,6 +39,7 @@ from pyalluxio.master.ops.forget_vanished import is_under_way
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.ufs.key_order import just_before
+from pyalluxio.wire.leases import OWNED_BYTES_MAX
 
 log = logging.getLogger(__name__)
 
@@ -46,6 +48,7 @@ T = TypeVar("T")
 # Calls wait for the listing of a busy tree if it takes less than this in a round. The rest uses spare time.
 SWEEP_WAIT_S = 5.0
 # After so many lookups in a kept page, the rest is loaded at once: that is far cheaper than a commit for each.
+# Not where workers own objects: there the lookups are those of folders, or of the few readers that ask the leader.
 PAGE_USES = 50
 FOLDERS_MAX = 10_000  # whose missing names are remembered
 PROBES_MAX = 32  # missing names in one folder, within the age of listings, that opens ask the storage for
@@ -95,8 +98,13 @@ class Revalidation:
     """
 
     def __init__(
-        self, master: FileSystemMaster, trees: TreeSync, check_path: Callable[[str, Wanted], Awaitable[int]]
+        self,
+        master: FileSystemMaster,
+        trees: TreeSync,
+        check_path: Callable[[str, Wanted], Awaitable[int]],
+        owners: GetOwners,
     ) -> None:
+        self._owners = owners
         self._master = master
         self._freshness = master.freshness
         self._times = master.freshness.times
@@ -373,7 +381,16 @@ class Revalidation:
 
     async def _load_ahead(self, segment: Segment) -> None:
         with suppress(AlluxioError):  # each lookup reports its own error
-            await self.load_page(segment, Wanted())
+            if not await self._has_owners(segment):
+                await self.load_page(segment, Wanted())
+
+    async def _has_owners(self, segment: Segment) -> bool:
+        """Return whether a page has objects that workers could own, in a tree where they own some."""
+        page = segment.span.page
+        assert page is not None
+        rows = (row for folder in page.folders for row in page.rows(page.row_numbers(folder).values()))
+        has_small = any(row.length_bytes <= OWNED_BYTES_MAX for row in rows)
+        return has_small and await self._owners().has_any_in(segment.directory)
 
     # --- requests --------------------------------------------------------------------------------------------------
 

@@ -60,6 +60,7 @@ class Metadata:
 
     def __init__(self, master: FileSystemMaster, conf: Configuration, owners: GetOwners) -> None:
         self._master = master
+        self.owners = owners
         self._known = KnownNames(conf.integer("alluxio.master.ufs.path.cache.capacity"))
         self.freshness, self.times = master.freshness, master.freshness.times
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
@@ -74,7 +75,7 @@ class Metadata:
         self.absences = Absences(master, trees, self._known)
         self.loader = Loader(master, trees, self.keys, self.absences)
         self.path_sync: PathSync = PathSync(master, conf, trees, self.loader)
-        self.revalidation = Revalidation(master, trees, self.path_sync.check_path)
+        self.revalidation = Revalidation(master, trees, self.path_sync.check_path, owners)
         self.stale = StaleMarks(master)
 
     def reset(self) -> None:
@@ -277,8 +278,11 @@ class Metadata:
         stored, so a rename or a recursive chmod would miss its objects.
         """
         if self.may_be_object(path) and BOOKKEEPING not in paths.components(path):
-            with suppress(StorageFailed, InvalidPath):
-                await self.loader.load_path(path, Wanted(), even_if_absent=False)
+            try:
+                with suppress(InvalidPath):
+                    await self.loader.load_path(path, Wanted(), even_if_absent=False)
+            except StorageFailed:
+                await self.owners().load_in_outage(path)
 
     async def load_before_claim(self, directory: str) -> None:
         """In secure mode, load what the storage has of a directory that a user may be about to create.
@@ -307,9 +311,10 @@ class Metadata:
             try:
                 return await self.loader.load_path(path, wanted, even_if_absent=even_if_absent)
             except StorageFailed as error:
+                await self.owners().load_in_outage(path)
                 with self._master.view() as context:
                     if (found := lookup(context.tx, path)).is_complete:
-                        return True  # a client has created it meanwhile
+                        return True  # a worker has it, or a client has created it meanwhile
                     was_lacking = self.absences.was_lacking(found, context.mounts.mount_of(path).path)
                 if not (was_lacking or self.absences.is_known_absent(path)):
                     raise

@@ -9,6 +9,7 @@ from pyalluxio import path as paths
 from pyalluxio.journal.entries import SetAclAction, TtlAction, XAttrStrategy
 from pyalluxio.master.commit.batch import preparing_room
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
+from pyalluxio.master.namespace.calls.owned_files import OwnedFiles
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Needs, Wanted
@@ -163,7 +164,19 @@ class AttributeCalls:
         wanted = FreeRequest(path, options.recursive, options.forced, operation_id)
         with preparing_room():
             await self._metadata.bring_back(path)
+        owned = OwnedFiles(self._master, self._metadata, call.user, path)
+        if self._metadata.owners().caches.may_have(path) and not self._master.is_done(operation_id):
+            with self._master.view(call.user) as context:
+                is_directory = free.check(context, path).is_directory
+            if is_directory and wanted.recursive:
+                await owned.free()  # first, so that an object that gets its inode meanwhile is not missed
+            elif is_directory and await self._metadata.owners().has_any_in(path):
+                raise free.not_empty(path)
+        if owned.refused_count:
+            wanted.operation_id = None  # a repeated call must not report success
         await self._master.free(call.user, wanted.path, lambda context: free.run(context, wanted))
+        if owned.refused_count:
+            raise free.partly_refused(call.user, path)
         return messages.FreePResponse()
 
     async def schedule_async_persistence(self, request: Any, call: Call) -> Any:

@@ -160,6 +160,8 @@ class FolderLeases:
             lease.stableId = loaded.stable_id(context.tx, found.deepest.id) or found.deepest.id
             self._describe(lease.form, context, found, look, ages)
             lease.form.fingerprint = fingerprint_text(bucket.ufs, replace(bucket.folder, is_directory=False))
+            shared = lease.form.permissions
+            shared.owner, shared.group, shared.mode = bucket.folder.owner, bucket.folder.group, bucket.folder.mode
             special = [each for each in (*changing, *_borders(context)) if paths.is_below(each, top)]
         if found.inode is not None:
             walk = partial(survey.walk, top=top, inode=found.inode, slots=slots, budget=offer.budget)

@@ -7,8 +7,8 @@ or compare metadata first.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import aclosing, suppress
 from functools import partial
 from itertools import islice
 from typing import Any
@@ -37,6 +37,7 @@ from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files import info_bytes, key_pages
 from pyalluxio.master.rpc.files.file_messages import bits_of, file_info_message, siblings_message
 from pyalluxio.master.rpc.files.info_bytes import InfoBytes
+from pyalluxio.master.rpc.files.percentages import with_percentages
 from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
@@ -270,6 +271,12 @@ class ReadCalls:
     # --- listings --------------------------------------------------------------------------------------------------
 
     async def list_status(self, request: Any, call: Call) -> AsyncIterator[Any]:
+        caches, path = self._metadata.owners().caches, paths.parse(request.path)
+        async with aclosing(self._listed(request, call)) as replies:
+            async for reply in replies:
+                yield await with_percentages(reply, caches, path, request.options)
+
+    async def _listed(self, request: Any, call: Call) -> AsyncGenerator[Any, None]:
         wanted = requests.list_request(request)
         if request.options.loadMetadataOnly:
             if unanswered := await self._load_listing(wanted.path, wanted.recursive, request.options, call):
@@ -334,7 +341,7 @@ class ReadCalls:
             reply.fileInfos.append(file_info_message(info))
             if is_volatile:
                 reply.fileInfos[-1].isVolatile = True
-        return reply
+        return await with_percentages(reply, self._metadata.owners().caches, wanted.path, request.options.options)
 
     def _listing(self, request: ListRequest, options: Any) -> listings.Listing:
         return listings.Listing(
