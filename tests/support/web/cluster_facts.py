@@ -17,6 +17,7 @@ from pyalluxio.journal.status import JournalStatus, PeerStatus
 from pyalluxio.master.blocks.block_locations import BlockLocations
 from pyalluxio.master.blocks.unknown_blocks import UnknownBlocks
 from pyalluxio.master.blocks.workers import RegisterFacts, Worker, WorkerAddress, WorkerRegistry, WorkerState
+from pyalluxio.master.namespace.calls.owned_files import CachedFiles
 from pyalluxio.master.ops.context import OpSettings, ReadContext
 from pyalluxio.master.persist.persistence import PersistHistory
 from pyalluxio.master.rpc.calls_under_way import CallsUnderWay
@@ -113,6 +114,10 @@ def facts(own: int = 0, leader: int | None = 0, **others: Any) -> MasterFacts:
     return MasterFacts(**{**known, **others})
 
 
+async def _no_objects(user: str, after: str, count_max: int) -> CachedFiles:
+    return CachedFiles()
+
+
 async def _no_hits(user: str, wait_s: float | None) -> None:
     return None
 
@@ -123,6 +128,7 @@ def sources(conf: Configuration, **others: Any) -> MasterSources:
         "view": _empty,
         "contents": Contents(conf),
         "blocks": BlockLocations(UnknownBlocks(), lambda block_ids: None),
+        "owned": _no_objects,
         "persists": lambda: Persists(0, (), PersistHistory()),
         "calls": CallsUnderWay(time.monotonic),
         "logs": LogFiles(Path("/nowhere"), "master"),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,7 @@ from pyalluxio.master.cluster.config_report import ServerConfiguration, servers_
 from pyalluxio.master.jobs.job import JobInfo, JobKind, JobRequest
 from pyalluxio.master.master import BlockPlaces, Master
 from pyalluxio.master.metastore.journal_disk import JournalDiskWatch
+from pyalluxio.master.namespace.calls.owned_files import CachedFiles, OwnedFiles
 from pyalluxio.master.namespace.storage.costly_writes import Pattern
 from pyalluxio.master.ops.conflicts import unresolved
 from pyalluxio.master.ops.context import ReadContext
@@ -30,6 +32,7 @@ from pyalluxio.master.rpc.metrics_service import cluster_gauges
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, INODES, MOUNTS
 from pyalluxio.obs.histogram import together
+from pyalluxio.path import ROOT
 from pyalluxio.processes.master.file_handlers import audit_of_jobs
 from pyalluxio.processes.master.master_gauges import (
     journal_gauges,
@@ -104,6 +107,7 @@ class MasterPages:
             view=self.for_visitors,
             contents=self._contents,
             blocks=master.block_master.registry.blocks,
+            owned=self._owned,
             persists=self._persists,
             calls=master.calls.under_way,
             logs=LogFiles(Path(master.conf.text("alluxio.logs.dir")), "master"),
@@ -118,6 +122,12 @@ class MasterPages:
             leadership=self._leadership,
         )
         return master_app.build(master.conf, self.read, sources, more, guard)
+
+    async def _owned(self, user: str, after: str, count_max: int) -> CachedFiles:
+        with suppress(NotLeader):
+            owned = OwnedFiles(self._master.file_system, self._master.metadata, None, ROOT)
+            return await owned.cached(partial(self.for_visitors, user), after.removeprefix(ROOT), count_max)
+        return CachedFiles()
 
     def _leadership(self) -> KnownLeader:
         journal = self._status()

@@ -13,7 +13,8 @@ from pyalluxio.web.auth.visitor import files, user_of
 from pyalluxio.web.pages.site import FILES, Site, closed, number
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.sources.master_sources import MasterSources
-from pyalluxio.web.views.cached import cached
+from pyalluxio.web.views.cached import ROWS_MAX as CACHED_ROWS_MAX
+from pyalluxio.web.views.cached import CachedView, cached, with_owned
 from pyalluxio.web.views.calls import ROWS_MAX, calls
 from pyalluxio.web.views.persisting import persisting
 
@@ -31,8 +32,15 @@ def routes(
 
     async def data(request: Request) -> Response:
         facts = await of_files()
-        with files(sources.view, user_of(request)) as context:
-            view = cached(context, sources.blocks.some, len(sources.blocks), number(request, "begin"))
+        user, after = user_of(request), request.query_params.get("after", "")
+        view = CachedView((), 0, "", "", is_first=False)
+        if not after:
+            with files(sources.view, user) as context:
+                view = cached(context, sources.blocks.some, len(sources.blocks), number(request, "begin"))
+        if not view.next:
+            owned = await sources.owned(user, after, CACHED_ROWS_MAX)
+            with files(sources.view, user) as context:
+                view = with_owned(context, view, owned)
         return await site.page(request, "cached.html", view, name=facts.address, renews=False)
 
     async def waiting(request: Request) -> Response:

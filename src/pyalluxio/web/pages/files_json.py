@@ -88,6 +88,11 @@ def routes(
             if len(found) < STEP:
                 break
             await asyncio.sleep(0)
+        owned = await sources.owned(user := verified_user_of(request), "", BLOCKS_MAX)
+        with sources.view(user) as context:
+            for path, inode in islice(owned.files.items(), max(0, offset - count), max(0, offset + limit - count)):
+                infos.append({**file_info(context, inode, path), "inAlluxio": True, "inAlluxioPercentage": 100})
+        count += len(owned.files)
         return JSONResponse({**body, "fileInfos": infos, "inAlluxioFileNum": count})
 
     return [

@@ -10,6 +10,7 @@ from msgspec import Struct
 from pyalluxio.master.blocks.block_locations import BlockLocations
 from pyalluxio.master.cluster.config_report import ServerConfiguration
 from pyalluxio.master.jobs.job import JobInfo, JobMaster
+from pyalluxio.master.namespace.calls.owned_files import CachedFiles
 from pyalluxio.master.rpc.calls_under_way import CallsUnderWay
 from pyalluxio.web.actions.job_actions import Audit
 from pyalluxio.web.actions.own_calls import OwnCalls
@@ -34,6 +35,7 @@ class MasterSources(Struct, frozen=True):
     view      the namespace as a visitor may read it
     contents  the bytes of its files
     blocks    the blocks of the workers
+    owned     for a user, so many cached files without inodes behind a path; none unless this master leads
     persists  the files that are being persisted; None unless this master leads
     own_calls  the handlers of actions
     servers    the configurations of all servers; none on a master that does not lead
@@ -50,6 +52,7 @@ class MasterSources(Struct, frozen=True):
     view: VisitorView
     contents: Contents
     blocks: BlockLocations
+    owned: Callable[[str, str, int], Awaitable[CachedFiles]]
     persists: Callable[[], Persists | None]
     calls: CallsUnderWay
     logs: LogFiles

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from urllib.parse import urlencode
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from pyalluxio.ids import file_id_of_block
+from pyalluxio.master.namespace.calls.owned_files import CachedFiles
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES
@@ -19,7 +22,7 @@ BLOCKS_MAX = 10_000
 
 
 class CachedView(Struct, frozen=True):
-    """`hidden` files are not for visitors; `next` leads on, "" at the end."""
+    """`hidden` files are not for visitors; `next` leads on, "" at the end; `blocks` is "" if it is unknown."""
 
     rows: tuple[EntryRow, ...]
     hidden: int
@@ -53,6 +56,15 @@ def cached(
             rows.append(maker.row(inode, path, path))
     is_end = position - begin == len(found) and len(found) < BLOCKS_MAX
     return CachedView(tuple(rows), hidden, f"{block_count:,}", "" if is_end else f"/data?begin={position}", begin == 0)
+
+
+def with_owned(context: ReadContext, view: CachedView, owned: CachedFiles) -> CachedView:
+    """Continue the last page with the objects that workers own, whose blocks are not in the table."""
+    maker = EntryRows(context)
+    rows = [replace(maker.row(inode, path, path), cached="100 %") for path, inode in owned.files.items()]
+    link = f"/data?{urlencode({'after': rows[-1].name})}" if rows and owned.has_more else ""
+    blocks = "" if rows or owned.hidden_count else view.blocks
+    return CachedView((*view.rows, *rows), view.hidden + owned.hidden_count, blocks, link, view.is_first)
 
 
 def is_whole(context: ReadContext, inode: Inode) -> bool:

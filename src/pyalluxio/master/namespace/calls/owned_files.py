@@ -1,4 +1,4 @@
-"""Frees the objects that workers own, as far as a user could if they had inodes.
+"""Lists and frees the cached objects that workers own, as far as a user could if they had inodes.
 
 All objects in a folder have the same permissions, which follow from their bucket and the inodes above them. A caller
 who needs no right on single files sends only a prefix. For any other, the leader checks each folder that workers name.
@@ -6,11 +6,13 @@ who needs no right on single files sends only a prefix. For any other, the leade
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import AbstractContextManager, suppress
 from functools import cache, partial
+from heapq import merge
 from typing import Any
 
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
@@ -23,6 +25,18 @@ from pyalluxio.master.ops.load_metadata import StandIns
 from pyalluxio.master.state.acl import EXECUTE, READ, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.ufs.key_order import END
+
+STEP_PATHS = 500
+PAGES_MAX = 20  # of each worker, for one list
+
+
+class CachedFiles(Struct):
+    """Paths with the stand-ins of their inodes. hidden_count  further ones that the user may not see"""
+
+    files: dict[str, Inode] = field(default_factory=dict)
+    hidden_count: int = 0
+    has_more: bool = False
 
 
 class OwnedFiles:
@@ -50,6 +64,35 @@ class OwnedFiles:
         select = partial(self._permitted, folder_bits=READ | EXECUTE if lists else EXECUTE) if is_checked else None
         async for reply in self._caches.free(self._top, select):
             yield reply
+
+    async def cached(
+        self, view: Callable[[], AbstractContextManager[ReadContext]], after: str, count_max: int
+    ) -> CachedFiles:
+        """Return the first whole ones behind a position that the user of a view could find by listing folders."""
+        await self._load_buckets()
+        found = CachedFiles()
+        for _ in range(PAGES_MAX):
+            replies = await self._caches.below(self._top, after)
+            after = min((reply.after or END for reply in replies), default=END)
+            rows = (zip(each.paths, each.lengths, each.heldBytes, each.modifiedMs, strict=True) for each in replies)
+            with view() as context:
+                stand_in = cache(partial(self._stand_in, context, depth=0, folder_bits=READ | EXECUTE))
+                for count, (path, length, held_bytes, modified_ms) in enumerate(merge(*rows), 1):
+                    if (position := paths.relative(path, self._top)) > after:
+                        break
+                    if len(found.files) == count_max:
+                        return replace(found, has_more=True)
+                    if (file := stand_in(paths.parent(path))) is None or not context.terms.covers(path):
+                        found.hidden_count += 1
+                    elif held_bytes == length:
+                        found.files[path] = replace(
+                            file, name=paths.name(path), length_bytes=length, last_modified_ms=modified_ms
+                        )
+                    if count == STEP_PATHS:
+                        after = position
+            if after == END:
+                return found
+        return replace(found, has_more=True)
 
     async def _load_buckets(self) -> None:
         with self._master.view() as context:

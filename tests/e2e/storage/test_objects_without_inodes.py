@@ -1,0 +1,250 @@
+"""Commands, pages, ages and outages for objects that only their workers know: two workers in secure mode."""
+
+from __future__ import annotations
+
+import json
+import random
+import time
+import urllib.request
+from collections import Counter
+
+import pytest
+
+from pyalluxio.client import FileSystem
+from pyalluxio.errors import AlluxioError, PermissionDenied, StorageUnavailable
+from pyalluxio.wire.auth.tls import Tls, client_context
+from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
+from tests.support.e2e import secure
+from tests.support.e2e.bucket_front import Front
+from tests.support.e2e.cluster import HOST, alluxio
+from tests.support.e2e.epochs import REMOTE
+from tests.support.e2e.worker_processes import calls, metric
+from tests.support.storage.odd_service import odd_service, s3_error
+from tests.support.storage.s3_server import s3_server
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
+
+AGE = "alluxio.underfs.metadata.max.age"
+NAMES = ("a/1", "a/2", "a/3", "b/deep/1", "b/deep/2", "top")
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    master = {"alluxio.master.ufs.outage.wait": "100ms", "alluxio.master.ttl.checker.interval": "200ms"}
+    with (
+        s3_server() as service,
+        odd_service(service.endpoint) as recorder,
+        secure.running(tmp_path_factory.mktemp("owned"), workers=2, master=master) as site,
+        FileSystem(properties=site.certified("root") | REMOTE) as root,
+    ):
+        yield site, service, recorder, root
+
+
+class DataSet(Front):
+    """A folder in a new bucket, whose objects are cached."""
+
+    def __init__(self, shared, names=NAMES, **properties):
+        self.site, service, recorder, root = shared
+        super().__init__(service, recorder, self.site.cluster, root, None, service.new_bucket())
+        self.top, self.paths = f"/{self.name}/set", [f"/{self.name}/set/{name}" for name in names]
+        properties |= {
+            "alluxio.underfs.s3.endpoint": recorder.endpoint,
+            "alluxio.underfs.s3.max.error.retry": "0",
+            "alluxio.underfs.object.store.hedging.enabled": "false",
+        }
+        root.mount(f"/{self.name}", f"s3://{self.name}/", shared=True, properties=service.options | properties)
+        for name in (*names, "a/cold"):
+            service.put(self.name, f"set/{name}", b"stored")
+        self._earlier = self._block_files()
+        for path in self.paths:
+            wait_until(lambda path=path: root._run(root._core.context.hits.look_up(path, FETCHES | ONLY_WHOLE, 0, 9)))
+        self.until_blocks(len(names))
+
+    def _block_files(self):
+        return {each for each in self.servers.folder.glob("**/alluxioworker/*") if each.name.isdigit()}
+
+    def until_blocks(self, count):
+        wait_until(lambda: len(self._block_files() - self._earlier) == count, what=f"{count} blocks")
+
+    def cached(self):
+        """Return the cached paths, none of which may have an inode."""
+        files = [
+            each for each in self.fs.list_status(self.top, recursive=True, with_ids=False) if not each.is_directory
+        ]
+        assert not any(each.has_id or each.blocks for each in files)
+        return [each.path for each in files if each.in_alluxio_percentage == 100]
+
+    def read(self):
+        """Read all, and return the requests for objects that this has taken."""
+        self.requests()
+        assert set(map(self.fs.read_bytes, self.paths)) == {b"stored"}
+        return Counter(request.split()[0] for request in self.requests())
+
+    def fail(self):
+        self.recorder.answer(lambda request: request.path.startswith(f"/{self.name}"), s3_error(500, "InternalError"))
+
+
+def test_listings_and_du_show_what_is_cached(shared):
+    """They would show a cached data set as cold, or give an inode to each of its files."""
+    data = DataSet(shared)
+    done = alluxio("fs", "du", "-s", "--json", data.top, overrides=data.site.certified("root"))
+    (usage,) = json.loads(done.stdout)
+    assert (usage["length"], usage["inAlluxioBytes"], sum(usage["bytesByWorker"].values())) == (42, 36, 36)
+    page, _, _ = data.fs.list_status_partial(f"{data.top}/a", with_ids=False)
+    assert [each.in_alluxio_percentage for each in page] == [100, 100, 100, 0]
+    before = [calls(worker)["FindObjects"] for worker in data.servers.workers]
+    assert len(data.fs.glob(f"{data.top}/**/1")) == 2
+    data.fs.persist(data.top)
+    assert any(before) and [calls(worker)["FindObjects"] for worker in data.servers.workers] == before
+    assert data.cached() == data.paths
+    data.service.put(data.name, "set/top", b"STORED")
+    data.fs.needs_sync(data.top)
+    assert data.cached() == data.paths[:-1], "the worker has another version"
+
+
+def test_pages_show_the_cached_objects_that_a_user_may_list(shared):
+    """The list of cached files would be empty, or name those in closed folders."""
+    data = DataSet(shared)
+    data.fs.set_attribute(f"{data.top}/b", mode=0o711)
+    properties, token = data.servers.master.properties, data.site.token("ann").secret
+
+    def page(target):
+        url = f"https://{HOST}:{properties['alluxio.master.web.port']}{target}"
+        request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"})
+        with urllib.request.urlopen(request, timeout=30, context=client_context(Tls.named(properties.get))) as reply:
+            return reply.read().decode()
+
+    for target, first in (
+        ("/data", 0),
+        (f"/data?after={data.paths[0]}", 1),
+        ("/api/v1/master/webui_data?limit=100", 0),
+    ):
+        text = page(target)
+        assert [path for path in data.paths if f">{path}<" in text or f'"{path}"' in text] == [
+            *data.paths[first:3],
+            data.paths[-1],
+        ]
+    assert page(f"/browse?path={data.top}/a").count("100 %") == 3
+    assert data.cached() == data.paths
+
+
+@pytest.mark.parametrize("way", ["free", "void", "job", "TTL", "drop", "delete", "unmount"])
+def test_bytes_are_released(shared, way):
+    """No master knows these blocks, so they would stay until their eviction."""
+    data = DataSet(shared)
+    fs, folder = data.fs, f"{data.top}/a"
+    if way == "void":
+        fs.needs_sync(data.top)
+    if way == "free":
+        with pytest.raises(AlluxioError, match="not empty"):
+            fs.free(folder)
+    if way == "job":
+        assert fs.jobs.ended(fs.jobs.free(folder)).is_complete
+    elif way == "TTL":
+        fs.set_attribute(folder, ttl_ms=1, ttl_action="FREE")
+    elif way == "unmount":
+        fs.unmount(f"/{data.name}")
+    elif way in ("drop", "delete"):
+        fs.delete(folder, recursive=True, alluxio_only=way == "drop")
+    else:
+        fs.free(folder, recursive=True)
+    data.until_blocks(0 if way == "unmount" else 3)
+    assert way == "unmount" or data.cached() == data.paths[3:]
+
+
+def test_a_user_frees_only_what_it_may_write(shared):
+    """Any user could evict the data sets of others."""
+    data = DataSet(shared)
+    data.fs.set_attribute(f"{data.top}/b", mode=0o700)
+    with data.site.file_system("ann") as ann:
+        with pytest.raises(PermissionDenied):
+            ann.free(f"{data.top}/b", recursive=True)
+        with pytest.raises(PermissionDenied, match="only the other ones"):
+            ann.free(data.top, recursive=True)
+        outcome = ann.jobs.ended(ann.jobs.free(data.top))
+    assert not outcome.is_complete and "deep" not in str(outcome)
+    assert data.cached() == data.paths[3:5]
+
+
+def test_a_pin_keeps_the_bytes_of_void_objects(shared):
+    """After `needsSync`, or a chmod of their folder, they got new ids and were fetched again."""
+    data = DataSet(shared, **{AGE: "immutable"})
+    data.fs.needs_sync(data.top)
+    data.fs.set_attribute(data.top, pinned=True)
+    assert all(data.fs.get_status(path).is_pinned for path in data.paths)
+    assert not data.read()["GET"]
+
+
+@pytest.mark.parametrize("way", ["needsSync", "startSync"])
+def test_an_immutable_folder_is_compared_on_command(shared, way):
+    data = DataSet(shared, **{AGE: "immutable"})
+    data.service.put(data.name, "set/top", b"STORED")
+    assert not data.read()
+    replaced = data.paths.pop()
+    (data.fs.needs_sync if way == "needsSync" else data.fs.start_sync)(data.top)
+    wait_until(lambda: data.fs.read_bytes(replaced) == b"STORED")
+    assert not data.read()["GET"]
+
+
+def test_lookups_at_the_leader_load_no_page(shared):
+    """Fifty of them, as for the folders in a mount, gave inodes to a thousand objects."""
+    data = DataSet(shared)
+    for number in range(55):
+        data.service.put(data.name, f"set/more{number}/file", b"stored")
+    assert data.cached() == data.paths
+    assert all(data.fs.get_status(f"{data.top}/more{number}", load_metadata_type="NEVER") for number in range(55))
+    assert data.cached() == data.paths
+
+
+@pytest.mark.parametrize("state", ["expired", "void", pytest.param("new leader", marks=pytest.mark.full)])
+def test_cached_objects_and_their_folders_outlast_an_outage(shared, state):
+    """A mount looks up each folder above a file, and the leader has never heard of these."""
+    data = DataSet(shared, **{AGE: "1s"})
+    expired_s = time.monotonic() + 1
+    wait_until(lambda: time.monotonic() > expired_s)
+    if state == "void":
+        data.read()
+        data.fs.set_attribute(f"/{data.name}", mode=0o755)
+    data.fail()
+    if state == "new leader":
+        data.servers.master.stop()
+        data.servers.master.start()
+        wait_until(lambda: calls(data.servers.master)["RenewLease"] >= 2 and len(data.fs.workers()) == 2)
+    for folder in ("", "/b", "/b/deep", "/a"):
+        assert data.fs.get_status(data.top + folder).is_directory
+    data.read()
+    for call in (data.fs.exists, data.fs.list_status):
+        with pytest.raises(StorageUnavailable):
+            call(f"{data.top}/unknown")
+
+
+@pytest.mark.full
+def test_free_reaches_a_worker_that_restarts(shared):
+    data = DataSet(shared)
+    for worker in data.servers.workers:
+        worker.stop()
+    data.fs.free(f"{data.top}/a", recursive=True)
+    for worker in data.servers.workers:
+        worker.start()
+    data.until_blocks(3)
+    wait_until(lambda: data.cached() == data.paths[3:])
+
+
+@pytest.mark.full
+def test_listings_confirm_a_shuffled_epoch(shared):
+    """Each file would cost a HEAD in each maximum age."""
+    data = DataSet(shared, [f"{number % 30}/{number}" for number in range(150)], **{AGE: "10s"})
+    shuffled, path_count = random.Random(1), metric(data.servers.master, "Master_TotalPaths")
+    for seconds in (12, 22):  # the tree becomes busy, and stays so
+        end_s, _ = time.monotonic() + seconds, data.requests()
+        wait_until(
+            lambda end_s=end_s: (
+                all(map(data.fs.read_bytes, shuffled.sample(data.paths, 5))) and time.monotonic() > end_s
+            ),
+            60,
+        )
+    requests = Counter(request.split()[0] for request in data.requests())
+    print(requests)
+    assert requests.keys() == {"LIST"} and requests["LIST"] <= 4, requests
+    assert metric(data.servers.master, "Master_TotalPaths") <= path_count + 1
