@@ -11,6 +11,7 @@ from collections import Counter
 import pytest
 
 from pyalluxio.client import FileSystem
+from pyalluxio.client.admin import cache_use
 from pyalluxio.errors import AlluxioError, PermissionDenied, StorageUnavailable
 from pyalluxio.wire.auth.tls import Tls, client_context
 from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
@@ -129,7 +130,14 @@ def test_pages_show_the_cached_objects_that_a_user_may_list(shared):
     assert data.cached() == data.paths
 
 
-@pytest.mark.parametrize("way", ["free", "void", "job", "TTL", "drop", "delete", "unmount"])
+@pytest.mark.parametrize(
+    "way",
+    [
+        "free",
+        "unmount",
+        *(pytest.param(way, marks=pytest.mark.full) for way in ("void", "job", "TTL", "drop", "delete")),
+    ],
+)
 def test_bytes_are_released(shared, way):
     """No master knows these blocks, so they would stay until their eviction."""
     data = DataSet(shared)
@@ -176,7 +184,7 @@ def test_a_pin_keeps_the_bytes_of_void_objects(shared):
     assert not data.read()["GET"]
 
 
-@pytest.mark.parametrize("way", ["needsSync", "startSync"])
+@pytest.mark.parametrize("way", ["needsSync", pytest.param("startSync", marks=pytest.mark.full)])
 def test_an_immutable_folder_is_compared_on_command(shared, way):
     data = DataSet(shared, **{AGE: "immutable"})
     data.service.put(data.name, "set/top", b"STORED")
@@ -187,6 +195,7 @@ def test_an_immutable_folder_is_compared_on_command(shared, way):
     assert not data.read()["GET"]
 
 
+@pytest.mark.full
 def test_lookups_at_the_leader_load_no_page(shared):
     """Fifty of them, as for the folders in a mount, gave inodes to a thousand objects."""
     data = DataSet(shared)
@@ -197,7 +206,10 @@ def test_lookups_at_the_leader_load_no_page(shared):
     assert data.cached() == data.paths
 
 
-@pytest.mark.parametrize("state", ["expired", "void", pytest.param("new leader", marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    "state",
+    ["expired", pytest.param("void", marks=pytest.mark.full), pytest.param("new leader", marks=pytest.mark.full)],
+)
 def test_cached_objects_and_their_folders_outlast_an_outage(shared, state):
     """A mount looks up each folder above a file, and the leader has never heard of these."""
     data = DataSet(shared, **{AGE: "1s"})
@@ -207,12 +219,19 @@ def test_cached_objects_and_their_folders_outlast_an_outage(shared, state):
         data.read()
         data.fs.set_attribute(f"/{data.name}", mode=0o755)
     data.fail()
+    path_count = metric(data.servers.master, "Master_TotalPaths")
     if state == "new leader":
         data.servers.master.stop()
         data.servers.master.start()
         wait_until(lambda: calls(data.servers.master)["RenewLease"] >= 2 and len(data.fs.workers()) == 2)
     for folder in ("", "/b", "/b/deep", "/a"):
         assert data.fs.get_status(data.top + folder).is_directory
+    if state == "expired":  # once the workers have heard of the outage, further objects need no inode
+        master, look_up = data.servers.master, data.fs._core.context.hits.look_up
+        wait_until(
+            lambda: sum(bool(data.fs._run(look_up(path, FETCHES | ONLY_WHOLE, 0, 9))) for path in data.paths) >= 3
+        )
+        assert metric(master, "Master_TotalPaths") <= path_count + 4 + 3, "the folders, and the files that prove them"
     data.read()
     for call in (data.fs.exists, data.fs.list_status):
         with pytest.raises(StorageUnavailable):
@@ -245,6 +264,19 @@ def test_listings_confirm_a_shuffled_epoch(shared):
             60,
         )
     requests = Counter(request.split()[0] for request in data.requests())
-    print(requests)
     assert requests.keys() == {"LIST"} and requests["LIST"] <= 4, requests
     assert metric(data.servers.master, "Master_TotalPaths") <= path_count + 1
+
+
+@pytest.mark.full
+def test_the_checks_of_scattered_objects_count_as_costs_of_the_age(shared):
+    """`info doctor` would not name a folder whose readers wait for the bucket."""
+    data = DataSet(shared, **{AGE: "1s"})
+
+    def is_named():
+        data.read()
+        use = data.fs._run(cache_use.ask(data.fs._core.context.master, waits_for_census=False))
+        return data.name in str(use["ageCosts"])
+
+    wait_until(is_named, 120)
+    assert data.cached() == data.paths

@@ -406,7 +406,7 @@ class OwnedObject(_message.Message):
     def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
-    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS", "heldS", "objectSettings", "holderCount")
+    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "awayMounts", "nowS", "heldS", "objectSettings", "holderCount")
     RENEWAL_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     LISTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -415,6 +415,7 @@ class RenewResponse(_message.Message):
     GRANTEXPIRESMS_FIELD_NUMBER: _ClassVar[int]
     SERIAL_FIELD_NUMBER: _ClassVar[int]
     CLUSTERID_FIELD_NUMBER: _ClassVar[int]
+    AWAYMOUNTS_FIELD_NUMBER: _ClassVar[int]
     NOWS_FIELD_NUMBER: _ClassVar[int]
     HELDS_FIELD_NUMBER: _ClassVar[int]
     OBJECTSETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -427,11 +428,12 @@ class RenewResponse(_message.Message):
     grantExpiresMs: int
     serial: int
     clusterId: str
+    awayMounts: _containers.RepeatedScalarFieldContainer[int]
     nowS: float
     heldS: float
     objectSettings: int
     holderCount: int
-    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., objectSettings: _Optional[int] = ..., holderCount: _Optional[int] = ...) -> None: ...
+    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., awayMounts: _Optional[_Iterable[int]] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., objectSettings: _Optional[int] = ..., holderCount: _Optional[int] = ...) -> None: ...
 
 class Renewal(_message.Message):
     __slots__ = ("holder", "leadership", "number", "recalled", "lease_s", "settings", "first_sequence", "sequence", "predecessor")

@@ -81,6 +81,7 @@ class Renewals:
         self._worker_id: Callable[[], int] = int
         self._reads = pb.Reads()
         self._holder_count = 0
+        self.away_mounts = frozenset[int]()  # those with an outage, as of the last renewal
         self._limits = dict(REPORTED_MAX)
         self._replied_s = (0.0, -math.inf)  # when the last reply arrived, and the leader's time in it
         self._leader_replied_s = self._woken_s = -math.inf  # the first is no later than that time
@@ -278,6 +279,7 @@ class Renewals:
         reply = await self.call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
         self._replied_s = boot_time_s(), reply.nowS
         self._leader_replied_s = asked_s + reply.heldS * CLOCK_RATE_MIN
+        self.away_mounts = frozenset(reply.awayMounts)
         self._holder_count, self._declared_to = reply.holderCount, (request.holder, request.leadership)
         for kind in ("used", "opened", "checked"):
             self._limits[kind] = min(REPORTED_MAX[kind], pace.share(pace.HIT_PATHS, reply.holderCount))

@@ -222,13 +222,15 @@ class Lookups:
         flags, catalog = lookup.wish.flags, self._catalog
         if catalog.is_void(lookup.path, row) or (row.xattr is None and flags & WITH_ATTRIBUTES):
             return False
-        age_s = catalog.form_of(row).age_s * (1 - AHEAD_SHARE if flags & IS_AHEAD else 1)
+        if (form := catalog.form_of(row)).mount_id in self._renewals.away_mounts:
+            return True  # the leader would give the same answer, but only after a hand-over
+        age_s = form.age_s * (1 - AHEAD_SHARE if flags & IS_AHEAD else 1)
         is_just_found = lookup.is_own and lookup.last is not None and lookup.last.block_id == row.block_id
         return is_just_found or versions.is_listed(row, lookup.listed) or catalog.now_s() - row.confirmed_s < age_s
 
     def _bytes_to_fetch(self, lookup: _Lookup, lease: FolderLease | None, row: Row | None) -> int:
         """Return how much of an object a GET should ask for; 0 if it would probably be wasted."""
-        limit = lookup.wish.fetched_bytes_max
+        limit = min(lookup.wish.fetched_bytes_max, lease.form.block_size if lease else OWNED_BYTES_MAX)
         if not lookup.wish.flags & FETCHES or (lookup.last is not None and lookup.last.is_get):
             return 0
         if row is not None:
