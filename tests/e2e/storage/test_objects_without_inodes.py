@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import random
 import time
 import urllib.request
 from collections import Counter
+from contextlib import suppress
 
 import pytest
 
@@ -28,6 +30,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
 
 AGE = "alluxio.underfs.metadata.max.age"
 NAMES = ("a/1", "a/2", "a/3", "b/deep/1", "b/deep/2", "top")
+_numbers = itertools.count()
 
 
 @pytest.fixture(scope="module")
@@ -55,18 +58,21 @@ class DataSet(Front):
             "alluxio.underfs.object.store.hedging.enabled": "false",
         }
         root.mount(f"/{self.name}", f"s3://{self.name}/", shared=True, properties=service.options | properties)
+        self._content = b"%06d" % next(_numbers)  # it tells its blocks from those of other tests
         for name in (*names, "a/cold"):
-            service.put(self.name, f"set/{name}", b"stored")
-        self._earlier = self._block_files()
+            service.put(self.name, f"set/{name}", self._content)
         for path in self.paths:
             wait_until(lambda path=path: root._run(root._core.context.hits.look_up(path, FETCHES | ONLY_WHOLE, 0, 9)))
         self.until_blocks(len(names))
 
-    def _block_files(self):
-        return {each for each in self.servers.folder.glob("**/alluxioworker/*") if each.name.isdigit()}
+    def _block_count(self):
+        with suppress(FileNotFoundError):
+            files = self.servers.folder.glob("*/tier/alluxioworker/*")
+            return sum(each.name.isdigit() and each.read_bytes().startswith(self._content) for each in files)
+        return None
 
     def until_blocks(self, count):
-        wait_until(lambda: len(self._block_files() - self._earlier) == count, what=f"{count} blocks")
+        wait_until(lambda: self._block_count() == count, what=f"{count} blocks")
 
     def cached(self):
         """Return the cached paths, none of which may have an inode."""
@@ -77,10 +83,10 @@ class DataSet(Front):
         return [each.path for each in files if each.in_alluxio_percentage == 100]
 
     def read(self):
-        """Read all, and return the requests for objects that this has taken."""
+        """Read all, and return the requests that this has taken. A pin fetches the cold object by itself."""
         self.requests()
-        assert set(map(self.fs.read_bytes, self.paths)) == {b"stored"}
-        return Counter(request.split()[0] for request in self.requests())
+        assert set(map(self.fs.read_bytes, self.paths)) == {self._content}
+        return Counter(request.split()[0] for request in self.requests() if "cold" not in request)
 
     def fail(self):
         self.recorder.answer(lambda request: request.path.startswith(f"/{self.name}"), s3_error(500, "InternalError"))
