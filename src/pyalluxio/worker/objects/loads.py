@@ -53,7 +53,7 @@ class ObjectLoads:
             raise InvalidArgument(f"The load has {count} paths; each of its columns needs as many values.")
         identity = Identity(str(user), str(user), **users.terms_of(user)._asdict())
         reply = pb.LoadObjectsResponse(blockIds=[0] * count, wereCached=[False] * count)
-        reply.holder = self._renewals.last.holder
+        reply.holder = self._holder_mark()
         steps = [
             partial(self._load, identity, request, reply, index)
             for index, path in enumerate(request.paths)
@@ -64,6 +64,10 @@ class ObjectLoads:
         except AlluxioError as error:  # each further object would wait as long for the same bucket, leader or disk
             log.warning("The rest of a batch of %d objects is left to a load by block: %s", count, error)
         return reply
+
+    def _holder_mark(self) -> int:
+        """Return a part of the holder's number. Outside secure mode, all of it would open the other calls to a user."""
+        return self._renewals.last.holder & 0xFFFFFF
 
     async def _load(self, identity: Identity, request: Any, reply: Any, index: int) -> None:
         path = request.paths[index]
@@ -100,7 +104,7 @@ class ObjectLoads:
         reply.mendedBlocks += scrubbed.is_mended or scrubbed.is_missing
 
     async def check_loaded(self, request: Any, call: Call) -> Any:
-        reply = pb.CheckLoadedResponse(holder=self._renewals.last.holder)
+        reply = pb.CheckLoadedResponse(holder=self._holder_mark())
         for block_id in request.blockIds:
             if self._store.committed(block_id) is not None:
                 continue
