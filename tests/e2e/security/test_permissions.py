@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -12,8 +13,13 @@ from pyalluxio.cli.main import run as run_program
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import AlluxioError, OutOfRange
 from pyalluxio.fsspec import AlluxioFileSystem
+from pyalluxio.wire.blocks.read_frames import CHECKS
+from pyalluxio.wire.links.read_link import ReadLink
 from tests.peer import official
 from tests.support.e2e.cluster import Cluster, running
+from tests.support.e2e.owning import read_owned
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.e2e
 
@@ -135,3 +141,53 @@ def test_an_ordinary_user_cannot_mount_a_folder_of_the_servers(served: Cluster, 
         with pytest.raises(AlluxioError, match="user=nobody is not a superuser"):
             files.mount("/open/host", str(tmp_path))
         assert not files.exists("/open/host")
+
+
+def test_a_worker_does_not_show_which_objects_it_owns(served: Cluster, s3: S3Server) -> None:
+    """It declined a missing name at once, and an existing one only after a frame that announces a wait."""
+    s3.put(bucket := s3.new_bucket(), "plans", b"a secret")
+    with served.file_system() as root, served.file_system(security_login_username="nobody") as stranger:
+        root.mount("/closed", f"s3://{bucket}/", properties=s3.options)
+        root._run(read_owned(root._core, "/closed/plans"))
+
+        def frame_count(path: str) -> int:
+            with mock.patch.object(ReadLink, "next_frame", autospec=True, side_effect=ReadLink.next_frame) as frames:
+                assert stranger._run(stranger._core.context.hits.look_up(path, CHECKS)) is None
+            return frames.call_count
+
+        wait_until(lambda: frame_count("/closed/plans") == frame_count("/closed/missing") == 1)
+        with pytest.raises(PermissionError):
+            stranger.read_bytes("/closed/plans")
+        root.unmount("/closed")
+
+
+def test_new_settings_of_the_masters_reach_owned_objects(tmp_path: Path, s3: S3Server) -> None:
+    """A worker that keeps running would go on with the old mode, or past the audit log."""
+    mode, bucket = "alluxio.underfs.s3.default.mode", s3.new_bucket()
+    for name in ("read", "new"):
+        s3.put(bucket, name, b"a secret")
+    with (
+        running(tmp_path, master={mode: "0755"}) as cluster,
+        cluster.file_system() as root,
+        cluster.file_system(security_login_username="nobody") as user,
+    ):
+
+        def restart(name: str, value: str) -> None:
+            assert cluster.master.stop() == 0
+            cluster.master.properties[name] = value
+            cluster.master.start()
+
+        root.mount("/b", f"s3://{bucket}/", properties=s3.options | {"alluxio.underfs.s3.inherit.acl": "false"})
+        before = user._run(read_owned(user._core, "/b/read"))
+
+        restart(mode, "0700")
+        wait_until(lambda: root._run(read_owned(root._core, "/b/read")).mode == 0o700)
+        assert root._run(read_owned(root._core, "/b/read")).file_id == before.file_id
+        assert user._run(user._core.context.hits.look_up("/b/read", CHECKS)) is None
+        with pytest.raises(PermissionError):
+            user.read_bytes("/b/new")
+
+        restart("alluxio.master.audit.logging.enabled", "true")
+        wait_until(root.workers)
+        audit = cluster.master.logs / "master_audit.log"
+        wait_until(lambda: root.read_bytes("/b/read") and audit.exists() and "src=/b/read" in audit.read_text())
