@@ -133,6 +133,7 @@ def test_random_programs_get_the_answers_of_a_local_disk(site: Site, write_type:
         report = running.report(site, generate(seed))
         assert not report, f"SEED={seed}: {report}"
     print(f"compared and allowed: {dict(site.seen)}")
+    assert site.seen["owned objects"]
 
 
 def test_descriptors_reach_only_files_that_their_user_could_open(site: Site, write_type: str) -> None:

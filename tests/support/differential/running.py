@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from tests.support.differential.logs import Logs
-from tests.support.differential.programs import Group, Program, as_source, shrink
+from tests.support.differential.programs import FOREIGN, Group, Program, as_source, shrink
 from tests.support.differential.races import Races
 from tests.support.differential.site import Difference, Place, Site, outcome
 from tests.support.differential.turns import Turns
@@ -30,6 +30,12 @@ def differences(site: Site, program: Program) -> list[tuple[Group, Difference]]:
 def _run_group(site: Site, group: Group) -> Difference | None:
     place, files = Place(site), contextlib.ExitStack()
     try:
+        for name in FOREIGN[group.kind] if group.is_foreign else ():
+            (local := place.local / name).parent.mkdir(exist_ok=True)
+            local.write_bytes(data := f"foreign-{name}\n".encode())
+            mode = place.put_foreign(name, data).mode
+            for path in {local, local.parent} - {place.local}:
+                path.chmod(mode)
         {"log": Logs, "race": Races}.get(group.kind, Turns)(place, group, files).run()
     except Difference as difference:
         return difference

@@ -17,6 +17,8 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from pyalluxio.client import FileSystem
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.hits import Hit
 from pyalluxio.errors import AlluxioError, FileIncomplete
 from pyalluxio.fuse.inodes import links
 from pyalluxio.fuse.kernel.refusals import errno_of
@@ -140,6 +142,14 @@ class Place:
         self.site.seen[call] += 1
         if actual != expected:
             raise Difference(call, f"{brief(actual)} instead of {brief(expected)}, at {where} in {self.path}")
+
+    def put_foreign(self, name: str, data: bytes) -> FileInfo:
+        """Put an object into the bucket, and read it. Its worker then owns it, unless that was too slow."""
+        fs = self.site.fs
+        self.site.storage.put(self.site.bucket, f"{self.name}/{name}", data)
+        opened = fs._run(fs._core.routes.open(f"{self.path}/{name}", "CACHE", len(data)))
+        self.site.seen["owned objects"] += isinstance(opened, Hit) and opened.is_owned
+        return opened.status
 
     def write(self, client: str, name: str, data: bytes, *, is_exclusive: bool = False) -> None:
         if client == "s3":

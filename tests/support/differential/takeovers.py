@@ -223,7 +223,10 @@ def under_locks(site: Site, seed: int) -> list[str]:
     rng, wrong = random.Random(seed), []
     for beside, is_in_place in itertools.product(("nothing", "reader", "patch", "line"), (True, False)):
         place, (here, there), variant = Place(site), rng.sample("ABC", 2), rng.randrange(2)
-        place.write(here, "f", b"old")
+        if rng.randrange(2):
+            place.put_foreign("f", b"old")
+        else:
+            place.write(here, "f", b"old")
         files = [FileIO(place.on(here) / "f", "a+" if beside == "line" else "r+")]
         if beside == "reader":
             files.append(FileIO(place.on(here) / "f"))

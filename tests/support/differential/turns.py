@@ -141,8 +141,9 @@ class Turns:
         self._has_links = False
 
     def run(self) -> None:
-        self._place.write("python", LOCKED, b"start")
-        (self._place.local / LOCKED).write_bytes(b"start")
+        if not self._group.is_foreign:
+            self._place.write("python", LOCKED, b"start")
+            (self._place.local / LOCKED).write_bytes(b"start")
         if self._group.kind == "unlocked":
             for step in self._group.steps:
                 self._run_step(step)
