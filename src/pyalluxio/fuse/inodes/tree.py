@@ -45,7 +45,7 @@ from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
 from pyalluxio.fuse.rules.logs import Mark
 from pyalluxio.fuse.rules.versions import NO_FILE_ID
-from pyalluxio.shielding import quiet_task, shield
+from pyalluxio.shielding import quiet_task, shield, wait_for_event
 from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX
 
 # A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
@@ -106,6 +106,7 @@ class Tree:
         # A file remembers only its latest writers, so each open must not be a new one.
         self.idle_marks: list[Mark] = []
         self._expected_reads = 0
+        self._folder_lookups: dict[Node, asyncio.Event] = {}  # under way; each is set at its end
         self._shared_inodes: dict[Node, int] = {}
         if options.cluster_permissions:
             self.show_as_owner(os.geteuid(), os.getegid())
@@ -188,7 +189,28 @@ class Tree:
         return self.fs.context.lookups is not self.fs.context.master
 
     async def look_up(self, parent: Node, name: str, pid: int = 0, *, confirm_absence: bool = False) -> Node | None:
-        """Return the node that a name has now, after asking for it or for a page of its directory."""
+        """Return the node that a name has now, after asking for it or for a page of its directory.
+
+        When the name of a directory expires, all threads of a data loader look it up at once. They share one answer.
+        """
+        known, timeout_s = parent.children.get(name), self.options.entry_timeout
+        is_shared = timeout_s and not (confirm_absence or self.options.impersonate)
+        if known is None or known.attributes.kind != stat.S_IFDIR or not is_shared:
+            return await self._look_up(parent, name, pid, confirm_absence)
+        if (has_ended := self._folder_lookups.get(known)) is not None:
+            if (before_s := known.known_s) < monotonic() - timeout_s:  # otherwise the kernel needs a fresh answer
+                await wait_for_event(has_ended, timeout_s)
+            is_renewed = known.known_s > max(before_s, self.outdated_s, monotonic() - timeout_s)
+            if is_renewed and parent.children.get(name) is known:
+                return known
+            return await self._look_up(parent, name, pid)
+        self._folder_lookups[known] = asyncio.Event()
+        try:
+            return await self._look_up(parent, name, pid)
+        finally:
+            self._folder_lookups.pop(known).set()
+
+    async def _look_up(self, parent: Node, name: str, pid: int, confirm_absence: bool = False) -> Node | None:
         asked_s, known = monotonic(), parent.children.get(name)
         if known is not None:
             self.early_opens.discard(known)
@@ -211,7 +233,7 @@ class Tree:
             will_read=self._expected_reads > 0,
             expects_missing=may_be_created and asked_s - parent.found_s >= CHANGING_S,
             folder_may_lag=folder_may_lag,
-            passes_folder=folder_may_lag and not (is_new or is_forced or self.options.kernel_checks_permissions),
+            passes_folder=folder_may_lag and not (is_new or self.options.kernel_checks_permissions),
             may_fetch=self._expected_reads > 0 and run is None and (opens or known is None),
             early_open_bytes=self.page_cache.bytes_to_bring(known) if opens else None,
         )
