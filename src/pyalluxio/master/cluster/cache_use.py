@@ -315,7 +315,7 @@ class CacheUse:
         shown = (
             pb.AgeCost(folder=path, requestsPerHour=requests, waitsPerHour=waits)
             for path, requests, waits in self._revalidation.age_costs(context)
-            if (folder := inode_at(context.tx, path)) is not None and listed_path(context, folder)
+            if _is_listed(context, path)
         )
         return list(islice(shown, AGE_COSTS_MAX))
 
@@ -376,8 +376,7 @@ class CacheUse:
                     return None
                 if isinstance(key, int):
                     return listed_path(context, folder)
-                may_list = listed_path(context, folder) and checks.may(context, folder, READ | EXECUTE)
-                return key if may_list and context.terms.shows(key) else None
+                return key if _is_listed(context, key) else None
 
             return name_of
 
@@ -429,6 +428,17 @@ def listed_path(context: ReadContext, folder: Inode) -> str | None:
         return None
     path = "/" + "/".join(each.name for each in chain[1:])
     return path if context.terms.shows(path) else None
+
+
+def _is_listed(context: ReadContext, path: str) -> bool:
+    """Like `listed_path`, for a folder that may have no inode. Secure mode takes those above it for closed."""
+    try:
+        found = lookup(context.tx, path)
+    except InvalidPath:
+        return False
+    if not context.terms.shows(path) or (len(found.missing) > 1 and checks.is_strict(context)):
+        return False
+    return all(checks.may(context, above, READ | EXECUTE) for above in found.inodes[: len(found.names)])
 
 
 def _inode_for(tx: ReadTx, folder: Folder) -> Inode | None:

@@ -38,6 +38,7 @@ from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.forget_vanished import is_under_way
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs.key_order import just_before
 from pyalluxio.wire.leases import OWNED_BYTES_MAX
 
@@ -177,8 +178,9 @@ class Revalidation:
             self._costs.add(folder, rules.origin(folder), now_s, requests, waits)
 
     def age_costs(self, context: ReadContext) -> list[tuple[str, int, int]]:
-        """Return `AgeCosts.recent`, without the folders whose files no longer expire."""
+        """Return `AgeCosts.recent`, without the folders that are gone, or whose files no longer expire."""
         costs = self._costs.recent(self._master.clock.monotonic_s())
+        costs = [cost for cost in costs if inode_at(context.tx, cost[0]) or self._owners().caches.may_have(cost[0])]
         return [cost for cost in costs if self._freshness.rules_of(context).at(cost[0])[0].known_s < math.inf]
 
     # --- one path, and whole listings ------------------------------------------------------------------------------
