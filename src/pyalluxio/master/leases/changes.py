@@ -20,6 +20,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeEntry,
 )
 from pyalluxio.master.ops import object_attributes
+from pyalluxio.master.ops.create_directory import CreateDirectoryRequest
 from pyalluxio.master.ops.intents import decode, unfinished
 from pyalluxio.master.state import intents, loaded
 from pyalluxio.master.state.inode import Inode
@@ -86,10 +87,12 @@ def claimed_paths(
         if type(entry) is PublicationEntry:
             add(entry.path, False)
         elif type(entry) is UpdateInodeEntry and entry.xattr and entry.creation_time_ms is not None:
-            for named in (_paths_of_intent(v) for name, v in entry.xattr.items() if name.startswith(intents.PREFIX)):
+            for value in (value for name, value in entry.xattr.items() if name.startswith(intents.PREFIX)):
+                named = _paths_of_intent(value)
                 inodes = [inode for path in named if (inode := inode_at(batch, path)) is not None]
+                is_tree = not inodes or (any(inode.is_directory for inode in inodes) and not _is_marker(batch, value))
                 for path in named:
-                    add(path, not inodes or any(inode.is_directory for inode in inodes))
+                    add(path, is_tree)
     return claimed, loaded_files
 
 
@@ -110,6 +113,15 @@ def _differs_for_objects(old: Inode, new: Inode | None) -> bool:
 def unsettled_paths(tx: ReadTx) -> list[str]:
     """Return the paths at which unfinished intents may change a storage without a further entry."""
     return [path for *_, value in unfinished(tx) for path in _paths_of_intent(value)]
+
+
+def _is_marker(tx: ReadTx, intent: bytes) -> bool:
+    """Return whether an intent only writes the marker of an existing folder, which changes no object in it."""
+    try:
+        request = decode(intent).request
+    except Internal:
+        return False
+    return isinstance(request, CreateDirectoryRequest) and inode_at(tx, request.path) is not None
 
 
 def _paths_of_intent(value: bytes) -> Sequence[str]:

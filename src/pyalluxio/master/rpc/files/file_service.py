@@ -61,6 +61,7 @@ from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.files import file_requests as requests
+from pyalluxio.master.rpc.files import key_pages
 from pyalluxio.master.rpc.files.attribute_calls import AttributeCalls
 from pyalluxio.master.rpc.files.call_ids import call_id
 from pyalluxio.master.rpc.files.fallback_terms import Mirrors
@@ -501,6 +502,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         descendants = Descendants.ALL if deletion.recursive else Descendants.ONE
         # The deletion of a folder's key only depends on whether the folder has any content.
         lists = not deletion.is_key or (inode is not None and inode.is_directory and not inode.child_count)
+        if lists and deletion.is_key:
+            lists = not await key_pages.load_any_child(self._master, self._metadata, deletion.path, wanted)
         needs = Needs.SHOWN if deletion.recursive else Needs.ALL
         await self._metadata.access_existing(deletion.path, wanted, descendants, lists=lists, needs=needs)
         if wanted.unanswered and not deletion.recursive:

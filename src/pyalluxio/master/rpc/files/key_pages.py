@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import InvalidArgument
+from pyalluxio.errors import FileDoesNotExist, InvalidArgument
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.calls import empty_prefixes
 from pyalluxio.master.namespace.calls.listings import Listing
@@ -33,7 +34,7 @@ def request_of(path: str, keys: Any, *, recursive: bool) -> KeysRequest:
 
 
 async def page(
-    master: FileSystemMaster, metadata: Metadata, user: str, request: KeysRequest, wanted: Wanted
+    master: FileSystemMaster, metadata: Metadata, user: str | None, request: KeysRequest, wanted: Wanted
 ) -> KeyPage:
     """Return a page, which ends where the storage's page does.
 
@@ -61,6 +62,21 @@ async def page(
             for at, inode in found.entries
         ]
     return found
+
+
+async def load_any_child(master: FileSystemMaster, metadata: Metadata, path: str, wanted: Wanted) -> bool:
+    """Give an inode to one child of a bucket's folder that has none; return whether the folder has one now.
+
+    That shows that it is not empty, without loading a whole data set. Raises StorageFailed.
+    """
+    folder = master.inode_at(path)
+    is_unlisted = folder is not None and folder.persistence_state == PERSISTED and not folder.direct_children_loaded
+    if is_unlisted and metadata.revalidation.lists_pages(path):
+        with suppress(FileDoesNotExist):
+            for _, child in (await page(master, metadata, None, KeysRequest(path, count_max=1), wanted)).entries:
+                await metadata.bring_back(paths.join(path, child.name))
+        folder = master.inode_at(path)
+    return folder is not None and folder.child_count > 0
 
 
 async def _show_markers(master: FileSystemMaster, top: str, found: KeyPage) -> None:
