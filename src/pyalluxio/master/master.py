@@ -46,6 +46,7 @@ from pyalluxio.master.jobs.on_master.persist_run import PersistKind
 from pyalluxio.master.jobs.on_master.sync_run import SyncKind
 from pyalluxio.master.jobs.scheduling.dispatcher import Dispatcher
 from pyalluxio.master.jobs.scheduling.scheduler import Limits
+from pyalluxio.master.leases.held_objects import HeldObjects
 from pyalluxio.master.leases.owned_objects import OwnedObjects
 from pyalluxio.master.leases.owner_calls import OwnerCalls
 from pyalluxio.master.leases.recalls import Recalls
@@ -286,7 +287,6 @@ class Master:
             on_listed=lambda folder, span, recursive: self.leases.listed(folder, span, recursive),
             had_calls=under_way.had_calls,
         )
-        self.holding = HoldService(self.file_system, self.block_master)
         self.calls = LeaderCalls(self.file_system.check_serving, self.pipeline.confirmation, under_way)
         options = ChannelOptions(user=user, tls=Tls.of(conf))
         self.metadata = Metadata(self.file_system, conf, lambda: self.owned)
@@ -308,6 +308,8 @@ class Master:
         self.owned: OwnedObjects = OwnedObjects(
             self.file_system, self.metadata, self.recalls, self.owner_calls, block_size_bytes
         )
+        held_objects = HeldObjects(self.recalls, self.leases, self.owner_calls, self.owned)
+        self.holding = HoldService(self.file_system, self.block_master, held_objects)
         self.watched_paths = WatchedPaths(self.file_system, self.metadata, conf)
         self.overflowed = OverflowedBlocks(self.file_system)
         leftovers = Leftovers(store.read)

@@ -8,11 +8,19 @@ from pathlib import Path
 
 import pytest
 
+from pyalluxio.client import FileSystem
+from pyalluxio.client.file_info import FileInfo
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import mounted
 from tests.support.storage.s3_server import S3Server
 
 pytestmark = [pytest.mark.e2e, mounted.needs_fuse]
+
+
+def opened(fs: FileSystem, path: str) -> FileInfo:
+    """Return the status that a worker gives, if it may."""
+    with fs.open_file(path) as file:
+        return file.status
 
 
 def test_a_changed_file_keeps_its_number_to_itself(tmp_path: Path, s3: S3Server) -> None:
@@ -28,7 +36,7 @@ def test_a_changed_file_keeps_its_number_to_itself(tmp_path: Path, s3: S3Server)
             for mode, is_renamed_first in product(("a", "r+", "w"), (True, False)):
                 key = f"{write_type}-{mode}-{is_renamed_first}"
                 s3.put(bucket, key, b"header\n")
-                fs.get_status(f"/data/{key}", sync_interval_ms=0)
+                fs.read_bytes(f"/data/{key}")
                 incoming, work = here / key, here / f"{key}.work"
                 number = incoming.stat().st_ino
                 changed = incoming.rename(work) if is_renamed_first else incoming
@@ -38,6 +46,6 @@ def test_a_changed_file_keeps_its_number_to_itself(tmp_path: Path, s3: S3Server)
                 changed.rename(work)
                 fs.persist(f"/data/{work.name}", wait_s=60)
                 s3.put(bucket, key, b"header\n")
-                again = fs.get_status(f"/data/{key}", sync_interval_ms=0)
+                again = opened(fs, f"/data/{key}")
                 assert not fs.get_status(f"/data/{work.name}").extends(again), key
                 assert work.stat().st_ino == number != incoming.stat().st_ino, key

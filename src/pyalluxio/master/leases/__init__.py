@@ -13,6 +13,8 @@
 | `supply` | finds the statuses that each worker should get |
 | `widening` | how large a tree a folder lease gets. Pure |
 | `id_stock` | the ids that workers give to their objects. Pure |
+| `moved_ids` | the stable ids that they must not give to them. Pure |
+| `held_objects` | gives inodes to the objects that mounts keep open |
 | `pages` | listings for those workers, and what they have seen first |
 | `owner_calls` | the leader's calls to them |
 | `owned_objects` | gives inodes to their objects when a call needs that |

@@ -18,6 +18,7 @@ from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.commit.batch import Batch
 from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths, claimed_paths, removed_trees
 from pyalluxio.master.leases.ledger import Ledger, Recall
+from pyalluxio.master.leases.moved_ids import MovedIds
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, LEASES, NEXT_SEQUENCE, Store
@@ -44,6 +45,7 @@ class Recalls:
         self._now_s = monotonic_s
         self._properties_changed = properties_changed
         self.ledger = Ledger(0, (), 0.0)
+        self.moved = MovedIds()
         self.counts = LeaseCounts()
         self.first_sequence, self.began_s = 0, 0.0
         self.is_stopping = False
@@ -59,6 +61,7 @@ class Recalls:
             self.ledger = Ledger(new_number(), (key for key, _ in tx.scan(LEASES)), self._now_s())
             self.first_sequence, self.began_s = self.sequence(), self._now_s()
         self._sent_number = 0
+        self.moved = MovedIds()
         self.has_waited.clear()
 
     def step_down(self, reason: Exception) -> None:
@@ -110,6 +113,10 @@ class Recalls:
 
     def before_proposal(self, batch: Batch) -> asyncio.Future[None] | None:
         ledger, now_s, changed, claims = self.ledger, self._now_s(), {}, []
+        if ledger.loans:
+            self.moved.note(batch.tx)
+        else:
+            self.moved.has_gaps = True
         if ledger.trees or ledger.loans:
             with self._store.read() as tx:
                 changed = changed_paths(tx, batch.tx, batch.entries, ledger.holders)

@@ -10,7 +10,7 @@ A survey takes several steps, and is still right: its tree is lent before it beg
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Generator
+from collections.abc import Container, Generator
 from itertools import islice
 
 from msgspec import Struct
@@ -47,9 +47,10 @@ class Survey:
     opens_ask  if not, a folder whose names are all loaded has no others
     """
 
-    def __init__(self, mount: MountInfo, implied: FoundStatus, *, opens_ask: bool) -> None:
+    def __init__(self, mount: MountInfo, implied: FoundStatus, moved_ids: Container[int], *, opens_ask: bool) -> None:
         self._mount = mount
         self._implied = implied
+        self._moved_ids = moved_ids
         self._opens_ask = opens_ask
         self.exceptions: list[str] = []
         self.folders: list[str] = []
@@ -70,7 +71,8 @@ class Survey:
             and (folder.pinned, folder.ttl_ms) == (parent.pinned, NO_TTL)
             and (self._opens_ask or not folder.direct_children_loaded)
             and folder.acl == StandIns(context, parent, self._mount, 0).of(self._implied).acl
-            and loaded.stable_id(context.tx, folder.id) == new_stable_id(context, folder)
+            and (stable_id := loaded.stable_id(context.tx, folder.id)) == new_stable_id(context, folder)
+            and stable_id not in self._moved_ids
         )
 
     def walk(

@@ -79,16 +79,18 @@ class ReportResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class OpenRequest(_message.Message):
-    __slots__ = ("holder", "questions", "ownsObjects", "wantedIds")
+    __slots__ = ("holder", "questions", "ownsObjects", "wantedIds", "movedVersion")
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     QUESTIONS_FIELD_NUMBER: _ClassVar[int]
     OWNSOBJECTS_FIELD_NUMBER: _ClassVar[int]
     WANTEDIDS_FIELD_NUMBER: _ClassVar[int]
+    MOVEDVERSION_FIELD_NUMBER: _ClassVar[int]
     holder: int
     questions: _containers.RepeatedCompositeFieldContainer[Question]
     ownsObjects: bool
     wantedIds: int
-    def __init__(self, holder: _Optional[int] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ..., ownsObjects: _Optional[bool] = ..., wantedIds: _Optional[int] = ...) -> None: ...
+    movedVersion: int
+    def __init__(self, holder: _Optional[int] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ..., ownsObjects: _Optional[bool] = ..., wantedIds: _Optional[int] = ..., movedVersion: _Optional[int] = ...) -> None: ...
 
 class Question(_message.Message):
     __slots__ = ("path", "user", "flags", "acls", "seen")
@@ -105,20 +107,24 @@ class Question(_message.Message):
     def __init__(self, path: _Optional[str] = ..., user: _Optional[str] = ..., flags: _Optional[int] = ..., acls: _Optional[bytes] = ..., seen: _Optional[_Union[Version, _Mapping]] = ...) -> None: ...
 
 class OpenResponse(_message.Message):
-    __slots__ = ("openings", "leases", "permits", "slots", "leadership", "containers")
+    __slots__ = ("openings", "leases", "permits", "slots", "leadership", "containers", "movedIds", "movedVersion")
     OPENINGS_FIELD_NUMBER: _ClassVar[int]
     LEASES_FIELD_NUMBER: _ClassVar[int]
     PERMITS_FIELD_NUMBER: _ClassVar[int]
     SLOTS_FIELD_NUMBER: _ClassVar[int]
     LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
     CONTAINERS_FIELD_NUMBER: _ClassVar[int]
+    MOVEDIDS_FIELD_NUMBER: _ClassVar[int]
+    MOVEDVERSION_FIELD_NUMBER: _ClassVar[int]
     openings: _containers.RepeatedCompositeFieldContainer[Opening]
     leases: _containers.RepeatedCompositeFieldContainer[FolderLease]
     permits: _containers.RepeatedCompositeFieldContainer[Permit]
     slots: bytes
     leadership: int
     containers: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, openings: _Optional[_Iterable[_Union[Opening, _Mapping]]] = ..., leases: _Optional[_Iterable[_Union[FolderLease, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., containers: _Optional[_Iterable[int]] = ...) -> None: ...
+    movedIds: bytes
+    movedVersion: int
+    def __init__(self, openings: _Optional[_Iterable[_Union[Opening, _Mapping]]] = ..., leases: _Optional[_Iterable[_Union[FolderLease, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., containers: _Optional[_Iterable[int]] = ..., movedIds: _Optional[bytes] = ..., movedVersion: _Optional[int] = ...) -> None: ...
 
 class Opening(_message.Message):
     __slots__ = ("status", "isOwner", "isLeased", "isUnconfirmed", "wasNews")
@@ -284,18 +290,20 @@ class CheckLoadedResponse(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., evictedCount: _Optional[int] = ..., unownedIds: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ObjectsRequest(_message.Message):
-    __slots__ = ("holder", "paths", "etags", "top", "after")
+    __slots__ = ("holder", "paths", "etags", "top", "after", "fileIds")
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     PATHS_FIELD_NUMBER: _ClassVar[int]
     ETAGS_FIELD_NUMBER: _ClassVar[int]
     TOP_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    FILEIDS_FIELD_NUMBER: _ClassVar[int]
     holder: int
     paths: _containers.RepeatedScalarFieldContainer[str]
     etags: _containers.RepeatedScalarFieldContainer[bytes]
     top: str
     after: str
-    def __init__(self, holder: _Optional[int] = ..., paths: _Optional[_Iterable[str]] = ..., etags: _Optional[_Iterable[bytes]] = ..., top: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...
+    fileIds: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, holder: _Optional[int] = ..., paths: _Optional[_Iterable[str]] = ..., etags: _Optional[_Iterable[bytes]] = ..., top: _Optional[str] = ..., after: _Optional[str] = ..., fileIds: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class CachedObjects(_message.Message):
     __slots__ = ("paths", "lengths", "modifiedMs", "heldBytes", "blockIds", "directories", "locations", "areInTopTier", "after")

@@ -237,6 +237,8 @@ class Catalog:
         self.state.highest_container = max((self.state.highest_container, *reply.containers))
         trees, slots = Trees(dict.fromkeys(self.state.trees, 0)), reply.slots
         slots = self.state.slots if slots == self.state.slots else slots  # one copy for all leases
+        if reply.HasField("movedVersion"):
+            self.leases.moved_ids.bits, self.leases.moved_ids.version = bytearray(reply.movedIds), reply.movedVersion
         for message in reply.leases:
             self.leases.add(FolderLease(message, slots, stamp, asked_s))
             if trees.keys().isdisjoint(upwards(top := parent(message.top) if message.isName else message.top)):

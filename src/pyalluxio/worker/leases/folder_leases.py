@@ -14,19 +14,21 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import slot_of
 from pyalluxio.ufs.fingerprint import stable_id
+from pyalluxio.wire.id_filter import IdFilter
 from pyalluxio.wire.leases import claim_of, has_slot
 from pyalluxio.worker.leases.object_table import Form
 
 LEASES_MAX = 20_000
 NAMES_MAX = 300_000  # of all leases together; about 30 MB
 CLAIMS_MAX = 100_000
+GIVEN_UP_MAX = 16  # folders of one lease
 LENGTHS_KEPT = 4
 
 
@@ -36,10 +38,11 @@ class FolderLease:
     def __init__(self, message: Any, slots: bytes, stamp: int, asked_s: float) -> None:
         self.top: str = message.top
         self.arrival_stamp = math.inf
+        self.moved_ids: Container[int] = ()  # all leases share one filter, once they are added
         self.stamp, self.asked_s, self.form = stamp, asked_s, Form(message.form.SerializeToString())
         self.listing_age_s, self.opens_ask = float(message.listingAgeS), bool(message.opensAsk)
         self._slots, self._is_name = slots, message.isName
-        self._exceptions, self._folders = frozenset(message.exceptions), frozenset(message.folders)
+        self._exceptions, self._folders = set(message.exceptions), frozenset(message.folders)
         self._base, self._base_id = message.base, message.stableId
         self.lengths = deque(filter(None, [message.listedBytes]), LENGTHS_KEPT)  # of its latest objects
         self.name_count = len(self._exceptions) + len(self._folders)
@@ -61,12 +64,25 @@ class FolderLease:
         return self.arrival_stamp < stamp
 
     def stable_id(self, path: str, content_hash: str = "", length: int = 0) -> int:
-        """Return the one that a version, or else a folder, gets with its inode; see `master/state/loaded.py`."""
+        """Return the one that a version, or else a folder, gets with its inode; see `master/state/loaded.py`.
+
+        Return 0 if another inode may have taken it along. A folder whose id is taken becomes an exception.
+        """
         *folders, name = paths.relative(path, self._base).split("/")
         number = self._base_id
-        for folder in folders:
-            number = stable_id(number, folder, "", 0)
-        return stable_id(number, name, content_hash and self.form.fingerprint(content_hash), length)
+        for depth, folder in enumerate(folders, 1):
+            if (number := stable_id(number, folder, "", 0)) in self.moved_ids:
+                self._give_up(paths.join(self._base, "/".join(folders[:depth])))
+                return 0
+        number = stable_id(number, name, content_hash and self.form.fingerprint(content_hash), length)
+        return 0 if number in self.moved_ids else number
+
+    def _give_up(self, folder: str) -> None:
+        """The leader is about to load it, and the next lease there begins with the id that it has got."""
+        if paths.is_below(folder, self.top) and len(self._exceptions) < self.name_count + GIVEN_UP_MAX:
+            self._exceptions.add(paths.relative(folder, self.top))
+        else:
+            self._slots = b""
 
 
 class FolderLeases:
@@ -76,6 +92,7 @@ class FolderLeases:
         self.stamp = self._oldest = stamp
         self.requests: dict[str, Callable[[], object]] = {}
         self._leases: BoundedMap[str, FolderLease] = BoundedMap(LEASES_MAX, self._dropped)
+        self.moved_ids = IdFilter()
         self._name_count = 0
         self._asked_s: BoundedMap[str, float] = BoundedMap(LEASES_MAX)
         self._claims: BoundedMap[str, int] = BoundedMap(CLAIMS_MAX, self._forgotten)
@@ -90,6 +107,7 @@ class FolderLeases:
         self._leases[lease.top], lease.arrival_stamp = lease, self.next_stamp()
         self._asked_s.update(dict.fromkeys(paths.upwards(lease.top), lease.asked_s))
         self._name_count += lease.name_count
+        lease.moved_ids = self.moved_ids
         self._leases.evict_while(lambda _: self._name_count > NAMES_MAX)
 
     def asked_s(self, top: str) -> float:

@@ -10,6 +10,7 @@
 | `contents` | counts and caches the bytes that a lookup has fetched |
 | `pages` | answers lookups from the leader's listings |
 | `loads` | caches the objects that a load job has listed |
+| `passed_folders` | the answer for a folder on the way to a file |
 | `owner_service` | the leader's calls |
 | `cached_objects` | those of them that find and free blocks |
 | `own_files` | answers for these objects where other parts would ask the leader about an id |

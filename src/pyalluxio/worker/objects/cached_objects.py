@@ -12,6 +12,7 @@ from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError
+from pyalluxio.ids import first_block_id
 from pyalluxio.ufs.stored_etag import etag_of
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import PATH_BYTES_MAX
@@ -54,7 +55,8 @@ class CachedObjects:
 
     def _named(self, request: Any) -> list[tuple[str, Row]]:
         rows = []
-        for path, etag in zip_longest(request.paths, request.etags, fillvalue=""):
+        named = request.paths or filter(None, map(self._catalog.path_of, map(first_block_id, request.fileIds)))
+        for path, etag in zip_longest(named, request.etags, fillvalue=""):
             row = self._catalog.get(path) if path.startswith("/") and len(path.encode()) <= PATH_BYTES_MAX else None
             if row is not None and (not etag or etag == etag_of(row.content_hash, is_opaque=row.is_hash_opaque)):
                 rows.append((path, row))

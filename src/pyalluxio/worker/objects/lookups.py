@@ -211,7 +211,8 @@ class Lookups:
                 self._note_length(lookup, lease, version.length)
                 if version.length > lease.form.length_max:
                     raise _Declined
-                versions.record(catalog, lease, path, version, page.confirmed_s, flags=flags)
+                if versions.record(catalog, lease, path, version, page.confirmed_s, flags=flags) is None:
+                    raise _Declined
                 return None
         if lookup.last is not None and (lookup.last.is_missing or (lookup.is_own and not is_current)):
             raise _Declined
@@ -416,7 +417,8 @@ class Lookups:
                 )
             if (await self._question(lookup, seen=seen)).wasNews:
                 self.pages.drop(paths.parent(path))
-        if request.is_void or not self._renewals.last.holder:
+        is_id_taken = version is not None and not lease.stable_id(path, version.content_hash, version.length)
+        if request.is_void or not self._renewals.last.holder or is_id_taken:
             if version is not None and version.content:
                 await self._contents.share_late(
                     Get(lease.form.mount_id, lease.form.ufs_path(path), 0, False), _ready(version)

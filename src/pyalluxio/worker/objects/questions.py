@@ -99,6 +99,7 @@ class Questions:
         renewals, stamp = self._renewals, self._catalog.leases.next_stamp()
         request = pb.OpenRequest(holder=renewals.last.holder, questions=questions, ownsObjects=True)
         request.wantedIds, asked_s = self._wanted_ids(), renewals.now().own_s
+        request.movedVersion = self._catalog.leases.moved_ids.version
         reply = await self.call("OpenFiles", request)
         # A later leadership would not know of these leases, and an earlier one may have had other settings.
         if reply is not None and (request.holder, reply.leadership) == renewals.last[:2]:

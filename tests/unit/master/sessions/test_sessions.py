@@ -10,7 +10,6 @@ import pytest
 
 from pyalluxio.errors import AccessDenied, FileDoesNotExist, InvalidArgument, ResourceExhausted, Unimplemented
 from pyalluxio.master.ops.live_writers import SILENT_MS
-from pyalluxio.master.rpc.files.hold_service import HoldService
 from pyalluxio.master.rpc.files.session_service import SessionService
 from pyalluxio.master.sessions import leftovers, locks
 from pyalluxio.master.sessions.silence import ROUNDS
@@ -33,7 +32,7 @@ class Caller:
 
     def __init__(self, cluster: Harness, user: str = OWNER) -> None:
         master = cluster.master
-        holds = HoldService(master.file_system, master.block_master)
+        holds = master.holding
         self.service = SessionService(master.file_system, master.metadata, master.sessions, holds)
         self.call, self.session = Call(Identity(user, user)), pb.Session(id=7, client="host:/mnt")
 

@@ -21,6 +21,7 @@ from pyalluxio.journal.entries import PERSISTED, LeaseEntry
 from pyalluxio.master.leases import statuses
 from pyalluxio.master.leases.changes import unsettled_paths
 from pyalluxio.master.leases.id_stock import RANGE_CONTAINERS
+from pyalluxio.master.leases.moved_ids import MovedIds
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
 from pyalluxio.master.leases.survey import NAMES_BYTES_MAX, Look, Survey
@@ -84,7 +85,8 @@ class FolderLeases:
             listed_bytes = listed.status.length_bytes if listed and listed.status else 0
             if listed and listed.status and not 0 < listed_bytes <= OWNED_BYTES_MAX:
                 return False
-            chain = self._chain(context, found, Survey(mount, bucket.implied, opens_ask=ages.opens_ask))
+            survey = Survey(mount, bucket.implied, self._recalls.moved.filter, opens_ask=ages.opens_ask)
+            chain = self._chain(context, found, survey)
             top, budget = self._widening.choose(holder, chain, self._master.clock.monotonic_s())
             inside = [offers.pop(each) for each in list(offers) if paths.is_below(each, top)]
             offers[top] = Offer(budget, top == path, {each for offer in inside for each in offer.users}, listed_bytes)
@@ -115,7 +117,9 @@ class FolderLeases:
             chain.append((found.path_of(depth), inodes[depth].child_count if depth < len(inodes) else 0))
         return chain
 
-    async def grant(self, reply: Any, offers: dict[str, Offer], holder: int, worker_id: int) -> None:
+    async def grant(
+        self, reply: Any, offers: dict[str, Offer], holder: int, worker_id: int, moved_version: int
+    ) -> None:
         """Add the leases to an OpenResponse. Raises NotLeader; Busy; DiskFull."""
         ledger, owners, size_bytes = self._recalls.ledger, self._supply.owners, 0
         while (slots := owners.slots_of(worker_id)) is None:  # noqa: ASYNC110 - each call does a part of the work
@@ -130,7 +134,9 @@ class FolderLeases:
                 if not ledger.covers(holder, tree):
                     context.emit(LeaseEntry(holder, tree, True))
 
+        moved = self._recalls.moved = MovedIds() if self._recalls.moved.is_worn else self._recalls.moved
         await self._master.write(None, journal)
+        await self._master.read_in_parts(None, moved.scan)
         for tree in trees:  # a mounted folder also needs the statuses of the folders
             self._supply.demand.want(tree, self._master.clock.monotonic_s())
         reply.slots = slots
@@ -140,6 +146,8 @@ class FolderLeases:
                     if (lease := await self._lease(top, offer, slots)) is not None:
                         reply.leases.append(lease)
                         size_bytes += lease.ByteSize()
+        if moved.filter.version != moved_version:
+            reply.movedIds, reply.movedVersion = bytes(moved.filter.bits), moved.filter.version
 
     async def _lease(self, top: str, offer: Offer, slots: bytes) -> Any:
         with self._master.view() as context:
@@ -151,7 +159,7 @@ class FolderLeases:
                 return None
             if not found.deepest.is_directory or any(paths.has_prefix(top, each) for each in changing):
                 return None
-            survey = Survey(mount, bucket.implied, opens_ask=ages.opens_ask)
+            survey = Survey(mount, bucket.implied, self._recalls.moved.filter, opens_ask=ages.opens_ask)
             look = survey.look(context, found, len(found.missing) - 1 if offer.is_name else 2)
             if found.is_complete if offer.is_name else look.file.acl != survey.look(context, found, 0).file.acl:
                 return None

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 
-from pyalluxio.errors import AccessDenied, FileDoesNotExist, InvalidArgument
+from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, InvalidArgument
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.holds import HeldFile
+from pyalluxio.master.leases.held_objects import HeldObjects
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
@@ -19,11 +21,15 @@ from pyalluxio.wire.gen import hold_pb2 as pb
 from pyalluxio.wire.holds import FILES_MAX
 from pyalluxio.wire.server.handlers import Call
 
+WAITING_MAX = 1000  # further holders get their objects with a later renewal
+
 
 class HoldService:
-    def __init__(self, master: FileSystemMaster, blocks: BlockMaster) -> None:
+    def __init__(self, master: FileSystemMaster, blocks: BlockMaster, objects: HeldObjects) -> None:
         self._master = master
         self._blocks = blocks
+        self._objects = objects
+        self._waiting: dict[tuple[str, int], Sequence[int]] = {}  # holders that wait for inodes, with their latest ids
 
     def hold_files(self, request: pb.HoldFilesRequest, call: Call) -> pb.HoldFilesResponse:
         self.replace(call.user, request.holderId, request.fileIds)
@@ -36,8 +42,23 @@ class HoldService:
         with self._master.view(user) as context:
             readable = partial(_readable, context)
             unheld = self._blocks.holds.replace(users.text_of(user), holder_id, file_ids, readable, context.now_ms)
+            unknown = [one for one in file_ids if one not in self._blocks.holds and not context.tx.get(INODES, one)]
         if unheld:
             self._blocks.free_unheld(unheld)
+        if (holder := (users.text_of(user), holder_id)) in self._waiting:
+            self._waiting[holder] = file_ids
+        elif len(self._waiting) < WAITING_MAX and (due := self._objects.due(unknown)):
+            taking = self._master.syncs.start(self._take_over(due), "hold-objects")
+            self._waiting[holder] = file_ids
+            taking.add_done_callback(lambda _: self._hold_again(user, holder_id))
+
+    async def _take_over(self, file_ids: set[int]) -> None:
+        with suppress(AlluxioError):  # a later renewal tries again
+            await self._objects.take_over(file_ids)
+
+    def _hold_again(self, user: str, holder_id: int) -> None:
+        with suppress(AlluxioError):  # this master no longer leads
+            self.replace(user, holder_id, self._waiting.pop((users.text_of(user), holder_id)))
 
     def check_deletions(self, batch: WriteTx) -> None:
         """End the holds of users who may no longer read a file that a batch deletes.

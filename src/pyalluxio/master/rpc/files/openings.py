@@ -91,7 +91,7 @@ class Openings:
         if request.ownsObjects and (worker_id := self._supply.worker_ids.get(request.holder)):
             with suppress(DiskFull):
                 if offers:
-                    await self._folders.grant(reply, offers, request.holder, worker_id)
+                    await self._folders.grant(reply, offers, request.holder, worker_id, request.movedVersion)
                 if request.holder in self._recalls.ledger.loans:
                     reply.containers.extend(await self._folders.containers(worker_id, request.wantedIds))
         permits |= {(user, one.form.acls) for one in reply.leases if one.form.acls for user in offers[one.top].users}
