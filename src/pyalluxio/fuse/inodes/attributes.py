@@ -181,7 +181,7 @@ class Attributes(Struct, array_like=True, gc=False):
         if (self.size_bytes, self.is_complete) != (now.size_bytes, now.is_complete):
             return False
         if self.file_id != now.file_id:  # a negative one is made up, see `FileInfo.is_direct`
-            is_of_storage = min(self.file_id, now.file_id) < 0 or bool(self.stable_id and now.stable_id)
+            is_of_storage = min(self.file_id, now.file_id) < 0 or self.stable_id == now.stable_id != 0
             return is_of_storage and fingerprint.is_same_content(self.ufs_fingerprint, now.ufs_fingerprint)
         if self.ufs_fingerprint == now.ufs_fingerprint:
             return True

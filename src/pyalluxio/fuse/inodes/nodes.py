@@ -264,8 +264,11 @@ class Nodes:
             return False
         if found.file_id != node.attributes.file_id:
             self.unsaved.add(node)
-            if found.kind == stat.S_IFDIR and not found.stable_id and found.file_id > 0 and not old.is_direct:
-                node.inode = inode_number(found.file_id)  # a new directory; the old one may have another name now
+        if found.kind == stat.S_IFDIR and not (old.is_direct or found.is_direct):
+            number = found.stable_id or found.file_id
+            if number != (old.stable_id or old.file_id):  # a new directory; the old one may have another name now
+                node.inode = inode_number(number)
+                self.unsaved.add(node)
         node.has_moved |= found.owner != node.attributes.owner
         node.attributes, node.known_s = found, asked_s
         return True
