@@ -1,6 +1,6 @@
 """The simulation of `leases.py` with objects that workers own: the real `Loans`, `FolderLeases` and `Catalog`.
 
-Leases, pages, hand-overs and the bucket's replies travel apart from the claims, so they arrive in any order. Each object
+Leases, pages, hand-overs and the bucket's replies travel apart from the claims, so they arrive in any order. An object
 has two versions: that of its content, and that of its *look*, which stands for all that a folder lease says about it.
 A look is negative while the path has an inode. After every event, a worker whose lease runs may have only the committed
 versions: in its valid rows, in the leases under which it would ask the bucket, and in the pages that it would use.

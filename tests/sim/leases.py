@@ -213,7 +213,7 @@ class World:
             self.require(self.now_s <= batch.began_s + DELAY_MAX_S, "a change waits too long")
             if not any(recall and recall.waiting for recall in batch.recalls):
                 batch.is_proposed = True
-                batch.leases += ledger.unjournaled()
+                batch.leases += ledger.unjournaled(holder for holder, _, is_held in batch.leases if is_held)
                 self.later(self.chance.choice((0.002, 0.002, 0.5)), self.commit, batch)
 
     def begin_batch(self) -> None:

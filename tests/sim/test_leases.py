@@ -57,15 +57,16 @@ OBJECT_BUGS = {
     "new leader assumes no slots": ("ALL_SLOTS if self._assumed else ", ""),
     "any request ends the assumption": ("if leadership == self.leadership and (loans", "if (loans"),
     "successor has no loans": ("Loans(loans.tops)", "Loans()"),
+    "ended holder gets a tree": ("in sorted(ended))", "in sorted(self.ended))"),
     "leader forgets earlier slots": ("joined_slots(self._slots, slots)", "slots"),
     "new borrower is overlooked": ("self._borrowers = {}\n        return self.loans", "return self.loans"),
     "claim is not awaited": ("recalls.append(claim.wait)", "pass"),
     "earlier claim is not awaited": ("recalls.append(earlier.wait)", "pass"),
-    "claim outlasts a later loan": (" if claim.number > max(numbers)", ""),
+    "claim outlasts a later loan": (" and claim.number > max(numbers)", ""),
     "loans below a tree are not claimed": ("lent.items() if is_below(top, path)", "lent.items() if False"),
     "claimed name stands for its tree": (
-        "scopes = [claim_of(path, is_tree=is_tree)",
-        "scopes = [claim_of(path, is_tree=False)",
+        ", (path, is_tree)):",
+        ", (path, False)):",
     ),
     "tree is claimed in one slot": ("list(self.loans) if is_tree else ", ""),
     "too many trees drop one": (
@@ -111,7 +112,10 @@ FIRST_SEEDS = {
     "exception has nothing below it": 4,
     "late lease wins over a claim": 4,
     "older catalog counts with a saved table": 18,
-    "worker declares only its latest slots": 30,
+    "worker declares only its latest slots": 84,
+    "void tree replaces the others": 42,
+    "new leader assumes no slots": 5,
+    "ended holder gets a tree": 44,
 }
 
 

@@ -188,9 +188,13 @@ class Ledger:
         if holder in self.trees:
             self.ended.add(holder)
 
-    def unjournaled(self) -> list[Lease]:
-        """Return what every batch has to end with: the ends of holders, and the recalls of parked ones."""
-        return [*((holder, paths.ROOT, False) for holder in sorted(self.ended)), *self.parked.unjournaled]
+    def unjournaled(self, granted: Iterable[int]) -> list[Lease]:
+        """Return what every batch has to end with: the ends of holders, and the recalls of parked ones.
+
+        granted  the holders that get trees. One that has ended since it asked would return with the next leader
+        """
+        ended = self.ended | {holder for holder in granted if holder <= RECORDS and holder not in self.holders}
+        return [*((holder, paths.ROOT, False) for holder in sorted(ended)), *self.parked.unjournaled]
 
     def overdue(self, now_s: float) -> list[int]:
         """Return the holders that are to be ended."""

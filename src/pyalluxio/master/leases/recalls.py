@@ -131,7 +131,8 @@ class Recalls:
 
     def complete(self, batch: Batch) -> None:
         """Journal the ends of holders and what parked ones miss, so that no later leader trusts their tables."""
-        for lease in self.ledger.unjournaled():
+        granted = (entry.holder for entry in batch.entries if type(entry) is LeaseEntry and entry.is_held)
+        for lease in self.ledger.unjournaled(granted):
             batch.emit(LeaseEntry(*lease))
 
     def committed(self, batch: Batch) -> None:
