@@ -105,7 +105,7 @@ async def test_a_reboot_ends_all_ages(age: str, folder: SavedFolder, monkeypatch
     async with leasing(Disk()) as (cluster, [holder]):
         await holder.read(paths := await cached(cluster, holder, **{MAX_AGE: age}))
         await holder.stop(folder)
-        monkeypatch.setattr(saved_table, "_boot", lambda: ("another one", 0.0))
+        monkeypatch.setattr(saved_table, "this_boot", lambda: ("another one", 0.0))
         await holder.start_again(folder)
         assert {holder.find(path) is not None for path in paths} == {age == "immutable"}
 
