@@ -33,7 +33,7 @@ from pyalluxio.master.namespace.freshness.freshness import Freshness
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.ops import complete_file, conflicts, delete, lost_files, older_version, rename
 from pyalluxio.master.persist.publications import Publications
-from pyalluxio.master.state.ids import IdAllocator
+from pyalluxio.master.rpc.files import folder_leases
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.tx import BLOCKS, INTENTS
 from pyalluxio.ufs import ABSENT, Condition
@@ -418,7 +418,7 @@ def folder_lease_for_all_users() -> list[Change]:
     return [(Survey, "look", lambda *arguments: replace(real(*arguments), acls=b""))]
 
 
-@mutant(OLD_ANSWER, calls=("replace_file", "close_file"), run=OwningCluster)
+@mutant(OLD_ANSWER, "kill_some_worker", calls=("replace_file", "close_file", "look_around"), run=OwningCluster)
 def folder_lease_without_exceptions() -> list[Change]:
     """A survey finds no inodes, so workers take from the bucket what the cluster has replaced or closed."""
     return [(Survey, "walk", lambda *_, **__: True)]
@@ -442,14 +442,10 @@ def objects_not_declared() -> list[Change]:
     return [(Catalog, "declaration", lambda self: Owned())]
 
 
-@mutant(f"two versions have the id|{WRONG_READ}", run=OwningCluster)
+@mutant(f"two versions have the id|{WRONG_READ}|{BROKEN_PROMISE}", run=OwningCluster)
 def ids_not_reserved() -> list[Change]:
     """The leader gives new files the ids that it has handed to workers."""
-
-    def containers(self: IdAllocator, tx: Any, emit: Any, count: int) -> range:
-        return range(first := self.container(tx, emit), first + count)
-
-    return [(IdAllocator, "containers", containers)]
+    return [(folder_leases, "_reserve", lambda context: range(first := context.ids._next_container, first + 100_000))]
 
 
 @mutant("the leader does not know that|unreported blocks", run=OwningCluster)

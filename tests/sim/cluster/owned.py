@@ -63,7 +63,9 @@ class Visitor(Client):
     # --- looks -------------------------------------------------------------------------------------------------------
 
     async def look_around(self) -> None:
-        await self._look(self.rng.choice(self._cluster.visited[-3:]))
+        """Look at a folder that is being changed, and at an earlier one, which may be under a new lease by now."""
+        for folders in (self._cluster.visited[-3:], self._cluster.visited):
+            await self._look(self.rng.choice(folders))
 
     async def list_folder(self) -> None:
         folder, began_s = self.rng.choice(self._cluster.visited[-3:]), self._cluster.now_s
@@ -206,6 +208,8 @@ class Visitor(Client):
         self._cluster.trace(self.name, f"closes {top}")
         with self.making(*(self._cluster.modes.begin(path, "chmod", CLOSED) for path in closed)):
             await self.fs.set_attribute(top, mode=0o700)
+        if top in FOLDERS:
+            await self.read_bytes(closed[0])  # under a new lease
         for path in closed:
             await self._read_as_guest(path)
 
