@@ -551,9 +551,11 @@ async def test_the_id_of_an_owned_object_is_as_closed_as_its_path(either: Secure
                     assert top not in str(refusal.value)
         await read_owned(root, public.path)  # it has needed no inode
 
-        await root.set_attribute(f"{top}/open", mode=0o700)
-        await root.unmount(top)
         async with worker_channel(either, "proxy") as late:
+            await root.set_attribute(top, mode=0o755)  # this voids the rows
+            assert (await call(late, SMALL_BLOCKS, "GetBlock", reading(private[1]))).chunk.data == SECRET
+            await root.set_attribute(f"{top}/open", mode=0o700)
+            await root.unmount(top)
             with pytest.raises(OutOfRange, match="was deleted"):
                 await call(late, SMALL_BLOCKS, "GetBlock", reading(public))
 
@@ -654,7 +656,16 @@ def test_buckets_and_a_second_worker(tmp_path: Path) -> None:
         with site.file_system("alice") as fs:
             assert [fs.read_bytes(f"/bucket/{name}") for name in names[:10]] == [name.encode() for name in names[:10]]
             service.put(bucket, "owned", OWN)
-            fs._run(read_owned(fs._core, "/bucket/owned"))
+            owned = fs._run(read_owned(fs._core, "/bucket/owned"))
+
+            async def read_elsewhere() -> bytes:
+                """Ask another worker than its owner, as a client of 0.5 does after a host has joined."""
+                number = int(port_of(site.cluster.workers[0]) == owned.blocks[0].locations[0].address.rpc_port)
+                async with worker_channel(site, "alice", number=number) as channel:
+                    request = reading(owned, grant=owned.grant, wantsChunkChecksums=True)
+                    return bytes((await call(channel, WORKER, "ReadBlock", request)).chunk.data)
+
+            assert fs._run(read_elsewhere()) == OWN
             paths = [f"/bucket/{name}" for name in names[10:]]
             fs.prefetch(paths)
             assert [fs.read_bytes(path) for path in paths] == [name.encode() for name in names[10:]]

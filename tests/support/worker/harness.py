@@ -69,6 +69,9 @@ class NamesOfOneFile:
         self.calls: list[str] = []
         self.sees_changes = True
 
+    async def request_hand_over(self, ufs_path: str) -> bool:
+        return False
+
     async def known_file(self, file_id: int) -> KnownFile:
         self.calls.append("known_file")
         if self.path is None:

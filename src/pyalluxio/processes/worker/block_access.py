@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-from functools import partial
-
-from pyalluxio.wire.auth import grants
 from pyalluxio.wire.auth.sasl import ChannelRegistry
-from pyalluxio.wire.methods import method
 from pyalluxio.worker.access.descriptors import Descriptors
 from pyalluxio.worker.access.guard import Guard
 from pyalluxio.worker.access.owned_grants import OwnedGrants
@@ -21,8 +17,7 @@ class BlockAccess:
     """`guard` wraps the handlers, and `run` serves local readers; call `close` at the end."""
 
     def __init__(self, link: MasterLink, renewals: Renewals, peers: Peers, short_circuit: ShortCircuit) -> None:
-        owned = OwnedGrants(renewals, partial(link.call, method(grants.SERVICE, "Authorize")))
-        self._rights = Rights(owned.authorize)
+        self._rights = Rights(OwnedGrants(renewals, link).authorize)
         self._descriptors = Descriptors(short_circuit.open_file)
         self.guard = Guard(self._rights, peers.has, self._descriptors.offer)
 

@@ -307,6 +307,17 @@ class MasterLink(ReportCalls):
         request = files_pb.GetStatusPRequest(path=path, options=options)
         return list((await self.once(method(FILE_CLIENTS, "GetStatus"), request, CALL_TIMEOUT_S)).fileInfo.blockIds)
 
+    async def is_loaded(self, ufs_path: str) -> bool:
+        """Return whether an object has an inode, which it gets if a worker owns it; False after an error."""
+        options = files_pb.ExistsPOptions(loadMetadataType=files_pb.LoadMetadataPType.NEVER)
+        try:
+            place = files_pb.ReverseResolvePRequest(ufsUri=ufs_path)
+            path = (await self.once(method(FILE_CLIENTS, "ReverseResolve"), place, CALL_TIMEOUT_S)).alluxioPath
+            request = files_pb.ExistsPRequest(path=path, options=options)
+            return bool((await self.once(method(FILE_CLIENTS, "Exists"), request, CALL_TIMEOUT_S)).exists)
+        except AlluxioError:
+            return False
+
     async def resync(self, path: str) -> None:
         """Make the master compare a path with its under storage now, regardless of the sync interval.
 

@@ -12,6 +12,7 @@ import lmdb
 
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist
 from pyalluxio.ids import BlockId, first_block_id
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import dated
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.objects import Stored
@@ -58,6 +59,9 @@ class OwnFiles:
         if (owned := self._find(file_id)) is None:
             return await self._master.file_info(file_id)
         return FileInfo.FromString(self._catalog.form_of(owned[1]).status(*owned, None))
+
+    async def request_hand_over(self, ufs_path: str) -> bool:
+        return bool(self._catalog.state.holder) and is_bucket(ufs_path) and await self._master.is_loaded(ufs_path)
 
     async def resync(self, path: str) -> None:
         await self._master.resync(path)

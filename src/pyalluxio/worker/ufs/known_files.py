@@ -58,6 +58,9 @@ class FileMaster(Protocol):
     async def file_path(self, file_id: int) -> str:
         """Return a file's path in the namespace. Raises NotFound."""
 
+    async def request_hand_over(self, ufs_path: str) -> bool:
+        """Have an object get its inode if another worker owns it; return whether its path has an inode now."""
+
     async def resync(self, path: str) -> None:
         """Make the master compare a path with its under storage now."""
 
@@ -109,7 +112,12 @@ class KnownFiles:
         if found is not None and is_fresh and _difference(found.known, ufs_path, source) is None:
             self._files.move_to_end(file_id)
             return found
-        found = await self._ask(file_id, ufs_path)
+        try:
+            found = await self._ask(file_id, ufs_path)
+        except UfsFileChanged:  # clients before 0.6 ask any worker for an owned object, and give up after this error
+            if not await self._master.request_hand_over(ufs_path):
+                raise
+            found = await self._ask(file_id, ufs_path)
         difference = _difference(found.known, ufs_path, source)
         if difference is None:
             return found
