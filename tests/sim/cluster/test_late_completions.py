@@ -18,7 +18,7 @@ import pytest
 from pyalluxio.client.write import passed_parts
 from pyalluxio.errors import AlluxioError, NotFound, UfsAccessDenied, UfsError, Unimplemented
 from pyalluxio.master.namespace import operations
-from pyalluxio.master.ops.publication_state import Publication
+from pyalluxio.master.ops.publication_state import Publication, Step
 from pyalluxio.master.persist import reconciler
 from pyalluxio.master.persist.bucket_uploads import abort_completion
 from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler
@@ -186,6 +186,13 @@ class Endpoint:
                 self.parts.deliver()
                 assert self.cluster.bucket.content(KEY) == data, "a late completion has undone a write"
 
+    async def store_directly(self, data: bytes, abort_error: type[AlluxioError] | None) -> None:
+        """Store the bytes of a failed completion without the cluster, and let the leader take them for its result."""
+        with changed((self.parts, "abort_error", abort_error)):
+            self.cluster.bucket.store(KEY, data)
+            self.cluster.faults.count_as_foreign(PATH)
+            await asyncio.sleep(PAUSES_S[0] + PAUSES_S[1])
+
     async def take(self, step: str, failed: tuple[str, bytes]) -> bytes | None:
         """Take one of NEXT_STEPS, and return what the key has to keep."""
         cluster, admin = self.cluster, self.admin
@@ -233,6 +240,8 @@ async def random_program(seed: int, endpoint: Endpoint) -> None:
         if expected is not None and (needs_free_key or rng.random() < 0.4):
             await endpoint.admin.delete(PATH)
         failed = await (endpoint.fail() if needs_free_key or rng.random() < 0.5 else endpoint.crash())
+        if step in ("other upload", "CACHE_THROUGH", "deletion") and rng.random() < 0.4:
+            await endpoint.store_directly(failed[1], rng.choice([None, *ABORT_ERRORS]))
         if rng.random() < 0.3:
             cluster.kill_leader()
         await asyncio.sleep(BEYOND_LOOKS_S if step == slow_step else rng.choice([0, 4]))
@@ -288,6 +297,18 @@ def test_an_upload_that_cannot_be_aborted_blocks_its_key(error: type[AlluxioErro
     run(program)
 
 
+@pytest.mark.parametrize("ending", [Endpoint.fail, Endpoint.crash])
+def test_equal_bytes_do_not_replace_an_abort(ending: Callable[[Endpoint], Awaitable[tuple[str, bytes]]]) -> None:
+    async def program(endpoint: Endpoint) -> None:
+        failed = await ending(endpoint)
+        await endpoint.store_directly(failed[1], UfsError)
+        newer = await endpoint.take("CACHE_THROUGH", failed)
+        endpoint.parts.deliver()
+        assert endpoint.cluster.bucket.content(KEY) == newer
+
+    run(program)
+
+
 def test_no_completion_outlives_its_mount() -> None:
     """Its key may get another path, where no write would know of it."""
 
@@ -316,6 +337,12 @@ async def _unchecked_abort(*arguments: Any) -> None:
         await abort_completion(*arguments)
 
 
+async def _step_as_if_aborted(self: Reconciler, publication: Publication, step: Step, *others: Any) -> None:
+    publication.is_upload_aborted |= step is not Step.NONE
+    await _take_step(self, publication, step, *others)
+
+
+_take_step = Reconciler._take_step
 _needs_abort = vars(Publication)["needs_abort"].fget
 BUGS: dict[str, tuple[Change, str]] = {
     "the fence is sent": ((Assembly, "close_fenced", UfsWriter.close_fenced), "is lost"),
@@ -324,6 +351,7 @@ BUGS: dict[str, tuple[Change, str]] = {
     "an abort is not recorded": ((reconciler, "record_abort", lambda context, folder_id: None), "is lost"),
     "a missing key is not deleted": ((deleting, "_delete_missing", AsyncMock(return_value=None)), "has undone"),
     "a failed abort counts": ((reconciler, "abort_completion", _unchecked_abort), "has undone"),
+    "equal bytes end the attempt": ((Reconciler, "_take_step", _step_as_if_aborted), "has undone"),
     "the attempt is forgotten": (
         (Publication, "needs_abort", property(lambda self: _needs_abort(self) and self.look_count < len(PAUSES_S))),
         "has undone",

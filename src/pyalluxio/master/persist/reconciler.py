@@ -327,6 +327,10 @@ class Reconciler:
             return  # it was closed meanwhile, or belongs to an earlier leadership
         with suppress(StorageFailed):  # its upload is still open only if another program has stored the same bytes
             await self._abort(publication)
+        if publication.needs_abort:  # it stays open, so that the next change of its key has to abort it first
+            if step in (Step.NONE, Step.RECORD):
+                return
+            then = publication.state
         if step in (Step.PERSIST, Step.INHERIT):
             with master.view() as context:
                 parents = persist_done.parent_steps(context, entry.path)
@@ -511,9 +515,9 @@ def content_of(found: FoundStatus | None) -> Content | None:
 
 
 def _may_be_running(completion: Publication) -> bool:
-    """Return whether the bucket may still be working on a completion that has no condition."""
+    """Return whether the bucket may still be working on a completion. A deletion can make its condition true again."""
     since_s = completion.unattended_since_s
-    return completion.entry.is_unconditional and (since_s is None or now_s() - since_s < sum(PAUSES_S))
+    return since_s is None or now_s() - since_s < sum(PAUSES_S)
 
 
 def _is_due(publication: Publication) -> bool:
