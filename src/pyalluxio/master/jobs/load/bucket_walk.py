@@ -18,7 +18,6 @@ from pyalluxio.master.jobs.cursor import Cursor, Page
 from pyalluxio.master.jobs.file_parts import ListedObject
 from pyalluxio.master.jobs.walk import LIST_RETRIES, Step, Walk, leads_again
 from pyalluxio.master.namespace.calls.listings import Listing
-from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
@@ -60,7 +59,7 @@ async def give_inodes(master: FileSystemMaster, metadata: Metadata, paths: Seque
 def _may_stay_owned(master: FileSystemMaster, context: ReadContext, tree: str) -> bool:
     ages, _ = master.freshness.ages_at(context, tree, Wanted(), Descendants.ALL)
     is_pinned = (inode := inode_at(context.tx, tree)) is not None and inode.pinned
-    return not is_pinned and (ages is IMMUTABLE or (ages.may_reuse and not ages.is_interval))
+    return not is_pinned and ages.allow_folder_leases
 
 
 async def take_over_for_scrub(master: FileSystemMaster, metadata: Metadata, top: str, *, has_groups: bool) -> None:

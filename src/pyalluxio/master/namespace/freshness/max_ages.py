@@ -34,6 +34,8 @@ STRETCH_FACTOR = 5
 # room for that; under shorter ones, replies are not reused.
 REUSE_S = 6.0
 REUSED_FROM_S = 30.0
+# Under a shorter maximum age, a status might expire again before the bucket has confirmed it to a worker.
+CHECKED_FROM_S = 1.0
 
 
 class Ages(Struct, frozen=True, gc=False):
@@ -59,6 +61,11 @@ class Ages(Struct, frozen=True, gc=False):
         """Return the ages for a sync interval, which never ends if it is negative."""
         age_s = max(0.0, interval_ms - 0.5) / 1000  # due at the full millisecond, however times are rounded
         return IMMUTABLE if interval_ms < 0 else Ages(age_s, age_s, age_s, is_interval=True, may_reuse=True)
+
+    @property
+    def allow_folder_leases(self) -> bool:
+        """Whether workers may own objects. A sync interval compares more than a worker can."""
+        return self is IMMUTABLE or (not self.is_interval and self.known_s >= CHECKED_FROM_S)
 
     def of_listing(self, page_count: int, waited_s: float) -> float:
         """Return the age for a listing that takes so many requests and seconds."""

@@ -26,7 +26,7 @@ from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
 from pyalluxio.master.leases.survey import NAMES_BYTES_MAX, Look, Survey
 from pyalluxio.master.leases.widening import Widening
-from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
+from pyalluxio.master.namespace.freshness.max_ages import Ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.under_storages import fingerprint_text
@@ -43,8 +43,6 @@ from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import IDS_PER_CALL, OWNED_BYTES_MAX
 
-# Under a shorter maximum age, a status might expire again before the bucket has confirmed it to a worker.
-CHECKED_FROM_S = 1.0
 DRAWING_STEPS_MAX = 64  # for one call
 
 
@@ -95,7 +93,11 @@ class FolderLeases:
 
     def _is_worth_a_request(self, context: ReadContext, found: Lookup, ages: Ages) -> bool:
         mount, metadata = context.mounts.mount_of(found.path), self._metadata
-        if not _allows_leases(ages) or self._supply.ids.is_exhausted or found.deepest.persistence_state != PERSISTED:
+        if (
+            not ages.allow_folder_leases
+            or self._supply.ids.is_exhausted
+            or found.deepest.persistence_state != PERSISTED
+        ):
             return False
         if self._master.under_storages.health(mount.mount_id).is_away:
             return False
@@ -155,7 +157,7 @@ class FolderLeases:
             ages, _ = self._metadata.freshness.ages_at(context, top, Wanted())
             bucket, changing = self._metadata.keys.known_bucket(mount.mount_id), unsettled_paths(context.tx)
             changing += [each.entry.path for each in self._master.published.open.values()]
-            if bucket is None or not _allows_leases(ages) or shown_uri(mount.ufs_uri) != mount.ufs_uri:
+            if bucket is None or not ages.allow_folder_leases or shown_uri(mount.ufs_uri) != mount.ufs_uri:
                 return None
             if not found.deepest.is_directory or any(paths.has_prefix(top, each) for each in changing):
                 return None
@@ -210,11 +212,6 @@ class FolderLeases:
 
 def _reserve(context: OpContext) -> range:
     return context.ids.containers(context.tx, context.emit, RANGE_CONTAINERS)
-
-
-def _allows_leases(ages: Ages) -> bool:
-    """A sync interval compares more than a worker can."""
-    return ages is IMMUTABLE or (not ages.is_interval and ages.known_s >= CHECKED_FROM_S)
 
 
 def _borders(context: ReadContext) -> set[str]:

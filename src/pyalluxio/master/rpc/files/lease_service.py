@@ -20,12 +20,11 @@ from pyalluxio.master.leases.ledger import HOLDERS_MAX, Holder
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.supply import Outbox, Supply
 from pyalluxio.master.loop_budget import LoopBudget
-from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
+from pyalluxio.master.namespace.freshness.max_ages import CHECKED_FROM_S, LISTING_AGE, MAX_AGE, SYNC_INTERVAL
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.persist_done import cluster_id
-from pyalluxio.master.rpc.files.folder_leases import CHECKED_FROM_S
 from pyalluxio.master.rpc.files.openings import Openings, same_upto_ms
 from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.ids import SPARE_CONTAINERS
