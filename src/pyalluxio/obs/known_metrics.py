@@ -215,7 +215,7 @@ METRICS = (
     Metric("Master.RevalidationListings", COUNTER, MASTER, "listings, or pages of them, that calls had to wait for"),
     Metric("Master.LeasedStatuses", COUNTER, MASTER, "statuses that were handed to workers, to answer readers with"),
     Metric("Master.LeaseRecalls", COUNTER, MASTER, "paths and folders that workers had to drop before a change"),
-    Metric("Master.AdoptedObjects", COUNTER, MASTER, "files that workers have fetched before the leader knew them"),
+    Metric("Master.AdoptedObjects", COUNTER, MASTER, "objects of workers that a call has given an inode"),
     Metric("Master.LeaseExpiries", COUNTER, MASTER, "leases of silent workers whose end a change had to wait for"),
     Metric("Master.RevalidationAheadPages", COUNTER, MASTER, "pages of busy trees that were listed ahead of time"),
     Metric("Master.RevalidationBusyTrees", GAUGE, LEADER, "trees that are listed ahead of time"),
