@@ -154,7 +154,7 @@ class CacheUse:
         self._revalidation = revalidation
         self._blocks = blocks
         self._view = view
-        self._version = lambda: version() + blocks.registry.owned_version
+        self._version: Callable[[], int] = lambda: version() + blocks.registry.owned_version
         self._ask_owners = ask_owners
         self._not_found = ReadCounts[Origin]()
         self._is_wanted = asyncio.Event()

@@ -8,6 +8,7 @@ Rule 4: a row outlives its block for a while, so that the eviction policy recogn
 
 from __future__ import annotations
 
+import logging
 import os
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
@@ -29,8 +30,10 @@ from pyalluxio.wire.leases import PATH_BYTES_MAX, RELEASE, Renewal, Trees, claim
 from pyalluxio.worker.leases import table
 from pyalluxio.worker.leases.folder_leases import FolderLease, FolderLeases
 from pyalluxio.worker.leases.object_table import HEAD, IDS, Form, ObjectsHead, Row, decode_row, form_in, id_key
-from pyalluxio.worker.leases.table_writer import bytes_in
+from pyalluxio.worker.leases.table_writer import SIZE, bytes_in
 from pyalluxio.worker.store import BlockStore
+
+log = logging.getLogger(__name__)
 
 SPARE_BYTES = 256 << 20  # for the pages that a transaction copies
 STEP_ROWS = 500
@@ -77,6 +80,7 @@ class Catalog:
         self._store = store
         self._files = ExitStack()
         self._swept_key = IDS
+        self._has_warned = False
         self._has_saved_rows = False  # and no renewal yet
         self._released: BoundedMap[str, str] = BoundedMap(RELEASED_MAX)  # trees, with the position that is reached
 
@@ -206,6 +210,9 @@ class Catalog:
             rows = [(path.decode(), decode_row(tx.get(path))) for path in uncached]
         self._swept_key = found[-1][0] + b"\0" if len(found) == STEP_ROWS else IDS
         self.remove(rows)
+        if self._swept_key == IDS and self.is_full and not self._has_warned:
+            self._has_warned = True
+            log.warning("Owned objects fill %d MB, so further ones get inodes. Raise %s", self._size_bytes >> 20, SIZE)
         return self._swept_key != IDS
 
     def drop_released(self) -> bool:

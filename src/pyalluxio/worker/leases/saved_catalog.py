@@ -80,8 +80,8 @@ class SavedCatalog:
         self._disks = disks
         self._saved_in = ""  # the folder with the latest copy
         self._generation, self._log_bytes = b"", 0  # there is no generation while the log cannot be continued
-        self._saving: asyncio.Task[bool] | None = None
-        self._writes: dict[str, asyncio.Task[None]] = {}  # the latest one to each folder, which may hang
+        self._saving: asyncio.Future[bool] | None = None
+        self._writes: dict[str, asyncio.Future[None]] = {}  # the latest one to each folder, which may hang
 
     async def load(self, size_bytes: int, *, has_blocks: bool) -> None:
         """Open the catalog with what the last process has saved, if that is of use."""

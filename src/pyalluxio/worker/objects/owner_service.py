@@ -66,7 +66,7 @@ class OwnerService:
         else:
             folder = paths.parent(path := paths.parse(request.path))
             catalog.leases.claim(path, is_tree=False)
-            rows = [(path, row)] if len(path.encode()) <= PATH_BYTES_MAX and (row := catalog.get(path)) else []
+            rows = [(path, own)] if len(path.encode()) <= PATH_BYTES_MAX and (own := catalog.get(path)) else []
         for path, row in rows:
             catalog.leases.claim(path, is_tree=False)
             self._describe(reply.objects.add(path=path), row)
