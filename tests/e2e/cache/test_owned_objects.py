@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import re
 import threading
 import time
 from collections import Counter
@@ -17,7 +16,7 @@ from pyalluxio.client.admin import cache_use
 from pyalluxio.errors import NotFound, PermissionDenied
 from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE, WITH_ATTRIBUTES, WITH_STATUS
 from tests.support.e2e import secure
-from tests.support.e2e.bucket_front import Front
+from tests.support.e2e.bucket_front import Front, backdated
 from tests.support.e2e.epochs import REMOTE
 from tests.support.e2e.worker_processes import calls, metric, until_serving
 from tests.support.storage.odd_service import odd_service, s3_error
@@ -27,15 +26,6 @@ from tests.support.waiting import wait_until
 pytestmark = pytest.mark.usefixtures("patient")
 
 AGE = "alluxio.underfs.metadata.max.age"
-
-
-def backdated(request, answer):
-    """A change in the second of an upload would not show in its time, so only older objects can be confirmed."""
-    if "young" in request.path:
-        return answer
-    old = {name: "Wed, 01 Jan 2020 00:00:00 GMT" for name in answer.headers if name.lower() == "last-modified"}
-    body = re.sub(rb"<LastModified>.{19}", b"<LastModified>2020-01-01T00:00:00", answer.body)
-    return replace(answer, headers={**answer.headers, **old}, body=body)
 
 
 @pytest.fixture(scope="module")

@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import re
+from dataclasses import dataclass, replace
 from typing import Any
 
 from pyalluxio.client import FileSystem
 from tests.support.e2e import cluster, proxy
-from tests.support.storage.odd_service import OddService
+from tests.support.storage.odd_service import Answer, OddService, Request
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
+
+
+def backdated(request: Request, answer: Answer) -> Answer:
+    """A change in the second of an upload would not show in its time, so only older objects can be confirmed."""
+    if "young" in request.path:
+        return answer
+    old = {name: "Wed, 01 Jan 2020 00:00:00 GMT" for name in answer.headers if name.lower() == "last-modified"}
+    body = re.sub(rb"<LastModified>.{19}", b"<LastModified>2020-01-01T00:00:00", answer.body)
+    return replace(answer, headers={**answer.headers, **old}, body=body)
 
 
 @dataclass
