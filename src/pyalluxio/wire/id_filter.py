@@ -13,8 +13,10 @@ class IdFilter:
     def __init__(self) -> None:
         self.bits, self.version = bytearray(), 0
 
-    def __contains__(self, stable_id: int) -> bool:
-        return bool(self.bits) and all(self.bits[index] & mask for index, mask in self._places(stable_id))
+    def __contains__(self, stable_id: object) -> bool:
+        if not (self.bits and isinstance(stable_id, int)):
+            return False
+        return all(self.bits[index] & mask for index, mask in self._places(stable_id))
 
     def add(self, stable_id: int) -> None:
         if stable_id not in self:

@@ -32,7 +32,8 @@ pytestmark = [pytest.mark.e2e, mounted.needs_fuse, pytest.mark.usefixtures("pati
 SETS = {
     "tar": Folder("tar", 60, 100),
     "writer": Folder("writer", 60, 100),
-    "folders": Folder("folders", 120, 100, per_directory=2),
+    "folders": Folder("folders", 60, 100, per_directory=1),
+    "loaded-folders": Folder("loaded-folders", 60, 100, per_directory=1),
 }
 # It does not come with its open.
 LONG = random.Random(0).randbytes(DATA_BYTES_MAX + 17)
@@ -93,6 +94,8 @@ def test_a_first_epoch_stays_at_the_worker(site: Site, kind: str) -> None:
     if kind == "writer":
         site.fs.write_bytes("/sets/writer/d000/output", b"", write_type="MUST_CACHE", recursive=True)
         (here / "writer/d000/output").rename(here / "writer/d000/renamed")
+    if kind == "loaded-folders":
+        site.fs.list_status(f"/sets/{kind}")
     calls_before, inodes_before = calls(master), metric(master, "Master_TotalPaths")
     site.generated.counts(restart=True)
     if kind == "tar":

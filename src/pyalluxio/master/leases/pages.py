@@ -12,6 +12,7 @@ from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.client.ownership import slot_of
+from pyalluxio.ids import SEQUENCE_MAX, sequence_number
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import NEVER_S, Segment
@@ -81,11 +82,9 @@ class Pages:
         names, upto = {at.removesuffix("/") for at in self._times.existing(segment, folder, after)}, segment.upto
         if not (names if inode is None else inode.is_directory):
             return pb.Page()
-        loaded = (
-            [] if inode is None else [name for name, _ in islice(children(context.tx, inode.id, after), INODES_MAX)]
-        )
+        loaded = {} if inode is None else dict(islice(children(context.tx, inode.id, after), INODES_MAX))
         if len(loaded) == INODES_MAX:
-            upto = loaded[-1] if upto == END else min(upto, loaded[-1])
+            upto = max(loaded) if upto == END else min(upto, max(loaded))
         listing = pb.Listing(folder=folder, after=after, upto=upto, askedS=span.asked_s - now_s)
         message, numbers = pb.Page(listing=listing, slots=slots), {}
         if span.page is not None:
@@ -94,7 +93,9 @@ class Pages:
             add_rows(message, span.page, dict(sorted(numbers.items())))
             names -= rows.keys() & existing
             folders = {at[:-1] for at in existing if at[-1] == "/"}.difference(existing)
-            message.folders.extend(in_slots(folder, sorted(folders), slots))
+        else:  # all its names have inodes
+            folders = {name for name, inode_id in loaded.items() if sequence_number(inode_id) != SEQUENCE_MAX}
+        message.folders.extend(in_slots(folder, sorted(folders), slots))
         message.others.extend(in_slots(folder, sorted(names.union(loaded)), slots))
         return message
 
