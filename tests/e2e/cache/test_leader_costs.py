@@ -44,7 +44,6 @@ def site(tmp_path_factory):
         fs = fsspec.filesystem("alluxio", properties=cluster.client | REMOTE, skip_instance_cache=True)
         epoch(fs, "warm")
         yield cluster.master, fs, bucket
-        fs.close()
 
 
 def epoch(fs, name):
