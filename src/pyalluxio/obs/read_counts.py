@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from enum import IntEnum
-from functools import lru_cache
 from typing import Generic, TypeVar
 
 OTHER_USER = ""  # also the user of a cluster without authentication
@@ -39,23 +38,6 @@ Origin = tuple[int, str]
 OWNED = -1  # in place of the id, for the sum of the objects that a worker owns in a folder
 
 K = TypeVar("K", int, Origin)
-
-
-def top_folder(path: str, mount_point: str) -> str:
-    """Return the folder right below its mount point that has a file: "/m/a" for "/m/a/b/f", and "/m/" for "/m/f"."""
-    base = mount_point.removesuffix("/")
-    name, slash, _ = path[len(base) + 1 :].partition("/")
-    return _joined(base, name if slash else "")
-
-
-@lru_cache(maxsize=4096)  # so that the files of a folder share one string
-def _joined(base: str, name: str) -> str:
-    return f"{base}/{name}"
-
-
-def mount_point_of(folder: str) -> str:
-    """Return the mount point of a `top_folder`."""
-    return folder.rpartition("/")[0] or "/"
 
 
 class Kind(IntEnum):

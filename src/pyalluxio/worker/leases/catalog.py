@@ -21,7 +21,6 @@ from msgspec.structs import replace
 
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import BlockId, InodeId
-from pyalluxio.obs.read_counts import top_folder
 from pyalluxio.path import ROOT, parent, relative, upwards
 from pyalluxio.system_calls import memfd_create
 from pyalluxio.ufs.key_order import END
@@ -32,6 +31,7 @@ from pyalluxio.worker.leases.folder_leases import FolderLease, FolderLeases
 from pyalluxio.worker.leases.object_table import HEAD, IDS, Form, ObjectsHead, Row, decode_row, form_in, id_key
 from pyalluxio.worker.leases.table_writer import SIZE, bytes_in
 from pyalluxio.worker.store import BlockStore
+from pyalluxio.worker.store.withheld import top_folder
 
 log = logging.getLogger(__name__)
 

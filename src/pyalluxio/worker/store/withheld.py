@@ -1,16 +1,33 @@
 """The blocks of objects without inodes. No master knows them, so the store itself sums them by folder.
 
 The path of such an object never changes, since a rename first gives it an inode. So counters are enough here, where the
-leader needs a census. Folders are written as `obs.read_counts.top_folder` returns them.
+leader needs a census. Folders are written as `top_folder` returns them.
 """
 
 from __future__ import annotations
 
 from collections import Counter
+from functools import lru_cache
 from typing import Any, cast
 
-from pyalluxio.obs.read_counts import mount_point_of
 from pyalluxio.worker.store.file_ids import GROUP_BITS, FileIds
+
+
+def top_folder(path: str, mount_point: str) -> str:
+    """Return the folder right below its mount point that has a file: "/m/a" for "/m/a/b/f", and "/m/" for "/m/f"."""
+    base = mount_point.removesuffix("/")
+    name, slash, _ = path[len(base) + 1 :].partition("/")
+    return _joined(base, name if slash else "")
+
+
+@lru_cache(maxsize=4096)  # so that the files of a folder share one string
+def _joined(base: str, name: str) -> str:
+    return f"{base}/{name}"
+
+
+def mount_point_of(folder: str) -> str:
+    """Return the mount point of a `top_folder`."""
+    return folder.rpartition("/")[0] or "/"
 
 
 class WithheldBlocks(FileIds):

@@ -18,7 +18,7 @@ from pyalluxio.master.blocks.worker_facts import Heartbeat, OwnedBlocks
 from pyalluxio.master.cluster import cache_use
 from pyalluxio.master.cluster.cluster_reads import AGE_INTERVAL_MS, ROWS_MAX, SUM_WAITS_MS
 from pyalluxio.obs.exposition import Numbers, text_of
-from pyalluxio.obs.read_counts import COUNTED_BY_WORKER, top_folder
+from pyalluxio.obs.read_counts import COUNTED_BY_WORKER
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.web.views.hits import hits
 from pyalluxio.wire.auth.sasl import Identity
@@ -30,6 +30,7 @@ from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.objects.owner_service import OwnerService
 from pyalluxio.worker.store import BlockStore
 from pyalluxio.worker.store.tiers import DirectorySpec
+from pyalluxio.worker.store.withheld import top_folder
 from tests.support.configuration import conf_of
 from tests.support.master.master_harness import OWNER, Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket
