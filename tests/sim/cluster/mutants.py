@@ -418,7 +418,12 @@ def folder_lease_for_all_users() -> list[Change]:
     return [(Survey, "look", lambda *arguments: replace(real(*arguments), acls=b""))]
 
 
-@mutant(OLD_ANSWER, "kill_some_worker", calls=("replace_file", "close_file", "look_around"), run=OwningCluster)
+@mutant(
+    f"{OLD_ANSWER}|which has an inode",
+    "kill_some_worker",
+    calls=("replace_file", "close_file", "look_around"),
+    run=OwningCluster,
+)
 def folder_lease_without_exceptions() -> list[Change]:
     """A survey finds no inodes, so workers take from the bucket what the cluster has replaced or closed."""
     return [(Survey, "walk", lambda *_, **__: True)]

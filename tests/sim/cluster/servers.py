@@ -37,6 +37,8 @@ from pyalluxio.wire.auth import groups
 from pyalluxio.wire.client import channel, grpc_after_fork, tls_trouble
 from pyalluxio.wire.links import read_link, read_links
 from pyalluxio.wire.server import listener, open_files, read_port
+from pyalluxio.wire.server.direct_port import _Link
+from pyalluxio.wire.server.http2.engine import _Client
 from pyalluxio.wire.server.options import authenticator, direct_port, server_options
 from pyalluxio.wire.server.server import Server
 from pyalluxio.worker.disk import block_index, saved_folder
@@ -118,8 +120,7 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (early_uploads, "START_BYTES", 100_000),  # files and parts are small here
         (read_links, "_links_max", lambda: read_links.LINKS_MAX),
         (open_files, "limit", lambda: 1 << 30),  # above all simulated descriptors
-        (read_link.ReadLink, "__hash__", serial),
-        (read_port.ReadLink, "__hash__", serial),
+        *((kind, "__hash__", serial) for kind in (read_link.ReadLink, read_port.ReadLink, _Link, _Client)),
         *((module, "memfd_create", memory_for_leases) for module in (renewals, catalog, saved_catalog)),
         *((module, "os", StandIn(os, close=_nothing)) for module in (renewals, catalog, saved_catalog)),
         (worker_process, "Catalog", _CountingCatalog),

@@ -143,14 +143,15 @@ def test_data_is_safe_at_every_step_and_nothing_leaks(kind: type[Cluster]) -> No
         pytest.fail("\n\n".join(reports))
 
 
-def test_the_same_seed_gives_the_same_trace() -> None:
+@pytest.mark.parametrize("kind", [Cluster, pytest.param(OwningCluster, marks=pytest.mark.full)])
+def test_the_same_seed_gives_the_same_trace(kind: type[Cluster]) -> None:
     """A failure must replay in a new process, whatever ran before it and however strings are hashed."""
-    cluster, other = Cluster(3), Cluster(4)
+    cluster, other = kind(3), Cluster(4)
     other.run()
     cluster.run()
     assert cluster.event_hash != other.event_hash
     replay = subprocess.run(
-        [sys.executable, "-m", Cluster.module, "3"],
+        [sys.executable, "-m", kind.module, "3"],
         env={**os.environ, "PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
         check=True,
         capture_output=True,
