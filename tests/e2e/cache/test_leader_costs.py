@@ -6,6 +6,7 @@ If either grew with the files, more hosts would not read more of them.
 from __future__ import annotations
 
 import random
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
@@ -64,14 +65,18 @@ def at_most(master, *, call_count, journal_bytes):
 
 
 def test_listings_epochs_and_missing_names(site):
-    master, fs, _ = site
+    master, fs, bucket = site
     for _ in range(2):
         with at_most(master, call_count=5, journal_bytes=2000):
             assert len(paths := fs.find("/b/flat")) == COUNT
         with at_most(master, call_count=10, journal_bytes=2000):
             epoch(fs, "flat")
+    bucket.counts(restart=True)
+    began_s = time.monotonic()
     with at_most(master, call_count=30, journal_bytes=2000):
         assert not any(fs.exists(f"{path}.txt") for path in paths)
+    listing_ages = 1 + (time.monotonic() - began_s) // 5
+    assert bucket.counts().listings <= 55 * listing_ages, "the two workers share 32 probes"
 
 
 def test_a_first_epoch_with_ten_files_in_each_folder(site):

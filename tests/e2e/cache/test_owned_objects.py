@@ -311,6 +311,8 @@ def test_workers_revalidate(shared):
     """Each file of an epoch would cost the leader a request; or an old version would stay, or an outage stop hits."""
     tree, master = Tree(shared, **{AGE: "2s"}), shared[0].cluster.master
     same, replaced, deleted, *_, announced = paths = [tree.put() for _ in range(7)]
+    tagged = {"x-amz-tagging-count": "1"}  # a check must not ask for the tags
+    tree.recorder.change(lambda each: each.path == same, lambda _, to: replace(to, headers={**to.headers, **tagged}))
     assert all(map(tree.ann.read_bytes, paths))
     tree.until_leased(paths)
     end_s = time.monotonic() + 2

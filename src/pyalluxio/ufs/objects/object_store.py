@@ -150,6 +150,10 @@ class ObjectUfs(Ufs):
         found = await self._file(self._root, self._objects.examine)
         return None if found is None else file_status(found, await self._objects.permissions())
 
+    async def examine(self, path: str) -> Stored | None:
+        """Like `object_at`, and also find out whether its hash is an MD5."""
+        return await self._objects.examine(key_of(path))
+
     async def object_at(self, path: str) -> Stored | None:
         return await self._file(key_of(path))
 

@@ -19,7 +19,8 @@ from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
-from pyalluxio.client.ownership import slot_of
+from pyalluxio.client.ownership import PATH_SLOTS, slot_of
+from pyalluxio.forks import cached_property
 from pyalluxio.ufs.fingerprint import stable_id
 from pyalluxio.wire.id_filter import IdFilter
 from pyalluxio.wire.leases import claim_of, has_slot
@@ -46,6 +47,11 @@ class FolderLease:
         self._base, self._base_id = message.base, message.stableId
         self.lengths = deque(filter(None, [message.listedBytes]), LENGTHS_KEPT)  # of its latest objects
         self.name_count = len(self._exceptions) + len(self._folders)
+
+    @cached_property
+    def share(self) -> float:
+        """The part of all paths that are in its slots."""
+        return int.from_bytes(self._slots).bit_count() / PATH_SLOTS
 
     def covers(self, path: str, or_folder: bool = False) -> bool:
         """path       at or below the top

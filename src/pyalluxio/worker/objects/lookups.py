@@ -368,9 +368,9 @@ class Lookups:
             del self._requests[path]
             request.has_ended.set()
 
-    async def _head(self, get: Get) -> Version | None:
+    async def _head(self, get: Get, known: Row | None = None) -> Version | None:
         async with asyncio.timeout(HEAD_TIMEOUT_S):
-            return await versions.head_object(self._mounts, get)
+            return await versions.head_object(self._mounts, get, known)
 
     async def _try_again(self, get: Get) -> None:
         with suppress(TimeoutError):
@@ -379,7 +379,7 @@ class Lookups:
             self._failed_s.pop(get.mount_id, None)
 
     async def _reply_to(self, lookup: _Lookup, request: _Request, get: Get) -> Version | None:
-        reply = quiet_task(lookup.get(get) if request.is_get else self._head(get))
+        reply = quiet_task(lookup.get(get) if request.is_get else self._head(get, self._catalog.get(lookup.path)))
         reply.add_done_callback(lambda _: request.has_news.set())
         try:
             await request.has_news.wait()

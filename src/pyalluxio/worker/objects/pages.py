@@ -5,6 +5,7 @@ Rule 2: a worker says that a name is missing only with such a page, which also h
 Rule 3: lookups pay for pages. The first in a folder may take one that the leader has anyway; a listing costs
         PRICE_MIN, and twice as many each time that the last page has answered too few.
 Rule 4: an open asks the bucket for a missing name, until PROBES_MAX of them were missing within the age of listings.
+        Each worker counts its share of these, so that more hosts send no more requests.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from pyalluxio.worker.objects.wishes import Version
 PRICE_MIN, PRICE_MAX = 4, 4096
 USES_MIN = 8
 PROBES_MAX = 32
+PROBES_MIN = 8  # for a worker; a few names may well have the same one
 KEPT_S = 60.0
 FOLDERS_MAX, PAGES_PER_FOLDER_MAX, NAMES_MAX = 10_000, 256, 200_000
 
@@ -134,16 +136,16 @@ class Pages:
 
     def must_probe(self, lease: FolderLease, path: str) -> bool:
         folder = self._folder(path)
-        is_probed = len(folder.probed) >= PROBES_MAX and self._catalog.now_s() < folder.probed_s + lease.listing_age_s
-        return lease.opens_ask and not is_probed
+        are_recent = self._catalog.now_s() < folder.probed_s + lease.listing_age_s
+        return lease.opens_ask and not (are_recent and len(folder.probed) >= _probes_max(lease))
 
     def note_missing(self, lease: FolderLease, path: str) -> None:
         folder, now_s = self._folder(path), self._catalog.now_s()
         if now_s >= folder.probed_s + lease.listing_age_s:
             folder.probed, folder.probed_s = set(), now_s
-        if len(folder.probed) < PROBES_MAX:
+        if len(folder.probed) < _probes_max(lease):
             folder.probed.add(path)
-            if len(folder.probed) == PROBES_MAX:  # a writer that looks before it creates is not probing
+            if len(folder.probed) == _probes_max(lease):  # a writer that looks before it creates is not probing
                 folder.probed = set(filter(self._catalog.leases.covering, folder.probed))
 
     def drop(self, top: str, after: str = "", upto: str = END, *, recursive: bool = False) -> None:
@@ -163,3 +165,7 @@ class Pages:
         if (folder := self._folders.get(directory := paths.parent(path))) is None:
             folder = self._folders[directory] = _Folder(now_s + KEPT_S)
         return folder
+
+
+def _probes_max(lease: FolderLease) -> int:
+    return max(PROBES_MIN, math.ceil(PROBES_MAX * lease.share))

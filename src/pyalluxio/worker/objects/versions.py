@@ -41,10 +41,17 @@ async def get_object(mounts: UfsMounts, request: Get, *, is_brief: bool = True) 
     return version_of(fetched.found, xattr, fetched.content or fetched.start)
 
 
-async def head_object(mounts: UfsMounts, request: Get) -> Version | None:
-    """Like `get_object`, without the content."""
+async def head_object(mounts: UfsMounts, request: Get, known: Row | None = None) -> Version | None:
+    """Like `get_object`, without the content. Attributes take more processor time, and for tags a second request."""
     ufs = await bucket_of(mounts, request.mount_id)
     with briefly():
+        if not request.with_attributes or (known is not None and known.xattr is not None):
+            if (found := await ufs.examine(request.ufs_path)) is None:
+                return None
+            version = version_of(found)
+            are_known = known is not None and has_content_of(known, version) and attributes_after(known, version)
+            if are_known or not request.with_attributes:
+                return version
         described = await ufs.describe(request.ufs_path)
     return None if described is None else version_of(described, dict(described.xattr))
 
