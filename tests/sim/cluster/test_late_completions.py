@@ -115,6 +115,7 @@ class Endpoint:
     def __init__(self, cluster: Scripted, admin: Client) -> None:
         self.cluster, self.admin, self.parts = cluster, admin, Parts(cluster)
         self.store, self.address = Uploads(admin.fs), Address("b", "1")
+        self.headers: dict[str, str] = {}
 
     async def begin(self) -> tuple[str, bytes]:
         fs, data = self.admin.fs, self.cluster.new_version(1000)
@@ -137,7 +138,7 @@ class Endpoint:
 
     def _request(self) -> Any:
         request = SimpleNamespace(fs=self.admin.fs, address=self.address, user=USER, status=self._status)
-        request.exchange = SimpleNamespace(headers={})
+        request.exchange = SimpleNamespace(headers=self.headers)
         request.settings = SimpleNamespace(write_type="CACHE_THROUGH", part_bytes_min=0, deletes_stored=True)
         return request
 
@@ -193,6 +194,15 @@ class Endpoint:
             self.cluster.faults.count_as_foreign(PATH)
             await asyncio.sleep(PAUSES_S[0] + PAUSES_S[1])
 
+    async def forget(self) -> None:
+        """Take the file out of the namespace only, and look it up again."""
+        data = self.cluster.bucket.content(KEY)
+        self.cluster.faults.count_as_foreign(PATH)
+        with self.admin.making(self.cluster.history.begin(PATH, "delete", ABSENT)):
+            await self.admin.fs.delete(PATH, alluxio_only=True)
+        await self._status(PATH, sync_interval_ms=0)
+        assert self.cluster.bucket.content(KEY) == data, "an object is lost with its inode"
+
     async def take(self, step: str, failed: tuple[str, bytes]) -> bytes | None:
         """Take one of NEXT_STEPS, and return what the key has to keep."""
         cluster, admin = self.cluster, self.admin
@@ -231,6 +241,7 @@ def run(program: Callable[[Endpoint], Awaitable[None]]) -> None:
 
 async def random_program(seed: int, endpoint: Endpoint) -> None:
     cluster, rng = endpoint.cluster, random.Random(seed)
+    others = random.Random(f"other programs {seed}")
     endpoint.parts.meets_other_write = True
     expected: bytes | None = await endpoint.complete(*await endpoint.begin())
     steps = rng.sample(NEXT_STEPS, len(NEXT_STEPS))
@@ -240,8 +251,8 @@ async def random_program(seed: int, endpoint: Endpoint) -> None:
         if expected is not None and (needs_free_key or rng.random() < 0.4):
             await endpoint.admin.delete(PATH)
         failed = await (endpoint.fail() if needs_free_key or rng.random() < 0.5 else endpoint.crash())
-        if step in ("other upload", "CACHE_THROUGH", "deletion") and rng.random() < 0.4:
-            await endpoint.store_directly(failed[1], rng.choice([None, *ABORT_ERRORS]))
+        if step in ("other upload", "CACHE_THROUGH", "deletion") and others.random() < 0.3:
+            await endpoint.store_directly(failed[1], others.choice([None, *ABORT_ERRORS]))
         if rng.random() < 0.3:
             cluster.kill_leader()
         await asyncio.sleep(BEYOND_LOOKS_S if step == slow_step else rng.choice([0, 4]))
@@ -255,6 +266,8 @@ async def random_program(seed: int, endpoint: Endpoint) -> None:
             expected = await endpoint.take(step, failed)
         endpoint.parts.deliver()
         assert cluster.bucket.content(KEY) == expected, f"a late completion has undone the {step}"
+        if "repetition" in step and others.random() < 0.5:
+            await endpoint.forget()
 
 
 def run_seeds(seeds: Iterable[int]) -> None:
@@ -309,6 +322,16 @@ def test_equal_bytes_do_not_replace_an_abort(ending: Callable[[Endpoint], Awaita
     run(program)
 
 
+@pytest.mark.parametrize("headers", [{}, {"if-none-match": "*"}])
+def test_a_repeated_upload_stays_without_its_inode(headers: dict[str, str]) -> None:
+    async def program(endpoint: Endpoint) -> None:
+        endpoint.headers = headers
+        await endpoint.complete(*await endpoint.fail())
+        await endpoint.forget()
+
+    run(program)
+
+
 def test_no_completion_outlives_its_mount() -> None:
     """Its key may get another path, where no write would know of it."""
 
@@ -352,6 +375,7 @@ BUGS: dict[str, tuple[Change, str]] = {
     "a missing key is not deleted": ((deleting, "_delete_missing", AsyncMock(return_value=None)), "has undone"),
     "a failed abort counts": ((reconciler, "abort_completion", _unchecked_abort), "has undone"),
     "equal bytes end the attempt": ((Reconciler, "_take_step", _step_as_if_aborted), "has undone"),
+    "an object goes with its inode": ((Reconciler, "drop_all", AsyncMock()), "with its inode"),
     "the attempt is forgotten": (
         (Publication, "needs_abort", property(lambda self: _needs_abort(self) and self.look_count < len(PAUSES_S))),
         "has undone",
@@ -364,4 +388,4 @@ BUGS: dict[str, tuple[Change, str]] = {
 def test_a_planted_bug_is_found(bug: str) -> None:
     change, symptom = BUGS[bug]
     with changed(change), pytest.raises(Violation, match=symptom):
-        run_seeds(range(10))
+        run_seeds(range(30))

@@ -247,13 +247,15 @@ class Reconciler:
         """Close all publications that a lock covers: their files leave the namespace, and their objects are to stay.
 
         Those that `user` may not read stay open, or their objects would be loaded with the mode of the mount. So do
-        completions that could still replace a newer object.
+        completions that could still replace a newer object. They spare their bytes, which a repetition may have stored.
         """
         with self._master.view(user) as context:
             dropped = [
                 each for each in self._published.below(lock.paths) if not publish.is_private(context, each.entry)
             ]
         await self._close([each for each in dropped if not each.needs_abort])
+        if kept := [each for each in self._published.below(lock.paths) if each.entry.upload_id]:
+            await self._master.write(None, partial(publish.spare, publications=kept, is_spared=True))
 
     async def give_up(self, file_id: int) -> None:
         """Spare what may appear for a file whose writer has seen it fail. In a folder, the hash tells the author."""
