@@ -212,6 +212,8 @@ async def test_a_file_that_moves_behind_a_survey_is_claimed(site: Site, monkeypa
     await site.own("clip/1")  # or the worker would give the whole tree back
 
     async def with_a_rename(user: None, start: Any) -> Any:
+        if getattr(start, "keywords", {}).get("top") != TOP:  # not the survey
+            return await type(files).read_in_parts(files, user, start)
         patched.undo()
         with files.view() as context:
             next(steps := start(context))
