@@ -125,7 +125,8 @@ class _Comparison(Generic[F]):
         self.differences = Differences()
         self._area = area
         self._part = part
-        self._entries = part.found if isinstance(part.found, ListedEntries) and not area.loads else None
+        found: object = part.found
+        self._entries = found if isinstance(found, ListedEntries) and not area.loads else None
         self._index = 0
         self._skips_from = 0  # the index from which on a run of unchanged files is looked for
         self._last = part.after

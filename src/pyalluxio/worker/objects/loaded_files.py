@@ -36,7 +36,7 @@ class LoadedFiles:
 
     async def answer(self, identity: Identity, opening: Any, wish: Wish, get: Getter) -> Answer | None:
         """Raises what `ends_with` accepts."""
-        status, content = opening.status, b""
+        status, content = opening.status, None
         if not status.info:
             return None
         info = FileInfo.FromString(status.info)

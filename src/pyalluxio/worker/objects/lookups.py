@@ -238,7 +238,7 @@ class Lookups:
             return 0 if row.length > limit or self._contents.are_here(row.block_id) else row.length
         if lookup.listed is not None:
             return min(lookup.listed.length, limit)
-        return expected_bytes(lease.lengths or self._lengths.get(lease.form.mount_id, ()), limit) if lease else 0
+        return expected_bytes(lease.lengths or self._lengths.get(lease.form.mount_id) or (), limit) if lease else 0
 
     def _note_length(self, lookup: _Lookup, lease: FolderLease, length: int) -> None:
         if lookup.wish.flags & FETCHES:
