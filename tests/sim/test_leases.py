@@ -74,7 +74,7 @@ OBJECT_BUGS = {
         "del self[next(iter(self))]",
     ),
     "lease covers all slots": (" or not has_slot(self._slots, slot_of(path.encode()))", ""),
-    "lease has no exceptions": ("frozenset(message.exceptions)", "frozenset()"),
+    "lease has no exceptions": (" and rest not in self._exceptions", ""),
     "exception has nothing below it": ('rest = rest.rpartition("/")[0]', 'rest = ""'),
     "late lease wins over a claim": ("each.stamp > claimed", "each.arrival_stamp > claimed"),
     "lease outlives the claim of a name": ("claims.get(claim_of(path, is_tree=False), 0)", "0"),
