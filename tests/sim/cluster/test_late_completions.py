@@ -194,7 +194,7 @@ class Endpoint:
             self.cluster.faults.count_as_foreign(PATH)
             await asyncio.sleep(PAUSES_S[0] + PAUSES_S[1])
 
-    async def forget(self) -> None:
+    async def check_forgetting(self) -> None:
         """Take the file out of the namespace only, and look it up again."""
         data = self.cluster.bucket.content(KEY)
         self.cluster.faults.count_as_foreign(PATH)
@@ -267,7 +267,7 @@ async def random_program(seed: int, endpoint: Endpoint) -> None:
         endpoint.parts.deliver()
         assert cluster.bucket.content(KEY) == expected, f"a late completion has undone the {step}"
         if "repetition" in step and others.random() < 0.5:
-            await endpoint.forget()
+            await endpoint.check_forgetting()
 
 
 def run_seeds(seeds: Iterable[int]) -> None:
@@ -327,7 +327,7 @@ def test_a_repeated_upload_stays_without_its_inode(headers: dict[str, str]) -> N
     async def program(endpoint: Endpoint) -> None:
         endpoint.headers = headers
         await endpoint.complete(*await endpoint.fail())
-        await endpoint.forget()
+        await endpoint.check_forgetting()
 
     run(program)
 
