@@ -85,7 +85,11 @@ class Questions:
                     needed.append((question, future))
                 elif not future.done():
                     future.set_result(pb.Opening(isLeased=True))
-            reply = await self._open([question for question, _ in needed]) if needed else None
+            try:
+                reply = await self._open([question for question, _ in needed]) if needed else None
+            except Exception:  # its readers would wait for ever
+                log.exception("The leader's reply cannot be applied, so readers ask the leader themselves.")
+                reply = None
             for number, (_, future) in enumerate(needed):
                 if not future.done():
                     future.set_result(reply and reply.openings[number])
