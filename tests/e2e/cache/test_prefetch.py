@@ -289,8 +289,10 @@ def test_files_that_are_read_whole_in_steps_soon_take_one_request(site: Site, in
             wait_until(lambda: not site.bucket.counts().sending)
             return site.bucket.counts()
 
-        requests = [cost(path, steps).reads for path in shuffled[:8]]
-        assert min(requests[:4]) >= 3 and requests[5:] == [1, 1, 1], requests
+        costs = [cost(path, steps) for path in shuffled[:8]]
+        assert min(each.reads for each in costs[:4]) >= 3, costs
+        # Until a worker has seen some of these lengths, it gets the status by a GET of the first bytes.
+        assert all(each.reads == 1 or (each.reads, each.heads) == (2, 0) for each in costs[5:]), costs
         sent_bytes = [cost(path, steps[:1]).sent_bytes for path in shuffled[8:]]
         assert sent_bytes[0] == size and max(sent_bytes[2:]) < size / 4, "readers of headers end the guessing"
 

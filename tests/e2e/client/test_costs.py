@@ -70,11 +70,19 @@ def metric(served: Cluster, name: str, absent: float | None = None, page: str = 
 
 
 @pytest.fixture
-def sent(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
+def sent(served: Cluster, monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
     """The calls of this process by their names; those that are not direct calls begin with `gRPC:`."""
     sent: Counter[str] = Counter()
     stub, direct = Channel._stub, Connection.call
-    monkeypatch.setattr(Channel, "_stub", lambda self, rpc: sent.update([f"gRPC:{rpc.name}"]) or stub(self, rpc))
+    own = f"{served.client} {HOST}:{served.worker.properties['alluxio.worker.rpc.port']}"
+
+    def counted_stub(channel: Channel, rpc: Any) -> Any:
+        # The cached clients of fsspec may still be logging in at the cluster of an earlier test.
+        if rpc.name != "authenticate" or channel.address in own:
+            sent[f"gRPC:{rpc.name}"] += 1
+        return stub(channel, rpc)
+
+    monkeypatch.setattr(Channel, "_stub", counted_stub)
     monkeypatch.setattr(
         Connection, "call", lambda self, rpc, *more: sent.update([rpc.name]) or direct(self, rpc, *more)
     )

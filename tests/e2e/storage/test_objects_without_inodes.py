@@ -9,12 +9,13 @@ import time
 import urllib.request
 from collections import Counter
 from contextlib import suppress
+from functools import partial
 
 import pytest
 
 from pyalluxio.client import FileSystem
 from pyalluxio.client.admin import cache_use
-from pyalluxio.errors import AlluxioError, PermissionDenied, StorageUnavailable
+from pyalluxio.errors import AlluxioError, AlreadyExists, NotDirectory, NotFound, PermissionDenied, StorageUnavailable
 from pyalluxio.wire.auth.tls import Tls, client_context
 from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
 from tests.support.e2e import secure
@@ -108,6 +109,57 @@ def test_listings_and_du_show_what_is_cached(shared):
     data.service.put(data.name, "set/top", b"STORED")
     data.fs.needs_sync(data.top)
     assert data.cached() == data.paths[:-1], "the worker has another version"
+
+
+@pytest.mark.parametrize("are_void", [False, True])
+def test_a_ttl_deletes_what_was_read(shared, are_void):
+    data = DataSet(shared)
+    if are_void:
+        data.fs.set_attribute(data.top, mode=0o755)
+    data.fs.set_attribute(f"{data.top}/b", ttl_ms=1, ttl_action="DELETE")
+    wait_until(lambda: not any(key.startswith("set/b/deep") for key in data.stored()), 20)
+
+
+def test_a_new_default_acl_does_not_reach_what_was_read(shared):
+    data = DataSet(shared)
+    data.fs.set_acl(data.top, "MODIFY", ["default:user:ann:---"])
+    with FileSystem(properties=data.site.certified("ann") | REMOTE) as ann:
+        assert all(map(ann.read_bytes, data.paths))
+
+
+def test_objects_vanish_with_their_folder(shared):
+    """They would stay readable after a comparison has shown that another program has deleted them."""
+    data = DataSet(shared, ("a/x/1", "b/x/1", "c/x/1", "d/x/1", "e/1"), **{AGE: "immutable"})
+    for path in data.paths[:-1]:
+        data.service.client.delete_object(Bucket=data.name, Key=path.split("/", 2)[2])
+    comparisons = (
+        partial(data.fs.get_status, f"{data.top}/a/x"),
+        partial(data.fs.list_status, f"{data.top}/b/x", recursive=True),
+        partial(data.fs.list_status, f"{data.top}/c/x", with_ids=False),
+        partial(data.fs.list_status, data.top),
+    )
+    for path, compare in zip(data.paths, comparisons, strict=False):
+        with suppress(NotFound):
+            compare(sync_interval_ms=0)
+        with pytest.raises(NotFound):
+            data.fs.read_bytes(path)
+    del data.paths[:-1]
+    assert not data.read()
+
+
+@pytest.mark.parametrize("age", ["1min", "immutable"])
+def test_objects_and_their_folders_are_in_the_way(shared, age):
+    data = DataSet(shared, ("b/1", "c/1", "d/1", "e/1", "f/1"), **{AGE: age})
+    fs, top = data.fs, data.top
+    with pytest.raises(AlreadyExists):
+        fs.write_bytes(f"{top}/b", b"any", write_type="MUST_CACHE")
+    with pytest.raises(NotDirectory):
+        fs.create_directory(f"{top}/c/1/below", recursive=True, write_type="CACHE_THROUGH")
+    with pytest.raises(AlreadyExists):
+        fs.rename(f"{top}/c", f"{top}/d")
+    assert fs.get_status(f"{top}/e", load_metadata_type="NEVER").is_directory
+    with fs.open_file(f"{top}/f/1") as file:
+        assert fs.get_file_path(file.status.file_id) == f"{top}/f/1"
 
 
 def test_pages_show_the_cached_objects_that_a_user_may_list(shared):

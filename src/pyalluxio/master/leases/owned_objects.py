@@ -14,6 +14,7 @@ import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import takewhile
 from typing import Any
 
 from msgspec.structs import replace
@@ -73,6 +74,23 @@ class OwnedObjects:
                     self._start(path, self._take(pb.HandOverRequest(holder=holder, path=path)))
             await self._wait(partial(paths.has_prefix, path), HANGING_S if may_hang else None)
 
+    async def take_over_around(self, path: str) -> None:
+        if not self.caches.may_have(path) or paths.is_temporary(path):
+            return
+        for each in takewhile(lambda each: self._master.inode_at(each) is None, paths.upwards(path)):
+            await self.take_over(each)
+        if self._master.inode_at(path) is None and (below := await self._object_in(path)) is not None:
+            await self.take_over(below)
+
+    async def take_over_id(self, file_id: int) -> None:
+        requests = [pb.ObjectsRequest(holder=holder, fileIds=[file_id]) for holder in self._recalls.ledger.loans]
+        for reply in await asyncio.gather(*(self._calls.call(each.holder, "FindObjects", each) for each in requests)):
+            for path in reply.paths if reply else ():
+                await self._metadata.bring_back(path)
+
+    def void_below(self, folder: str) -> list[str]:
+        return [each for each in self._void if paths.is_below(each, folder)]
+
     async def take_over_all(self, area: Area, after: str, upto: str) -> None:
         holders = self._keepers(area.path, is_tree=True)
         while holders:
@@ -107,7 +125,7 @@ class OwnedObjects:
             await self.take_over(below)
         else:  # the last object in it may just be getting its inode
             await self._wait(lambda other: paths.has_prefix(other, path))
-        named = [path] if path in self._void else [each for each in self._void if paths.is_below(each, path)]
+        named = [path] if path in self._void else self.void_below(path)
         for owned, sent_s in map(self._void.__getitem__, named):
             if self._master.inode_at(path) is None and self._counts(owned, sent_s):
                 with suppress(DiskFull):
@@ -122,7 +140,7 @@ class OwnedObjects:
         forgotten_s = times.since_s(owned.path, Descendants.NONE, NEVER_S, is_missing=True)
         return asked_s > max(self._recalls.began_s, forgotten_s) and not times.may_be_outdated(owned.path, asked_s)
 
-    async def compare(self, area: Area, span: Span) -> int:
+    async def compare(self, area: Area, span: Span, directories: Sequence[str]) -> int:
         ledger, page = self._recalls.ledger, span.page
         if not (holders := ledger.owners_at(area.path, is_tree=True)):
             return 0
@@ -135,11 +153,13 @@ class OwnedObjects:
                         numbers[holder][folder + name] = number
         calls, listing = [], _listing(area, span.after, span.upto)
         listing.askedS = span.asked_s
+        folders = [] if area.recursive else [at[:-1].encode(errors="replace").decode() for at in directories]
         for holder in holders:
             message = pb.Page(listing=listing, slots=ledger.loans[holder].slots, leadership=ledger.leadership)
-            message.holder = holder
+            message.holder, message.hasOnlyFolders = holder, area.loads
             if page is not None:
                 add_rows(message, page, numbers[holder])
+            message.folders.extend(folders)
             calls.append(self._calls.call(holder, "ComparePage", message))
         return sum(reply.confirmedCount for reply in await asyncio.gather(*calls) if reply is not None)
 

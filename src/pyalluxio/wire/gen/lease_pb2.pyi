@@ -141,7 +141,7 @@ class Opening(_message.Message):
     def __init__(self, status: _Optional[_Union[Status, _Mapping]] = ..., isOwner: _Optional[bool] = ..., isLeased: _Optional[bool] = ..., isUnconfirmed: _Optional[bool] = ..., wasNews: _Optional[bool] = ...) -> None: ...
 
 class FolderLease(_message.Message):
-    __slots__ = ("top", "exceptions", "folders", "stableId", "base", "form", "listingAgeS", "opensAsk", "isName", "listedBytes")
+    __slots__ = ("top", "exceptions", "folders", "stableId", "base", "form", "listingAgeS", "opensAsk", "isName", "listedBytes", "pageAgeS")
     TOP_FIELD_NUMBER: _ClassVar[int]
     EXCEPTIONS_FIELD_NUMBER: _ClassVar[int]
     FOLDERS_FIELD_NUMBER: _ClassVar[int]
@@ -152,6 +152,7 @@ class FolderLease(_message.Message):
     OPENSASK_FIELD_NUMBER: _ClassVar[int]
     ISNAME_FIELD_NUMBER: _ClassVar[int]
     LISTEDBYTES_FIELD_NUMBER: _ClassVar[int]
+    PAGEAGES_FIELD_NUMBER: _ClassVar[int]
     top: str
     exceptions: _containers.RepeatedScalarFieldContainer[str]
     folders: _containers.RepeatedScalarFieldContainer[str]
@@ -162,7 +163,8 @@ class FolderLease(_message.Message):
     opensAsk: bool
     isName: bool
     listedBytes: int
-    def __init__(self, top: _Optional[str] = ..., exceptions: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., stableId: _Optional[int] = ..., base: _Optional[str] = ..., form: _Optional[_Union[ObjectForm, _Mapping]] = ..., listingAgeS: _Optional[float] = ..., opensAsk: _Optional[bool] = ..., isName: _Optional[bool] = ..., listedBytes: _Optional[int] = ...) -> None: ...
+    pageAgeS: float
+    def __init__(self, top: _Optional[str] = ..., exceptions: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., stableId: _Optional[int] = ..., base: _Optional[str] = ..., form: _Optional[_Union[ObjectForm, _Mapping]] = ..., listingAgeS: _Optional[float] = ..., opensAsk: _Optional[bool] = ..., isName: _Optional[bool] = ..., listedBytes: _Optional[int] = ..., pageAgeS: _Optional[float] = ...) -> None: ...
 
 class ObjectForm(_message.Message):
     __slots__ = ("info", "fingerprint", "mountPoint", "mountUri", "acls", "ageS", "accessPrecisionMs", "lengthMax", "permissions")
@@ -218,7 +220,7 @@ class PageRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., mayList: _Optional[bool] = ...) -> None: ...
 
 class Page(_message.Message):
-    __slots__ = ("listing", "names", "lengths", "modifiedMs", "hashes", "areHashesOpaque", "others", "folders", "slots", "leadership", "holder")
+    __slots__ = ("listing", "names", "lengths", "modifiedMs", "hashes", "areHashesOpaque", "others", "folders", "slots", "leadership", "holder", "hasOnlyFolders")
     LISTING_FIELD_NUMBER: _ClassVar[int]
     NAMES_FIELD_NUMBER: _ClassVar[int]
     LENGTHS_FIELD_NUMBER: _ClassVar[int]
@@ -230,6 +232,7 @@ class Page(_message.Message):
     SLOTS_FIELD_NUMBER: _ClassVar[int]
     LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
     HOLDER_FIELD_NUMBER: _ClassVar[int]
+    HASONLYFOLDERS_FIELD_NUMBER: _ClassVar[int]
     listing: Listing
     names: _containers.RepeatedScalarFieldContainer[str]
     lengths: _containers.RepeatedScalarFieldContainer[int]
@@ -241,7 +244,8 @@ class Page(_message.Message):
     slots: bytes
     leadership: int
     holder: int
-    def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ...) -> None: ...
+    hasOnlyFolders: bool
+    def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ..., hasOnlyFolders: _Optional[bool] = ...) -> None: ...
 
 class LoadObjectsRequest(_message.Message):
     __slots__ = ("user", "paths", "lengths", "modifiedMs", "hashes", "verifies")

@@ -41,6 +41,7 @@ class FolderLease:
         self.arrival_stamp = math.inf
         self.moved_ids: Container[int] = ()  # all leases share one filter, once they are added
         self.stamp, self.asked_s, self.form = stamp, asked_s, Form(message.form.SerializeToString())
+        self.listed_s: float = asked_s - message.pageAgeS  # the leader has no older page of its tree
         self.listing_age_s, self.opens_ask = float(message.listingAgeS), bool(message.opensAsk)
         self._slots, self._is_name = slots, message.isName
         self._exceptions, self._folders = set(message.exceptions), frozenset(message.folders)

@@ -406,7 +406,8 @@ class Lookups:
         path, catalog = lookup.path, self._catalog
         if not self._renewals.last.holder:
             raise _Declined
-        is_news = versions.may_be_news(catalog.get(path), version)
+        page_age_s = min(lease.form.age_s, self._renewals.now().own_s - lease.listed_s)
+        is_news = versions.may_be_news(catalog.get(path), version, page_age_s)
         if is_news and not versions.is_listed(version, lookup.listed):
             seen = pb.Version()
             if version is not None:

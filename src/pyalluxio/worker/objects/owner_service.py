@@ -6,12 +6,14 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 from heapq import nlargest
 from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
 from pyalluxio.ids import file_id_of_block
+from pyalluxio.ufs.key_order import END
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import PATH_BYTES_MAX
 from pyalluxio.wire.server.handlers import Call
@@ -105,24 +107,18 @@ class OwnerService:
         """A row that differs becomes void. Its next reader finds out which of the two is right."""
         self._check_holder(request.holder)
         catalog, listing, reply = self._catalog, request.listing, pb.OwnerResponse()
-        if (
-            len(
-                {
-                    *map(
-                        len,
-                        (request.names, request.lengths, request.modifiedMs, request.hashes, request.areHashesOpaque),
-                    )
-                }
-            )
-            > 1
-        ):
+        columns = request.lengths, request.modifiedMs, request.hashes, request.areHashesOpaque
+        if any(len(column) != len(request.names) for column in columns):
             raise InvalidArgument(f"The page has {len(request.names)} names; each of its columns needs as many values.")
         folder, after, confirmed_s = paths.parse(listing.folder), listing.after, -math.inf
         if request.leadership == self._renewals.last.leadership:
             confirmed_s = min(catalog.now_s(), self._renewals.own_time_of(listing.askedS) + catalog.head.shift_s)
         page = Page(request, confirmed_s)
         self._pages.drop(folder, after, listing.upto, recursive=listing.isRecursive)
-        while rows := catalog.rows(folder, after, listing.upto, recursive=listing.isRecursive):
+        if not listing.isRecursive:
+            await self._void_lacking_folders(request.holder, page)
+        next_rows = partial(catalog.rows, folder, upto=listing.upto, recursive=listing.isRecursive)
+        while not request.hasOnlyFolders and (rows := next_rows(after)):
             for path, row in rows:
                 version = page.versions.get(after := paths.relative(path, folder))
                 if version is not None and versions.is_unchanged(row, version):
@@ -136,6 +132,18 @@ class OwnerService:
             self._check_holder(request.holder)
         reply.vacated = self._vacate(folder)
         return reply
+
+    async def _void_lacking_folders(self, holder: int, page: Page) -> None:
+        catalog, after = self._catalog, page.after
+        while rows := catalog.rows(page.folder, after, page.upto + END, count_max=1):
+            name, slash, _ = paths.relative(rows[0][0], page.folder).partition("/")
+            if name + slash > page.upto:
+                return
+            after = name + slash + END if slash else name
+            if slash and name + slash > page.after and name not in page.folders:
+                catalog.claim(paths.join(page.folder, name), is_tree=True)
+                await asyncio.sleep(0)
+                self._check_holder(holder)
 
     def _check_holder(self, holder: int) -> None:
         """Addresses are reused, but the number of a holder is known only to it and its own cluster."""

@@ -20,8 +20,8 @@ from pyalluxio.worker.objects.wishes import Get, Version, version_of
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 ROUNDING_MS = 1000  # a HEAD reports whole seconds, and a listing may not
-# No listing that the leader still uses is older, with some room for the bucket's clock.
-RECENT_MS = 70_000
+CLOCK_S = 10.0  # by which the bucket's clock may be behind
+RECENT_S = 60.0  # the leader uses listings for so long, even where the maximum age is shorter
 
 
 async def bucket_of(mounts: UfsMounts, mount_id: int) -> ObjectUfs:
@@ -82,10 +82,10 @@ def attributes_after(row: Row, version: Version) -> dict[str, bytes] | None:
     return row.xattr if row.xattr and version.modified_ms <= int(row.xattr[AS_OF]) else None
 
 
-def may_be_news(row: Row | None, version: Version | None) -> bool:
-    """Return whether a listing of the leader may contradict an answer of the bucket."""
+def may_be_news(row: Row | None, version: Version | None, page_age_s: float) -> bool:
+    """Return whether a listing of the leader, of up to some age, may contradict an answer of the bucket."""
     if row is None:
-        return version is not None and version.modified_ms > time.time() * 1000 - RECENT_MS
+        return version is not None and version.modified_ms > (time.time() - max(page_age_s, RECENT_S) - CLOCK_S) * 1000
     return version is None or not is_unchanged(row, version)
 
 

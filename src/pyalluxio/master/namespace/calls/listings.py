@@ -129,6 +129,8 @@ class Listing(Children):
             tree = self._tree_of(context, path, context.mounts.mount_of(path))
         if wanted.loading is Loading.NEVER and not self._skips_forgotten:
             await metadata.take_over(path, wanted, self._descendants)
+        if tree.ages.is_interval and not tree.only_new:
+            await metadata.owners().take_over_around(path)  # if the folder has vanished, so have its objects
         if is_whole and tree.ages.is_interval and not tree.only_new:
             was_synced = await metadata.access(path, wanted, Descendants.NONE if tree.has_pages else self._descendants)
             if not tree.has_pages:

@@ -35,6 +35,8 @@ async def rename(
         await metadata.revalidation.load_listed(request.path, wanted, Descendants.ALL)
     if renamed_paths.may_exceed(request):
         await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
+    if not (paths.is_temporary(request.path) or metadata.freshness.has_max_age(request.new_path)):
+        await metadata.owners().take_over_around(request.new_path)
     # A file that is being completed had its name checked when it was created.
     if not (paths.is_temporary(request.path) and metadata.freshness.has_max_age(request.new_path)):
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)

@@ -41,6 +41,7 @@ from pyalluxio.ufs.key_order import among_children
 
 REMOVALS_MAX = 100_000
 _COSTED_MAX = 64  # spans that are added up for the cost of a listing
+_SEARCHED_MAX = 500  # pages; the rest count as if they concerned any folder
 
 # Whether the listings are recursive that can contain a path.
 _OF_PARENT, _OF_HIGHER = (False, True), (True,)
@@ -399,6 +400,17 @@ class SyncTimes:
             if each.span.after < each.span.upto
             and each.span.asked_s > self.since_s(max(path, each.directory, key=len), Descendants.NONE, NEVER_S)
         ]
+
+    def oldest_page_s(self, folder: str) -> float:
+        """Return a time before which no kept page of a folder, or of one above or below it, was requested."""
+        for number, ((listed, recursive), span) in enumerate(self._pages.values()):
+            if (
+                number == _SEARCHED_MAX
+                or paths.has_prefix(listed, folder)
+                or (recursive and paths.is_below(folder, listed))
+            ):
+                return span.asked_s
+        return math.inf
 
     def is_unloaded(self, path: str, top: str) -> bool:
         """Return whether a page has a path without an inode, so that no evidence means that it is absent."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Any, Protocol
 
 from pyalluxio.master.namespace.freshness.sync_times import Span
@@ -40,11 +40,20 @@ class Owners(Protocol):
     async def take_over(self, path: str, *, may_hang: bool = False) -> None:
         """Give an inode to the object at a path, if a worker owns it. may_hang  the caller has waited for it before"""
 
+    async def take_over_around(self, path: str) -> None:
+        """Load a missing folder in which a worker has an object, or an object on the way to it. It asks all workers."""
+
+    async def take_over_id(self, file_id: int) -> None:
+        """Load the cached object with an id. It asks all workers."""
+
+    def void_below(self, folder: str) -> list[str]:
+        """Return the latest paths that were handed over, but get their inodes only when the bucket is asked."""
+
     async def take_over_all(self, area: Area, after: str, upto: str) -> None:
         """Do that for a range of positions in a folder."""
 
-    async def compare(self, area: Area, span: Span) -> int:
-        """Have workers compare their objects with a new page; return how many it confirms."""
+    async def compare(self, area: Area, span: Span, directories: Sequence[str]) -> int:
+        """Have workers compare their objects with a new page and its directories; return how many it confirms."""
 
 
 # The implementation loads inodes, and so is built after those who call it.

@@ -366,8 +366,8 @@ class TreeSync:
         failed_count, began_ms = tally.failed_count, self._master.clock.now_ms()
         if area.loads:
             await self._owners().take_over_all(area, span.after, span.upto)
-        elif not area.only_new:
-            tally.owned_count += await self._owners().compare(area, span)
+        if not (area.only_new or (area.loads and area.recursive)):
+            tally.owned_count += await self._owners().compare(area, span, part.found.directories)
         # A comparison that keeps no page may still replace pages, whose names callers have seen.
         has_page = spans is not None or span.page is not None or (listing.is_current and not part.found)
         differences, new = await self._compare_part(area, part, wanted, listing, has_page=has_page)

@@ -20,7 +20,7 @@ from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted
+from pyalluxio.master.namespace.storage.storage_findings import Loading, StorageFailed, Wanted
 from pyalluxio.master.namespace.sync.absences import Absences
 from pyalluxio.master.namespace.sync.key_lookups import KeyLookups
 from pyalluxio.master.namespace.sync.loader import Loader, health_at, load_options
@@ -33,10 +33,13 @@ from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.loaded import has_forgotten
+from pyalluxio.parallel import for_each
 from pyalluxio.retry import now_s
 from pyalluxio.wire.key_folders import BOOKKEEPING
 
 __all__ = ["FirstSync", "Metadata", "Needs", "StorageFailed", "Wanted"]
+
+LOADED_AT_ONCE = 16
 
 
 class FirstSync(Enum):
@@ -128,20 +131,27 @@ class Metadata:
             with suppress(FileDoesNotExist, InvalidPath):  # the call reports these in its own words
                 await self.load_missing(path, Wanted(), even_if_absent=False)
         if lists:
-            await self._bring_back_below(path, descendants)
+            await self._bring_back_below(path, descendants, with_owned=True)
+        elif descendants is Descendants.ALL:
+            await for_each(self.owners().void_below(path), self.load_object, LOADED_AT_ONCE)
 
-    async def _bring_back_below(self, path: str, descendants: Descendants) -> None:
+    async def _bring_back_below(self, path: str, descendants: Descendants, *, with_owned: bool = False) -> None:
+        """with_owned  also void objects of workers, and the folders that only their objects imply"""
         if not descendants:
             return
         top = self._master.inode_at(path)
         if top is None or not top.is_directory:
             return
-        directories, recursive = [path] * has_forgotten(top), descendants is Descendants.ALL
+        may_lack_some = has_forgotten(top) or (with_owned and self._may_have_owned(path))
+        directories, recursive = [path] * may_lack_some, descendants is Descendants.ALL
         if recursive and not directories:
             search = partial(load_metadata.topmost_directories, path=path, matches=has_forgotten)
             directories = await self._master.read_in_parts(None, search)
         for directory in directories:
             await self.loader.load_children(directory, Wanted(), recursive=recursive, always=False)
+
+    def _may_have_owned(self, path: str) -> bool:
+        return self.owners().caches.may_have(path) and self.revalidation.lists_pages(path)
 
     def is_sync_due(self, path: str, wanted: Wanted, descendants: Descendants) -> bool:
         """Return whether a path, or its `descendants` in its mount, must be compared before an access."""
@@ -179,6 +189,8 @@ class Metadata:
         with self._master.view() as context:
             ages, _ = self.freshness.ages_at(context, path, wanted, needed)
             is_due = self.freshness.is_due(context, path, wanted, descendants if ages.is_interval else needed)
+        if (ages.is_interval and is_due) or wanted.loading is Loading.NEVER:
+            await self.owners().take_over_around(path)  # these only look at inodes
         is_answered: bool | None = True
         if ages.is_interval and is_due:
             return await self.path_sync.sync(path, wanted, descendants)

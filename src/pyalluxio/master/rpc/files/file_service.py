@@ -125,6 +125,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             with self._master.view() as context:
                 if not get_status.exists(context, path):
                     wanted = replace(wanted, loading=Loading.NEVER)
+        if not self._metadata.freshness.has_max_age(path):  # otherwise the storage shows what is in the way
+            await self._metadata.owners().take_over_around(path)
         await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
         if not write_type.is_through:
             await self._metadata.load_parent(path)

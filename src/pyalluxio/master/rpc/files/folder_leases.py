@@ -167,6 +167,8 @@ class FolderLeases:
                 return None
             lease = pb.FolderLease(top=top, isName=offer.is_name, listingAgeS=ages.listing_s, opensAsk=ages.opens_ask)
             lease.base, lease.listedBytes = found.path_of(len(found.inodes) - 1), offer.listed_bytes
+            now_s, folder = self._metadata.freshness.now_s(), paths.parent(top) if offer.is_name else top
+            lease.pageAgeS = now_s - min(now_s, self._metadata.times.oldest_page_s(folder))
             lease.stableId = loaded.stable_id(context.tx, found.deepest.id) or found.deepest.id
             self._describe(lease.form, context, found, look, ages)
             lease.form.fingerprint = fingerprint_text(bucket.ufs, replace(bucket.folder, is_directory=False))

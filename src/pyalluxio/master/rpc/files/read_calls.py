@@ -42,6 +42,7 @@ from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
@@ -197,7 +198,11 @@ class ReadCalls:
         with self._master.view(call.user) as context:
             return get_status.exists(context, path)
 
-    def get_file_path(self, request: Any, call: Call) -> Any:
+    async def get_file_path(self, request: Any, call: Call) -> Any:
+        with self._master.view() as context:
+            is_missing = context.tx.get(INODES, request.fileId) is None
+        if is_missing and request.fileId > 0 and not call.identity.is_node:
+            await self._metadata.owners().take_over_id(request.fileId)
         # A worker asks for the file of any block that it has.
         with self._master.view(None if call.identity.is_node else call.user) as context:
             return messages.GetFilePathPResponse(path=get_status.file_path(context, request.fileId))
