@@ -350,7 +350,7 @@ def _add_directory(
             last_modification_time_ms=modified,
             mount_point=False,
             direct_children_loaded=False,
-            ttl=options.ttl_ms,
+            ttl=NO_TTL if options.ttl_action is TtlAction.DELETE else options.ttl_ms,  # it would delete others' files
             ttl_action=options.ttl_action,
             last_access_time_ms=modified,
             acl=acls.to_entry(acl),

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import random
 
 import pytest
 
@@ -232,6 +234,33 @@ async def test_time_to_live_of_what_is_loaded(ignore: str, ttl: int | None, expe
         assert [info.ttl for info in infos] == [expected] * 2
         # A time to live that is set later, without an action, must not begin to delete what is stored.
         assert [info.ttlAction for info in infos] == [TtlAction.FREE] * 2
+
+
+async def test_a_deleting_ttl_reaches_only_the_path_of_its_call() -> None:
+    """A folder that the call loads on its way would expire, too, with all that others have read in it."""
+    print(f"SEED={(seed := int(os.environ.get('SEED', random.randrange(1 << 30))))}")
+    disk, chance, named = Disk(), random.Random(seed), set()
+    requests = {
+        "set_attribute": messages.SetAttributePRequest,
+        "get_status": messages.GetStatusPRequest,
+        "create_file": messages.CreateFilePRequest,
+        "create_directory": messages.CreateDirectoryPRequest,
+    }
+    async with disk.master() as cluster:
+        for number in range(30):
+            folder, name = f"/{number}" + "/d" * chance.randrange(3), chance.choice(list(requests))
+            await disk.ufs.put(f"/data{folder}/f")
+            await disk.ufs.put(f"/data{folder}/other")
+            request = requests[name](path=f"{folder}/{'new' if 'create' in name else 'f'}")
+            common = request.options.commonOptions
+            common.ttl, common.ttlAction, common.syncIntervalMs = DAY_MS, TtlAction.DELETE, 0
+            if "create" in name:
+                request.options.writeType, request.options.recursive = MUST_CACHE, chance.random() < 0.5
+            if name == "create_file":
+                request.options.blockSizeBytes = 1 << 20
+            await cluster.call(name, request)
+            named.add(request.path)
+        assert {info.path for info in await cluster.infos("/", recursive=True) if info.ttl == DAY_MS} == named
 
 
 # --- comparing -----------------------------------------------------------------------------------------------------

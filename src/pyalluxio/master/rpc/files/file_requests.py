@@ -32,14 +32,15 @@ from pyalluxio.wire.sessions import NAME_LENGTH_MAX
 _write_type, _ttl_action, _propagation = cache(WriteType), cache(TtlAction), cache(XAttrPropagation)
 
 
-def metadata_wanted(common: Any) -> Wanted:
+def metadata_wanted(common: Any, *, is_read: bool = False) -> Wanted:
     """Return how a call uses the under storage, from its common options.
 
+    Only a read gives its TTL to what it loads. That of a change is meant for its own path, not for the folders above.
     Without a TTL, loaded paths never expire, and a TTL that is set later only frees them, as in 2.9.6.
     """
     return Wanted(
         common.syncIntervalMs if common.HasField("syncIntervalMs") else None,
-        common.ttl if common.HasField("ttl") else NO_TTL,
+        common.ttl if is_read and common.HasField("ttl") else NO_TTL,
         _ttl_action(common.ttlAction) if common.HasField("ttlAction") else TtlAction.FREE,
     )
 

@@ -415,7 +415,7 @@ class ReadCalls:
 
 def _wanted(options: Any) -> Wanted:
     """Return how a call with a type of loading uses the under storage."""
-    wanted = requests.metadata_wanted(options.commonOptions)
+    wanted = requests.metadata_wanted(options.commonOptions, is_read=True)
     return wanted if options.loadMetadataType == ONCE else replace(wanted, loading=Loading(options.loadMetadataType))
 
 
