@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import os
 import random
 import time
 import urllib.request
@@ -49,7 +50,7 @@ def shared(tmp_path_factory):
 class DataSet(Front):
     """A folder in a new bucket, whose objects are cached."""
 
-    def __init__(self, shared, names=NAMES, **properties):
+    def __init__(self, shared, names=NAMES, is_shared=True, **properties):
         self.site, service, recorder, root = shared
         super().__init__(service, recorder, self.site.cluster, root, None, service.new_bucket())
         self.top, self.paths = f"/{self.name}/set", [f"/{self.name}/set/{name}" for name in names]
@@ -58,7 +59,7 @@ class DataSet(Front):
             "alluxio.underfs.s3.max.error.retry": "0",
             "alluxio.underfs.object.store.hedging.enabled": "false",
         }
-        root.mount(f"/{self.name}", f"s3://{self.name}/", shared=True, properties=service.options | properties)
+        root.mount(f"/{self.name}", f"s3://{self.name}/", shared=is_shared, properties=service.options | properties)
         self._content = b"%06d" % next(_numbers)  # it tells its blocks from those of other tests
         for name in (*names, "a/cold"):
             service.put(self.name, f"set/{name}", self._content)
@@ -125,6 +126,49 @@ def test_a_new_default_acl_does_not_reach_what_was_read(shared):
     data.fs.set_acl(data.top, "MODIFY", ["default:user:ann:---"])
     with FileSystem(properties=data.site.certified("ann") | REMOTE) as ann:
         assert all(map(ann.read_bytes, data.paths))
+
+
+def test_no_change_of_a_folder_opens_private_objects(shared):
+    """Their permissions are derived from their folders, but must stay those of their first read."""
+    print(f"SEED={(seed := int(os.environ.get('SEED', random.randrange(1 << 30))))}")
+    data, chance = (
+        DataSet(shared, [f"{top}/{rest}" for top in "bcde" for rest in ("1", "x/1")], False),
+        random.Random(seed),
+    )
+    fs = data.fs
+    grant = partial(fs.set_acl, action="MODIFY", entries=["default:user:ann:r-x"])
+    unlock = partial(fs.set_attribute, mode=0o755)
+    others = [fs.needs_sync, fs.get_status, partial(fs.list_status, with_ids=False), partial(fs.free, recursive=True)]
+    for folder in (f"/{data.name}", data.top):
+        unlock(folder)
+    with FileSystem(properties=data.site.certified("ann") | REMOTE) as ann:
+        for top in (f"{data.top}/{name}" for name in "bcde"):
+            own = [path for path in data.paths if path.startswith(top)]
+            assert all(map(fs.read_bytes, own))
+            for change in chance.sample([grant, unlock, *chance.sample(others, 2)], 4):
+                change(top)
+            for path in own:
+                with pytest.raises(PermissionDenied):
+                    ann.read_bytes(path)
+
+
+def test_a_folder_exists_after_a_write_into_it(shared):
+    """A worker's page lacks it, and the write has only loaded it."""
+    data = DataSet(shared, [f"b/{number}" for number in range(6)], **{AGE: "immutable"})
+    folders = [f"{data.top}/b/new{number}" for number in range(4)]
+    data.fs.list_status(f"{data.top}/b", with_ids=False)
+    assert not any(data.fs.exists(f"{data.top}/b/none{number}") for number in range(12))
+    for folder in folders:
+        data.service.put(data.name, f"{folder.split('/', 2)[2]}/sub/theirs", b"any")
+        data.fs.write_bytes(f"{folder}/sub/mine", b"any", recursive=True, write_type="CACHE_THROUGH")
+        assert data.fs.exists(folder)
+
+
+def test_lookups_hide_no_later_objects_of_immutable_data(shared):
+    data = DataSet(shared, **{AGE: "immutable"})
+    for number in range(20):
+        data.service.put(data.name, f"set/a/new{number}", b"any")
+        assert data.fs.exists(f"{data.top}/a/new{number}")
 
 
 def test_objects_vanish_with_their_folder(shared):

@@ -26,7 +26,7 @@ from pyalluxio.master.state import intents, loaded
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at, path_of
 from pyalluxio.master.state.tx import INODES, MOUNTS, ReadTx, WriteTx
-from pyalluxio.path import ROOT, parent
+from pyalluxio.path import ROOT, parent, upwards
 from pyalluxio.ufs.attributes import AS_OF, OF_OBJECT
 
 OF_PROPERTIES = (PathPropertiesEntry, RemovePathPropertiesEntry)
@@ -94,6 +94,11 @@ def claimed_paths(
                 for path in named:
                     add(path, is_tree)
     return claimed, loaded_files
+
+
+def with_folder_names(claimed: dict[str, bool]) -> dict[str, bool]:
+    """Add the names of the folders above. A worker's page may lack one that another program has just created."""
+    return {above: False for path in claimed for above in upwards(path) if above != ROOT} | claimed
 
 
 def removed_trees(committed: ReadTx, batch: WriteTx, claimed: dict[str, bool]) -> list[str]:

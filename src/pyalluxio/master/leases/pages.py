@@ -59,6 +59,7 @@ class Pages:
         folder, before, now_s = paths.parent(path), just_before(paths.name(path)), self._master.freshness.now_s()
         with self._master.view() as context:
             ages, top = self._master.freshness.ages_at(context, folder, Wanted(), Descendants.ONE)
+        may_list &= ages is not IMMUTABLE  # there, a listing that no user has asked for would hide all later objects
         oldest_s, revalidation = now_s - (ages.listing_s if may_list else ages.known_s), self._metadata.revalidation
 
         def kept(after: str, oldest_s: float) -> Segment | None:
@@ -69,7 +70,7 @@ class Pages:
             first = kept("", NEVER_S)  # most folders have no second page
             after = "" if first is None or first.upto > before else before
             if await revalidation.directory(folder, top, Wanted(), ages, now_s):
-                area = Area(folder, recursive=False, only_new=ages is IMMUTABLE, loads=False)
+                area = Area(folder, recursive=False, loads=False)
                 await revalidation.list_page(area, after, Wanted(), oldest_s)
         if (segment := kept(before, oldest_s)) is None:
             return pb.Page()

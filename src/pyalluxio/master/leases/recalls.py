@@ -16,7 +16,13 @@ from msgspec import Struct
 from pyalluxio.errors import NotLeader
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.commit.batch import Batch
-from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths, claimed_paths, removed_trees
+from pyalluxio.master.leases.changes import (
+    OF_PROPERTIES,
+    changed_paths,
+    claimed_paths,
+    removed_trees,
+    with_folder_names,
+)
 from pyalluxio.master.leases.ledger import Ledger, Recall
 from pyalluxio.master.leases.moved_ids import MovedIds
 from pyalluxio.master.state import features
@@ -124,7 +130,7 @@ class Recalls:
                     claimed, loaded = claimed_paths(tx, batch.tx, batch.entries, ledger.holders)
                     # Loading changes no answer, so only a later change of such a file waits for this claim.
                     self._wake_holders(ledger.claim(dict.fromkeys(loaded, False), now_s))
-                    claims = ledger.claim(claimed, now_s)
+                    claims = ledger.claim(with_folder_names(claimed), now_s)
                     releases = [ledger.release(top, now_s) for top in removed_trees(tx, batch.tx, claimed)]
                     self._wake_holders([*claims, *releases])
         return self._wait_for([*claims, *ledger.begin_change(changed, now_s)])

@@ -399,6 +399,19 @@ class Lookups:
         finally:
             reply.cancel()
 
+    async def _report(self, lookup: _Lookup, request: _Request, version: Version | None) -> None:
+        """Tell the leader of a version. A claim ends the wait, so that readers of the new block find the content."""
+        seen = pb.Version()
+        if version is not None:
+            seen.lengthBytes, seen.modifiedMs = version.length, version.modified_ms
+            seen.contentHash = version.content_hash
+        request.has_news.clear()
+        reply = quiet_task(self._question(lookup, seen=seen))
+        reply.add_done_callback(lambda _: request.has_news.set())
+        await request.has_news.wait()
+        if request.is_void or reply.result().wasNews:
+            self.pages.drop(paths.parent(lookup.path))
+
     async def _record(
         self, lookup: _Lookup, lease: FolderLease, request: _Request, version: Version | None, asked_s: float
     ) -> bool:
@@ -409,15 +422,7 @@ class Lookups:
         page_age_s = min(lease.form.age_s, self._renewals.now().own_s - lease.listed_s)
         is_news = versions.may_be_news(catalog.get(path), version, page_age_s)
         if is_news and not versions.is_listed(version, lookup.listed):
-            seen = pb.Version()
-            if version is not None:
-                seen.lengthBytes, seen.modifiedMs, seen.contentHash = (
-                    version.length,
-                    version.modified_ms,
-                    version.content_hash,
-                )
-            if (await self._question(lookup, seen=seen)).wasNews:
-                self.pages.drop(paths.parent(path))
+            await self._report(lookup, request, version)
         is_id_taken = version is not None and not lease.stable_id(path, version.content_hash, version.length)
         if request.is_void or not self._renewals.last.holder or is_id_taken:
             if version is not None and version.content:
