@@ -164,6 +164,15 @@ def test_a_folder_exists_after_a_write_into_it(shared):
         assert data.fs.exists(folder)
 
 
+def test_a_new_folder_exists_once_an_object_in_it_was_read(shared):
+    data = DataSet(shared, [f"b/{number}" for number in range(6)])
+    assert not any(data.fs.exists(f"{data.top}/b/none{number}") for number in range(12))
+    for number in range(4):
+        data.service.put(data.name, f"set/b/new{number}/sub/theirs", b"any")
+        assert data.fs.read_bytes(f"{data.top}/b/new{number}/sub/theirs") == b"any"
+        assert data.fs.exists(f"{data.top}/b/new{number}")
+
+
 def test_lookups_hide_no_later_objects_of_immutable_data(shared):
     data = DataSet(shared, **{AGE: "immutable"})
     for number in range(20):

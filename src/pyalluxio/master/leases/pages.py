@@ -100,13 +100,13 @@ class Pages:
         message.others.extend(in_slots(folder, sorted(names.union(loaded)), slots))
         return message
 
-    def seen(self, context: ReadContext, path: str, version: Any) -> bool:
-        """End the listings that contradict what a worker has just found; return whether there was one.
+    def seen(self, context: ReadContext, path: str, version: Any) -> list[str]:
+        """End the listings that contradict what a worker has just found; return the paths that they got wrong.
 
         Otherwise a program could read a new `_SUCCESS`, and then get a listing without the files that it announces.
         """
         found, top = lookup(context.tx, path), context.mounts.mount_of(path).path
-        was_news = False
+        news = []
         for depth in range(len(found.inodes), len(found.names) + 1):
             if (listed := self._times.entry(each := found.path_of(depth), top)) is None:
                 is_wrong = version.lengthBytes > 0  # a lookup may have missed it
@@ -117,5 +117,5 @@ class Pages:
                 is_wrong = is_later or listed.status.content_hash != version.contentHash
             if is_wrong:
                 self._times.changed(each, top, self._master.freshness.now_s(), is_listed=listed is not None)
-                was_news |= listed is not None
-        return was_news
+                news += [each] * (listed is not None)
+        return news

@@ -129,7 +129,7 @@ class Recalls:
                 if ledger.loans:
                     claimed, loaded = claimed_paths(tx, batch.tx, batch.entries, ledger.holders)
                     # Loading changes no answer, so only a later change of such a file waits for this claim.
-                    self._wake_holders(ledger.claim(dict.fromkeys(loaded, False), now_s))
+                    self._wake_holders(ledger.claim(with_folder_names(dict.fromkeys(loaded, False)), now_s))
                     claims = ledger.claim(with_folder_names(claimed), now_s)
                     releases = [ledger.release(top, now_s) for top in removed_trees(tx, batch.tx, claimed)]
                     self._wake_holders([*claims, *releases])

@@ -77,6 +77,7 @@ class Openings:
             mounts = context.mounts
             request.ownsObjects &= features.is_on(context.tx, features.Feature.FOLDER_LEASES)
         offers: dict[str, Offer] = {}
+        new_folders: list[str] = []
         permits = {(each.user, each.acls) for each in request.questions if each.acls}
         for question in request.questions:
             opening = reply.openings.add(isLeased=bool(question.acls))
@@ -86,8 +87,14 @@ class Openings:
                     if self._metadata.keys.is_new(mount_id := mounts.mount_of(path).mount_id):
                         await wait_for(self._metadata.keys.bucket(mount_id), BUCKET_WAIT_S)
                     with self._master.view(users.from_text(question.user)) as context:
-                        self._open(opening, context, question, request, offers)
+                        if question.HasField("seen"):
+                            opening.wasNews = bool(news := self._pages.seen(context, path, question.seen))
+                            new_folders += [each for each in news if each != path]
+                        else:
+                            self._open(opening, context, question, request, offers)
                 size_bytes += len(opening.status.info)
+        if new_folders and (claimed := self._recalls.claiming(new_folders)) is not None:
+            await claimed  # the pages of their workers lack them, too
         if request.ownsObjects and (worker_id := self._supply.worker_ids.get(request.holder)):
             with suppress(DiskFull):
                 if offers:
@@ -122,9 +129,6 @@ class Openings:
 
     def _open(self, opening: Any, context: ReadContext, question: Any, request: Any, offers: dict[str, Offer]) -> None:
         path, supply = question.path, self._supply
-        if question.HasField("seen"):
-            opening.wasNews = self._pages.seen(context, path, question.seen)
-            return
         outbox = supply.outboxes.get(worker_id := supply.worker_ids.get(request.holder, 0))
         if outbox is None or outbox.holder != request.holder:
             return
