@@ -121,11 +121,33 @@ def test_a_ttl_deletes_what_was_read(shared, are_void):
     wait_until(lambda: not any(key.startswith("set/b/deep") for key in data.stored()), 20)
 
 
+def test_a_ttl_deletes_no_object_that_nobody_has_seen(shared):
+    """The changes before it load what workers have, and must not load more."""
+    print(f"SEED={(seed := int(os.environ.get('SEED', random.randrange(1 << 30))))}")
+    data = DataSet(shared, ("b/1", "b/2", "c/1"), **{AGE: "immutable"})
+    fs, folder = data.fs, f"{data.top}/b"
+    data.service.put(data.name, "set/b/unread", b"any")
+    changes = [
+        lambda: fs.set_attribute(folder, mode=0o755),
+        lambda: fs.set_attribute(folder, replication_max=3),
+        lambda: fs.set_acl(folder, "MODIFY", ["default:user:ann:r-x"]),
+        lambda: (fs.delete(f"{folder}/1"), data.service.put(data.name, "set/b/1", b"theirs")),
+    ]
+    for change in random.Random(seed).sample(changes, len(changes)):
+        change()
+    fs.set_attribute(folder, ttl_ms=1, ttl_action="DELETE")
+    wait_until(lambda: f"DELETE of {folder}, whose TTL" in data.servers.master.log_text())
+    assert {"set/b/1", "set/b/unread", "set/c/1"} <= set(data.stored())
+
+
 def test_a_new_default_acl_does_not_reach_what_was_read(shared):
     data = DataSet(shared)
+    data.service.put(data.name, "set/unread", b"any")
     data.fs.set_acl(data.top, "MODIFY", ["default:user:ann:---"])
     with FileSystem(properties=data.site.certified("ann") | REMOTE) as ann:
         assert all(map(ann.read_bytes, data.paths))
+        with pytest.raises(PermissionDenied):
+            ann.read_bytes(f"{data.top}/unread")
 
 
 def test_no_change_of_a_folder_opens_private_objects(shared):
@@ -144,6 +166,10 @@ def test_no_change_of_a_folder_opens_private_objects(shared):
     with FileSystem(properties=data.site.certified("ann") | REMOTE) as ann:
         for top in (f"{data.top}/{name}" for name in "bcde"):
             own = [path for path in data.paths if path.startswith(top)]
+            if chance.random() < 0.5:  # its folder counts as loaded, although it lacks the next object
+                fs.list_status(top)
+                data.service.put(data.name, f"{top.split('/', 2)[2]}/later", b"any")
+                own.append(f"{top}/later")
             assert all(map(fs.read_bytes, own))
             for change in chance.sample([grant, unlock, *chance.sample(others, 2)], 4):
                 change(top)

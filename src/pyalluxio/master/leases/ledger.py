@@ -38,6 +38,7 @@ from pyalluxio.wire.leases import (
     LEASE_S,
     RELEASE,
     Renewal,
+    Trees,
     claim_of,
     has_slot,
     may_be_fetched,
@@ -121,6 +122,7 @@ class Ledger:
             for above in upwards(tree):
                 self._handed_out.add(above)
         self.loans = {holder: Loans[Recall](trees) for holder, trees in self.trees.items()}
+        self.unheard = Trees()
         self._borrowers: dict[int, list[int]] = {}  # by slot
         self._changing: set[str] = set()
         self._vacant: BoundedMap[str, Recall] = BoundedMap(SCOPES_MAX)
@@ -178,11 +180,17 @@ class Ledger:
         lease_s = from_s + LEASE_S - arrived_s
         return Renewal(holder, self.leadership, self.number, recalled, lease_s, predecessor=predecessor)
 
+    def note_unheard(self, holder: int) -> None:
+        """Remember the trees of a holder that cannot say which objects it has."""
+        for top in self.loans[holder].tops if holder in self.loans else ():
+            self.unheard.add(top, 0)
+
     def end(self, holder: int) -> None:
         """End a holder that no longer answers readers."""
         for recall in self.holders.pop(holder).recalls:
             recall.waiting.discard(holder)
         self.parked.end(holder)
+        self.note_unheard(holder)
         if self.loans.pop(holder, None):
             self._borrowers = {}
         if holder in self.trees:

@@ -88,8 +88,16 @@ class OwnedObjects:
             for path in reply.paths if reply else ():
                 await self._metadata.bring_back(path)
 
+    def may_have_missed(self, folder: str) -> bool:
+        ledger = self._recalls.ledger
+        is_unheard = any(paths.has_prefix(folder, top) or paths.has_prefix(top, folder) for top in ledger.unheard)
+        is_late = len(self._keepers(folder, is_tree=True)) < len(ledger.keepers_at(folder, is_tree=True))
+        return is_unheard or is_late or (len(self._void) >= VOID_MAX and bool(self.void_below(folder)))
+
     def void_below(self, folder: str) -> list[str]:
-        return [each for each in self._void if paths.is_below(each, folder)]
+        is_removed = self._metadata.times.is_removed
+        below = (each for path, each in self._void.items() if paths.is_below(path, folder))
+        return [owned.path for owned, sent_s in below if not is_removed(owned.path, _asked_s(owned, sent_s))]
 
     async def take_over_all(self, area: Area, after: str, upto: str) -> None:
         holders = self._keepers(area.path, is_tree=True)
@@ -182,6 +190,7 @@ class OwnedObjects:
             return False
         claim, sent_s = Claim[Recall](loans.next_number(), None), self._master.freshness.now_s()
         if (reply := await self._calls.call(request.holder, "HandOver", request)) is None:
+            self._recalls.ledger.note_unheard(request.holder)
             return False
         for path in [request.path] if request.path else [each.path for each in reply.objects]:
             loans.claimed(path, claim, is_tree=False)

@@ -46,6 +46,9 @@ class Owners(Protocol):
     async def take_over_id(self, file_id: int) -> None:
         """Load the cached object with an id. It asks all workers."""
 
+    def may_have_missed(self, folder: str) -> bool:
+        """Return whether a worker may have objects in a folder that a hand-over has not shown."""
+
     def void_below(self, folder: str) -> list[str]:
         """Return the latest paths that were handed over, but get their inodes only when the bucket is asked."""
 

@@ -131,27 +131,42 @@ class Metadata:
             with suppress(FileDoesNotExist, InvalidPath):  # the call reports these in its own words
                 await self.load_missing(path, Wanted(), even_if_absent=False)
         if lists:
-            await self._bring_back_below(path, descendants, with_owned=True)
-        elif descendants is Descendants.ALL:
+            await self._bring_back_below(path, descendants)
+        if descendants is Descendants.ALL:
             await for_each(self.owners().void_below(path), self.load_object, LOADED_AT_ONCE)
 
-    async def _bring_back_below(self, path: str, descendants: Descendants, *, with_owned: bool = False) -> None:
-        """with_owned  also void objects of workers, and the folders that only their objects imply"""
+    async def fix_permissions_in(self, folder: str) -> None:
+        """Load the known children of a folder, which would otherwise inherit its next default ACL.
+
+        If a worker cannot say what it has, all children count as known. Raises StorageFailed, after a wait.
+        """
+
+        async def load(path: str) -> None:
+            with suppress(FileDoesNotExist, InvalidPath):
+                await self.load_missing(path, Wanted(), even_if_absent=False)
+
+        await self.take_over(folder, wanted := Wanted(), Descendants.ALL)  # only their objects show the subfolders
+        await self.bring_back(folder, Descendants.ONE)
+        below = self.owners().void_below(folder)
+        children = {paths.join(folder, paths.relative(each, folder).partition("/")[0]) for each in below}
+        await for_each([each for each in sorted(children) if not self._master.inode_at(each)], load, LOADED_AT_ONCE)
+        if self.owners().may_have_missed(folder) and self.revalidation.lists_pages(folder):
+            await self.loader.load_children(folder, wanted, recursive=False, always=True)
+            if wanted.unanswered:
+                raise StorageFailed(f'"{folder}" has to be listed for this change; try again. {wanted.unanswered[0]}')
+
+    async def _bring_back_below(self, path: str, descendants: Descendants) -> None:
         if not descendants:
             return
         top = self._master.inode_at(path)
         if top is None or not top.is_directory:
             return
-        may_lack_some = has_forgotten(top) or (with_owned and self._may_have_owned(path))
-        directories, recursive = [path] * may_lack_some, descendants is Descendants.ALL
+        directories, recursive = [path] * has_forgotten(top), descendants is Descendants.ALL
         if recursive and not directories:
             search = partial(load_metadata.topmost_directories, path=path, matches=has_forgotten)
             directories = await self._master.read_in_parts(None, search)
         for directory in directories:
             await self.loader.load_children(directory, Wanted(), recursive=recursive, always=False)
-
-    def _may_have_owned(self, path: str) -> bool:
-        return self.owners().caches.may_have(path) and self.revalidation.lists_pages(path)
 
     def is_sync_due(self, path: str, wanted: Wanted, descendants: Descendants) -> bool:
         """Return whether a path, or its `descendants` in its mount, must be compared before an access."""

@@ -99,6 +99,8 @@ class FolderLeases:
             or found.deepest.persistence_state != PERSISTED
         ):
             return False
+        if self._master.locks.is_held(found.path):  # it may be getting an inode, and would be fetched again for that
+            return False
         if self._master.under_storages.health(mount.mount_id).is_away:
             return False
         if metadata.times.is_absent(found.path_of(len(found.inodes)), mount.mount_id):  # a program polls for it

@@ -6,6 +6,7 @@ that takes time or has to be explained, such as a refusal, gets an empty answer:
 
 from __future__ import annotations
 
+import asyncio
 import math
 from collections.abc import Sized
 from contextlib import suppress
@@ -40,6 +41,7 @@ from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import QUESTIONS_PER_CALL, may_be_fetched
 
 BUCKET_WAIT_S = 0.5  # for the owner and mode of a bucket, at its first use
+CLAIM_WAIT_S = 1.0  # a dead worker must not make the caller's other readers ask the leader
 STEP_FILES = 32  # between two turns of the event loop
 REPLY_BYTES = 1 << 20
 
@@ -94,7 +96,9 @@ class Openings:
                             self._open(opening, context, question, request, offers)
                 size_bytes += len(opening.status.info)
         if new_folders and (claimed := self._recalls.claiming(new_folders)) is not None:
-            await claimed  # the pages of their workers lack them, too
+            await asyncio.wait([claimed], timeout=CLAIM_WAIT_S)  # the pages of their workers lack them, too
+            if not claimed.cancel():
+                claimed.result()
         if request.ownsObjects and (worker_id := self._supply.worker_ids.get(request.holder)):
             with suppress(DiskFull):
                 if offers:
