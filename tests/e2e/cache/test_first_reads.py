@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import random
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -15,6 +16,7 @@ import fsspec
 import pytest
 
 from pyalluxio.client import ownership
+from pyalluxio.client.ownership import slot_of
 from pyalluxio.errors import NotFound, PermissionDenied
 from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
@@ -247,9 +249,12 @@ def test_a_large_file_wastes_only_its_start(front: Front) -> None:
     assert front.fs.read_bytes(f"/{front.name}/large/f") == content
     assert front.recorder.requests[0].headers["range"] == f"bytes=0-{(1 << 20) - 1}"
     assert front.requests() == ["GET large/f"] * 2
-    front.service.put(front.name, "large/next", content * 3)  # the next one is expected
-    assert front.fs.read_bytes(f"/{front.name}/large/next") == content * 3
-    assert front.requests() == ["GET large/next"]
+    # The next one of the same worker is expected.
+    slot, keys = slot_of(f"/{front.name}/large/f".encode()), (f"large/{number}" for number in itertools.count())
+    key = next(key for key in keys if slot_of(f"/{front.name}/{key}".encode()) == slot)
+    front.service.put(front.name, key, content * 3)
+    assert front.fs.read_bytes(f"/{front.name}/{key}") == content * 3
+    assert front.requests() == [f"GET {key}"]
 
 
 def test_empty_and_missing_files_and_no_cache(front: Front) -> None:
