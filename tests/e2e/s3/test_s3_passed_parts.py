@@ -429,6 +429,8 @@ def test_a_folder_gets_its_file_at_the_completion(shared: Site, case: str) -> No
     assert path.read_bytes() == content(s3, bucket, key) == WHOLE
     assert s3.head_object(Bucket=bucket, Key=key)["ETag"] == etag
     fs.delete(found.path)
+    # The next case needs this room twice, for its parts and for its blocks.
+    wait_until(lambda: fs.workers()[0].used_bytes < CACHE_MB * MB - 2 * len(WHOLE), 60, "room in the cache")
 
 
 def test_the_record_of_an_upload_costs_its_own_bucket_no_request(site: Site, tmp_path: Path) -> None:
