@@ -10,7 +10,7 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId, file_id_of_block
 from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.blocks.frames import data_and_checksum
-from pyalluxio.wire.blocks.read_frames import NO_CACHE
+from pyalluxio.wire.blocks.read_frames import IS_AHEAD, NO_CACHE
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen.block_worker_pb2 import ReadRequest
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
@@ -34,6 +34,10 @@ class Contents:
     def are_here(self, block_id: BlockId) -> bool:
         """Return whether some of a block is cached, or is being fetched."""
         return block_id in self._fetches.running or self._store.has_blocks_of(file_id_of_block(block_id))
+
+    def are_needed(self, block_id: BlockId, wish: Wish) -> bool:
+        """Return whether a lookup has to fetch a block. One that is ahead may have been overtaken by its reader."""
+        return not (self.are_here(block_id) or (wish.flags & IS_AHEAD and self._reads.ahead.is_late(block_id)))
 
     def directory_of(self, block_id: BlockId) -> int | None:
         block = self._store.committed(block_id)
@@ -66,6 +70,8 @@ class Contents:
         """Count what a reader gets of fetched content. Content that it does not read as a whole waits for it."""
         fetches, part, may_cache = self._fetches, wish.part_of(len(content)), not wish.flags & NO_CACHE
         held = fetches.hold(block, content)
+        if len(part) == len(content):
+            self._reads.ahead.note_read(block.block_id)
         if part:
             fetches.blocks.count_hits()
             fetches.metrics.count_read(block.block_id, len(content), part.start, 0, len(part))

@@ -20,7 +20,7 @@ import logging
 import time
 from collections import deque
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Any
 
@@ -216,7 +216,9 @@ class Lookups:
                 return None
         if lookup.last is not None and (lookup.last.is_missing or (lookup.is_own and not is_current)):
             raise _Declined
-        await self._ask_bucket(lookup, lease, fetched_bytes)
+        # A reader that has the id of the block already waits for this GET, too.
+        with self._fetches.loading(row.block_id, is_patient=True) if row and fetched_bytes else nullcontext():
+            await self._ask_bucket(lookup, lease, fetched_bytes)
         return None
 
     def _is_current(self, lookup: _Lookup, row: Row) -> bool:
@@ -235,7 +237,7 @@ class Lookups:
         if not lookup.wish.flags & FETCHES or (lookup.last is not None and lookup.last.is_get):
             return 0
         if row is not None:
-            return 0 if row.length > limit or self._contents.are_here(row.block_id) else row.length
+            return row.length if row.length <= limit and self._contents.are_needed(row.block_id, lookup.wish) else 0
         if lookup.listed is not None:
             return min(lookup.listed.length, limit)
         return expected_bytes(lease.lengths or self._lengths.get(lease.form.mount_id) or (), limit) if lease else 0

@@ -62,7 +62,7 @@ class FetchedAhead:
         if request.intoCache:
             await asyncio.gather(*(self._fetch(hint, None) for hint in request.blocks))
         for hint in () if request.intoCache else request.blocks:
-            if self._hint_count < HINTS_MAX and not self._is_late(hint.block_id):
+            if self._hint_count < HINTS_MAX and not self.is_late(hint.block_id):
                 self._hint_count += 1
                 self._queued.add(hint.block_id)
                 self._fetches.start(self._in_turn(hint), "hint")
@@ -71,10 +71,9 @@ class FetchedAhead:
     def opened(self, request: Any) -> AbstractAsyncContextManager[Source]:
         """Give the source of a client's read: memory if its block was fetched ahead, and else the usual one."""
         block_id = request.block_id
-        if request.fetchesWhole and not self._is_late(block_id) and _is_whole_block(hint := _hint_of(request)):
+        if request.fetchesWhole and not self.is_late(block_id) and _is_whole_block(hint := _hint_of(request)):
             self._begin(hint, is_announced=False)
-        self._queued.discard(block_id)  # the reader does not queue behind other hints
-        self._read_at_s[block_id] = now_s()
+        self.note_read(block_id)
         fetch = self._fetches.in_memory(StoredBlock.of(request)) if block_id in self._fetches.running else None
         if fetch is None or fetch.sent is None or request.isForMending:
             return self._opened(request)
@@ -88,7 +87,12 @@ class FetchedAhead:
         finally:
             await held.close()
 
-    def _is_late(self, block_id: int) -> bool:
+    def note_read(self, block_id: int) -> None:
+        self._queued.discard(block_id)  # the reader does not queue behind other hints
+        self._read_at_s[block_id] = now_s()
+
+    def is_late(self, block_id: int) -> bool:
+        """Return whether a hint that arrives now was meant for a read that has overtaken it."""
         return block_id in self._read_at_s and now_s() - self._read_at_s[block_id] < OVERTAKEN_WITHIN_S
 
     async def _in_turn(self, hint: Any) -> None:
