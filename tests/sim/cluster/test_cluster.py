@@ -37,7 +37,7 @@ from tests.sim.cluster.workload import OPERATIONS, Client, key_of
 from tests.support.scale import IS_FULL
 
 FIXED = {
-    LeasedCluster: 100 if IS_FULL else 1,
+    LeasedCluster: 150 if IS_FULL else 3,
     OwningCluster: 50 if IS_FULL else 3,
     LoggingCluster: 150 if IS_FULL else 2,
     Cluster: 150 if IS_FULL else 6,
