@@ -19,7 +19,7 @@ from tests.sim.leases import World
 from tests.support.scale import rounds
 
 RULES = (ledger, loans, parking, leases, tenure, folder_leases, catalog, object_table, versions)
-SEEDS = rounds("PYALLUXIO_LEASE_SEEDS", 20, 5000)
+SEEDS = rounds("PYALLUXIO_LEASE_SEEDS", 40, 5000)
 RUNS_MAX = 300
 
 # A text in the rules, and what replaces it.
