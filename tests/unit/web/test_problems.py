@@ -98,6 +98,15 @@ def test_normal_and_passing_states_are_not_problems(known: dict[str, Any]) -> No
     assert master(facts(**known)).problems == ()
 
 
+def test_a_large_disk_is_low_only_by_a_percentage_that_the_user_has_set() -> None:
+    """Every cache on a disk of 10 TB with 900 GB free would have a problem, and its users would stop looking."""
+    disk = JournalDisk("", "/", 250 * GB, 226 * GB, 24 * GB, metastore=Space(250 * GB, 24 * GB, False))
+    assert master(facts(journal_disk=disk)).problems == ()
+    strict = conf_of({"alluxio.master.journal.space.monitor.percent.free.threshold": "10"})
+    kinds = {problem.kind for problem in master(replace(facts(journal_disk=disk), conf=strict)).problems}
+    assert kinds == {"journal-disk-low", "metastore-disk-low"}
+
+
 def test_a_full_cache_is_only_a_warning_while_it_drains() -> None:
     """Writers that outrun a bucket are normal, and must not fail a script's `info doctor --strict`."""
 

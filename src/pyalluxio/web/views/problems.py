@@ -14,6 +14,7 @@ from pyalluxio.client.admin.problems import ERROR, NO_LEADER, WARNING, Problem, 
 from pyalluxio.master.blocks.lost_file_watch import silent_workers
 from pyalluxio.master.blocks.worker_facts import DirectorySpace
 from pyalluxio.master.blocks.workers import Worker, WorkerState
+from pyalluxio.master.metastore.journal_disk import JournalDisk, Space
 from pyalluxio.master.namespace.storage.costly_writes import RECENT_S
 from pyalluxio.master.ops.lost_files import KEPT_DAYS
 from pyalluxio.master.ops.mount import SUPERUSER_REQUIRED
@@ -27,6 +28,8 @@ from pyalluxio.web.views import words
 from pyalluxio.web.views.quorum import QuorumView
 
 FREE_PERCENT_MIN = "alluxio.master.journal.space.monitor.percent.free.threshold"
+# A journal needs no more room on a larger disk. With this much free, only a percentage that the user has set warns.
+AMPLE_BYTES = 10 << 30
 NAMED_MAX = 5
 # A new leader normally serves within a second.
 NOT_SERVING_MS = 10_000
@@ -52,9 +55,14 @@ def of_journal_disk(facts: MasterFacts) -> Iterator[Problem]:
         text = f"The disk of the journal of {facts.address} is full{f', with {free}' if free else ''}."
         fix = f"{fix}. The master then continues by itself."
         yield Problem("journal-disk-full", ERROR, text, fix, facts.address)
-    elif disk is not None and disk.free_percent < facts.conf.integer(FREE_PERCENT_MIN):
+    elif disk is not None and _is_low(facts, disk):
         text = f"The disk of the journal of {facts.address} has {free}."
         yield Problem("journal-disk-low", WARNING, text, f"{fix}: masters cannot write on a full disk.", facts.address)
+
+
+def _is_low(facts: MasterFacts, disk: JournalDisk | Space) -> bool:
+    is_ample = disk.free_bytes >= AMPLE_BYTES and not facts.conf.is_set_by_user(FREE_PERCENT_MIN)
+    return not is_ample and disk.free_percent < facts.conf.integer(FREE_PERCENT_MIN)
 
 
 def _of_this_master(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
@@ -81,7 +89,7 @@ def _of_metastore_disk(facts: MasterFacts) -> Iterator[Problem]:
         if facts.is_serving:
             text += " Clients can read, but not write."
         yield Problem("metastore-disk-full", ERROR, text, why, facts.address)
-    elif disk is not None and not disk.is_shared and disk.free_percent < facts.conf.integer(FREE_PERCENT_MIN):
+    elif disk is not None and not disk.is_shared and _is_low(facts, disk):
         folder = facts.conf.text("alluxio.master.metastore.dir")
         text = f"The disk of the metastore of {facts.address} has {free}."
         fix = f"Free space on the disk of {folder}, but delete nothing in that folder."
