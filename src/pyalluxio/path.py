@@ -32,6 +32,7 @@ _MARK_MAX = (1 << 64) - 1
 NAME_BYTES_MAX = 255
 _TEMPORARY = re.compile(r"\.alluxio\.0x[0-9A-F]{16}\.tmp$")
 _TEMPORARY_PART = re.compile(r"\.alluxio\.0x[0-9A-F]{16}\.tmp(?=/|$)")
+_CONTROLS = re.compile(r"[\x00-\x08\x0a-\x1f\x7f-\x9f]")
 
 
 def parse(text: str) -> str:
@@ -219,3 +220,8 @@ def without_mark(path: str) -> str:
 def is_temporary(path: str) -> bool:
     """Return whether the name is that of a temporary file, which metadata sync ignores."""
     return _TEMPORARY.search(path) is not None
+
+
+def printable(line: str) -> str:
+    """Return a line in which names cannot control a terminal: their control characters stand as `\\x1b`."""
+    return _CONTROLS.sub(lambda found: ascii(found[0])[1:-1], line)

@@ -18,9 +18,9 @@ from typing import Any
 import click
 
 from pyalluxio.errors import AlluxioError
+from pyalluxio.path import printable as printable
 
 TEXT, JSON, YAML = "text", "json", "yaml"
-_CONTROLS = re.compile(r"[\x00-\x08\x0a-\x1f\x7f-\x9f]")
 
 
 def form_options(default: str = TEXT, *, has_format: bool = True) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
@@ -83,11 +83,6 @@ def listing(form: str) -> Iterator[Output]:
         raise
     if form != TEXT:
         show(form, found, list)
-
-
-def printable(line: str) -> str:
-    """Return a line in which names cannot control a terminal: their control characters stand as `\\x1b`."""
-    return _CONTROLS.sub(lambda found: ascii(found[0])[1:-1], line)
 
 
 def as_json(content: Any) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.cli.up.host_cache import HostCache
+from pyalluxio.processes.up.host_cache import HostCache
 from tests.support.e2e import mounted
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, shell_of
 from tests.support.hosts import pages

@@ -89,7 +89,7 @@ GET = "exec 3<>/dev/tcp/127.0.0.1/39999; printf 'GET /lake/images/1 HTTP/1.0\\r\
 AS_WORKER = """
 import asyncio, os, pathlib
 from pyalluxio import errors
-from pyalluxio.cli.up import enrollment, shared_cluster as shared
+from pyalluxio.processes.up import enrollment, shared_cluster as shared
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.processes.share.join_token import JoinToken
 async def main():

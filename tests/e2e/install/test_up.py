@@ -25,9 +25,9 @@ from botocore.exceptions import ClientError
 from botocore.session import Session
 
 from pyalluxio.cli.status import text as status_text
-from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.local.local_process import LocalProcess
+from pyalluxio.processes.up.host_cache import HostCache
 from tests.peer.hdfs import HdfsServer
 from tests.support.e2e import mounted
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in

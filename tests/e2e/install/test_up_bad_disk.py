@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 from botocore.session import Session
 
-from pyalluxio.cli.up import orphans
 from pyalluxio.client import FileSystem
 from pyalluxio.errors import ResourceExhausted
+from pyalluxio.processes.up import orphans
 from tests.support.configuration import conf_of
 from tests.support.e2e import mounted
 from tests.support.e2e.up import User, user_in

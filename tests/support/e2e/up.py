@@ -10,8 +10,8 @@ import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.processes.local_cluster import PORT_KEYS
+from pyalluxio.processes.up.host_cache import HostCache
 from tests.support.e2e.cluster import environment
 from tests.support.ports import free_port
 from tests.support.storage.s3_server import KEY_ID, SECRET

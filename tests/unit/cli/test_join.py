@@ -10,14 +10,15 @@ from pathlib import Path
 import pytest
 
 from pyalluxio import __version__
-from pyalluxio.cli.up import enrollment, join, leave, systemd
-from pyalluxio.cli.up.shared_cluster import MasterState
+from pyalluxio.cli.up import join, leave
 from pyalluxio.errors import FailedPrecondition, InvalidArgument
 from pyalluxio.journal.transport.admission import Admission
 from pyalluxio.passwords import MASK, without_passwords
 from pyalluxio.processes.master.join_service import passed_on
 from pyalluxio.processes.share import host_certificate
 from pyalluxio.processes.share.join_token import JoinToken
+from pyalluxio.processes.up import enrollment, systemd
+from pyalluxio.processes.up.shared_cluster import MasterState
 from pyalluxio.wire.auth.callers import NODE_NAME, WORKER_NAME
 from pyalluxio.wire.gen.join_pb2 import ClusterDescription
 from tests.support.journal.callers import Caller

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyalluxio.cli.status import facts, text
-from pyalluxio.cli.up.supervisor import Crashes
+from pyalluxio.processes.up.supervisor import Crashes
 
 
 def servers(hosts: str) -> list[facts.Data]:

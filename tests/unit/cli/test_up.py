@@ -12,12 +12,12 @@ import pytest
 
 from pyalluxio import conf
 from pyalluxio.cli.fs.mount import properties_of
-from pyalluxio.cli.up import environment, settings, sizes, storage
-from pyalluxio.cli.up.host_cache import HostCache
-from pyalluxio.cli.up.sizes import GB, MB, Room
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, ConfigurationError
+from pyalluxio.processes.up import environment, settings, sizes, storage
+from pyalluxio.processes.up.host_cache import HostCache
+from pyalluxio.processes.up.sizes import GB, MB, Room
 from pyalluxio.ufs.s3 import connection
 from tests.support.e2e.up import shell_of
 from tests.support.ports import free_port

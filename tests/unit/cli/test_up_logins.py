@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.cli.up import environment
+from pyalluxio.processes.up import environment
 from tests.support.storage.environment import storage_environment
 
 

@@ -16,9 +16,10 @@ from pyalluxio.cli.forms import TEXT, form_options, printable, show
 from pyalluxio.cli.fs.mount import properties_of
 from pyalluxio.cli.fs.support import bytes_of
 from pyalluxio.cli.lazy import HELP_NAMES
-from pyalluxio.cli.storage.opening import NO_OWNER, is_data, opened, option_option, options_for_other_cluster
+from pyalluxio.cli.storage.opening import opened, option_option, options_for_other_cluster
 from pyalluxio.errors import DeadlineExceeded, InvalidArgument, NotDirectory, NotFound
 from pyalluxio.passwords import without_passwords
+from pyalluxio.processes.up.storage import NO_OWNER, is_data
 
 if TYPE_CHECKING:
     from pyalluxio.cli.bench.trial import Result, Site

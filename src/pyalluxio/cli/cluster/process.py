@@ -338,7 +338,7 @@ def status(invocation: Invocation, target: str, folder: Path | None, form: str) 
         raise click.UsageError("--dir belongs to `process status local`.")
     cluster = cluster_folder.selected(target, folder)
     if cluster is None and target == "local":
-        from pyalluxio.cli.up import host_cache
+        from pyalluxio.processes.up import host_cache
 
         if (cache := host_cache.used_by(invocation.configuration())) is not None and cache.is_up:
             cluster = cache.cluster

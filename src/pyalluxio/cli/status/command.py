@@ -11,9 +11,9 @@ from pyalluxio.cli.forms import form_options, printable, show
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.status import facts, text
-from pyalluxio.cli.up import host_cache, orphans
 from pyalluxio.client.admin.problems import ERROR
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.processes.up import host_cache, orphans
 
 
 @click.command("status", context_settings=HELP_NAMES)

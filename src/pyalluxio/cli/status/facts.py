@@ -15,9 +15,6 @@ from typing import Any
 from pyalluxio.cli.fs.format import shown_properties
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.master_calls import master_client, masters_at
-from pyalluxio.cli.up import supervisor
-from pyalluxio.cli.up.host_cache import WRITE_TYPE, HostCache, standard_folder
-from pyalluxio.cli.up.storage import AGES
 from pyalluxio.client.admin import cache_use, problems, quorum
 from pyalluxio.client.admin.problems import ERROR, NO_LEADER, WARNING, Problem
 from pyalluxio.client.admin.workers import IN_SERVICE, SILENT_S, WorkerAdministration
@@ -28,6 +25,9 @@ from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.passwords import without_passwords
 from pyalluxio.path import has_prefix
+from pyalluxio.processes.up import supervisor
+from pyalluxio.processes.up.host_cache import WRITE_TYPE, HostCache, standard_folder
+from pyalluxio.processes.up.storage import AGES
 from pyalluxio.shielding import wait_for
 from pyalluxio.wire.gen import journal_master_pb2, meta_master_pb2, metric_master_pb2
 from pyalluxio.wire.gen.block_master_pb2 import GetUsedBytesPOptions

@@ -6,9 +6,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 
 from pyalluxio.cli.status.facts import HEALTHY, RUNNING, Data
-from pyalluxio.cli.storage.opening import NO_OWNER
 from pyalluxio.client.admin.problems import Problem
 from pyalluxio.master.state.mount_table import MAY_BE_EMPTY
+from pyalluxio.processes.up.storage import NO_OWNER
 from pyalluxio.web.views.words import size, time_text
 
 ROWS_MAX = 8

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio import path as paths
 from pyalluxio.cli.forms import printable
 from pyalluxio.errors import AlluxioError
 from pyalluxio.passwords import without_passwords
@@ -23,7 +22,6 @@ if TYPE_CHECKING:
 CLEANUP_TIMEOUT_S = 60.0
 # Properties of the installation that say how to reach a storage.
 OF_STORAGES = ("alluxio.underfs.", "s3a.", "aws.", "fs.")
-NO_OWNER = {"alluxio.underfs.s3.inherit.acl": "false"}  # it would cost a request, and a permission
 
 option_option = click.option(
     "--option", "properties", multiple=True, metavar="KEY=VALUE", help="A property for this storage, as for `fs mount`."
@@ -57,15 +55,6 @@ def options_for_other_cluster(conf: Configuration, uri: str, properties: Mapping
     """Return `options_for`, over the installation's own properties for storages, which another cluster lacks."""
     names = (name for name in conf.settings() if name.startswith(OF_STORAGES))
     return {name: conf.text(name) for name in names} | options_for(conf, uri, properties)
-
-
-def is_data(at: str, length_bytes: int) -> bool:
-    """Return whether an entry of a tree is a file with content that is not hidden, and that a path can name."""
-    if not length_bytes or at.endswith("/"):
-        return False
-    return not any(
-        name.startswith(".") or paths.is_temporary(name) or paths.problem_of_name(name) for name in at.split("/")
-    )
 
 
 def _service(uri: str) -> str:

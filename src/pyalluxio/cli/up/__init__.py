@@ -1,1 +1,1 @@
-"""`alluxio up` and `down`: a cache for one user's storages, as a local cluster on this host."""
+"""The commands `up`, `down`, `invite`, `join` and `leave`. What they know about a host is in `processes/up`."""

@@ -22,10 +22,7 @@ from pyalluxio.cli.fs.support import bytes_of
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.storage.opening import option_option, options_for_other_cluster
-from pyalluxio.cli.up import environment, host_cache, lines, orphans, settings, shared_cluster, sharing, sizes
-from pyalluxio.cli.up import storage as storages
-from pyalluxio.cli.up.host_cache import HostCache
-from pyalluxio.cli.up.storage import Storage
+from pyalluxio.cli.up import lines, sharing
 from pyalluxio.client.read import fallback_rules
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.conf.sources import is_mistyped
@@ -37,6 +34,10 @@ from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import starting
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
+from pyalluxio.processes.up import environment, host_cache, orphans, settings, shared_cluster, sizes
+from pyalluxio.processes.up import storage as storages
+from pyalluxio.processes.up.host_cache import HostCache
+from pyalluxio.processes.up.storage import Storage
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.local.host_mounts import file_system_type
 from pyalluxio.wire.server import own_user

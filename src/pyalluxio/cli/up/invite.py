@@ -14,13 +14,13 @@ from pyalluxio.cli.auth import duration_ms
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.forms import printable
 from pyalluxio.cli.lazy import HELP_NAMES
-from pyalluxio.cli.up import host_cache, shared_cluster
-from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.path import parse_own
 from pyalluxio.processes.setup.secure_files import CA_FILE
 from pyalluxio.processes.share.join_token import JoinToken, pin_of, stored_hash
 from pyalluxio.processes.share.settings import CLIENT, MASTER, ROLES, TLS_FOLDER
+from pyalluxio.processes.up import host_cache, shared_cluster
+from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.wire.auth.credentials import TOKEN_BYTES, TOKEN_PREFIX, utc
 
 if TYPE_CHECKING:

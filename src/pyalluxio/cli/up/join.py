@@ -23,20 +23,7 @@ from pyalluxio import conf
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
-from pyalluxio.cli.up import (
-    commands,
-    enrollment,
-    environment,
-    host_cache,
-    invite,
-    leave,
-    shared_cluster,
-    sharing,
-    systemd,
-)
-from pyalluxio.cli.up import storage as storages
-from pyalluxio.cli.up.host_cache import HostCache
-from pyalluxio.cli.up.storage import Storage
+from pyalluxio.cli.up import commands, invite, leave, sharing
 from pyalluxio.client.admin.workers import IN_SERVICE, WorkerAdministration
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.conf import text_file
@@ -50,6 +37,10 @@ from pyalluxio.processes.setup.secure_files import AUTHORITY, CA_FILE, CA_KEY_FI
 from pyalluxio.processes.share import join_token, settings
 from pyalluxio.processes.share.join_token import JoinToken
 from pyalluxio.processes.share.settings import CLIENT, MASTER, WORKER, Share
+from pyalluxio.processes.up import enrollment, environment, host_cache, shared_cluster, systemd
+from pyalluxio.processes.up import storage as storages
+from pyalluxio.processes.up.host_cache import HostCache
+from pyalluxio.processes.up.storage import Storage
 from pyalluxio.wire.gen.join_pb2 import ClusterDescription
 
 VARIABLE = "ALLUXIO_JOIN_TOKEN"

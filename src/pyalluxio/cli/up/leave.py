@@ -14,9 +14,7 @@ import click
 
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.lazy import HELP_NAMES
-from pyalluxio.cli.up import commands, host_cache, invite, shared_cluster, systemd
-from pyalluxio.cli.up.host_cache import HostCache
-from pyalluxio.cli.up.shared_cluster import MasterState
+from pyalluxio.cli.up import commands, invite
 from pyalluxio.client.admin.workers import SILENT_S
 from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound
 from pyalluxio.processes import local_cluster
@@ -24,6 +22,9 @@ from pyalluxio.processes.local import starting
 from pyalluxio.processes.local.local_process import START_TIMEOUT_S
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.settings import CLIENT
+from pyalluxio.processes.up import host_cache, shared_cluster, systemd
+from pyalluxio.processes.up.host_cache import HostCache
+from pyalluxio.processes.up.shared_cluster import MasterState
 
 DRAIN_WAIT_S = 300.0
 SETTLE_S = 3.0  # until a leader without a majority has stepped down

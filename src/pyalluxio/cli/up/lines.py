@@ -6,7 +6,7 @@ import json
 import shlex
 from urllib.parse import quote
 
-from pyalluxio.cli.up.storage import TABLES, Storage
+from pyalluxio.processes.up.storage import TABLES, Storage
 
 
 def to_paste(storage: Storage, endpoint: str, shell: list[str]) -> dict[str, str]:

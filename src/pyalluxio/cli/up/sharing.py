@@ -19,15 +19,16 @@ from pyalluxio import conf
 from pyalluxio import path as paths
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.invocation import Invocation
-from pyalluxio.cli.up import host_cache, invite, shared_cluster, systemd
-from pyalluxio.cli.up.host_cache import HostCache
-from pyalluxio.cli.up.shared_cluster import Leaderless
+from pyalluxio.cli.up import invite
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
 from pyalluxio.fuse.kernel import mount_table
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.local_cluster import TLS_PREFIX, Member
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.settings import ALL_ADDRESSES, MASTER, WORKER, Share
+from pyalluxio.processes.up import host_cache, shared_cluster, systemd
+from pyalluxio.processes.up.host_cache import HostCache
+from pyalluxio.processes.up.shared_cluster import Leaderless
 from pyalluxio.ufs import registry
 from pyalluxio.wire.key_folders import BOOKKEEPING
 from pyalluxio.wire.server import own_user

@@ -15,9 +15,9 @@ from dataclasses import replace
 from typing import NamedTuple
 from urllib.parse import quote
 
-from pyalluxio.cli.up.storage import ADDRESSES, AGES, REGION, Storage, path_of
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.master.state.mount_table import READ_ONLY_FOLDERS, read_only_folders, uri_is_below
+from pyalluxio.processes.up.storage import ADDRESSES, AGES, REGION, Storage, path_of
 from pyalluxio.schemes import is_bucket
 
 _LOCATION = (*ADDRESSES, REGION)

@@ -5,12 +5,12 @@ from __future__ import annotations
 import shlex
 from pathlib import Path
 
-from pyalluxio.cli.up import supervisor
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.fuse.kernel import mount_table
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.local.local_process import LocalProcess
 from pyalluxio.processes.local_cluster import CLUSTER_FILE
+from pyalluxio.processes.up import supervisor
 
 # In the order of stopping.
 _NAMES = {supervisor.NAME: supervisor.NAME, "proxy": "proxy", "worker": "worker1", "master": "master1"}

@@ -22,7 +22,7 @@ from pyalluxio.processes.local import proc, ready
 from pyalluxio.retry import RetryPolicy
 
 NAME = "supervisor"
-COMMAND = (sys.executable, "-P", "-m", "pyalluxio.cli.up.supervisor")
+COMMAND = (sys.executable, "-P", "-m", "pyalluxio.processes.up.supervisor")
 _RESTART = (sys.executable, "-P", "-m", "pyalluxio.cli.up.restart")
 CRASHES_FILE = "run/crashes.json"
 PAUSES = RetryPolicy.endless(500, 60_000).without_jitter()

@@ -8,10 +8,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-from pyalluxio.cli.up import host_cache
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.setup.secure_files import write_file
+from pyalluxio.processes.up import host_cache
 
 TIMEOUT_S = 630.0  # longer than the unit may take to start
 UNIT = """\

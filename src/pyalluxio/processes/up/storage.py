@@ -13,9 +13,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import urlsplit
 
 from pyalluxio import path as paths
-from pyalluxio.cli.forms import printable
-from pyalluxio.cli.storage.opening import NO_OWNER, is_data
-from pyalluxio.cli.up import environment
 from pyalluxio.conf.masked import shown_address, without_user
 from pyalluxio.conf.table import is_secret
 from pyalluxio.errors import (
@@ -31,6 +28,8 @@ from pyalluxio.errors import (
 )
 from pyalluxio.master.state.mount_table import MAY_BE_EMPTY, normalise_uri, split_uri
 from pyalluxio.passwords import without_passwords
+from pyalluxio.path import printable
+from pyalluxio.processes.up import environment
 from pyalluxio.schemes import is_bucket, scheme_of
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import registry
@@ -44,6 +43,7 @@ if TYPE_CHECKING:
 ANONYMOUS = "alluxio.underfs.object.store.anonymous.enabled"
 ENDPOINT, REGION = "alluxio.underfs.s3.endpoint", "alluxio.underfs.s3.region"
 PROFILE = "alluxio.underfs.s3.profile"
+NO_OWNER = {"alluxio.underfs.s3.inherit.acl": "false"}  # it would cost a request, and a permission
 ADDRESSES = (ENDPOINT, "fs.gs.storage.root.url", "fs.azure.abfs.endpoint")
 AGE = "alluxio.underfs.metadata.max.age"
 AGES = (AGE, "alluxio.underfs.listing.max.age")
@@ -290,6 +290,15 @@ async def _first_files(store: Ufs, uri: str) -> dict[str, int]:
                 if files := {at: each.length_bytes for at, each in page.entries if is_data(at, each.length_bytes)}:
                     return files
     return {}
+
+
+def is_data(at: str, length_bytes: int) -> bool:
+    """Return whether an entry of a tree is a file with content that is not hidden, and that a path can name."""
+    if not length_bytes or at.endswith("/"):
+        return False
+    return not any(
+        name.startswith(".") or paths.is_temporary(name) or paths.problem_of_name(name) for name in at.split("/")
+    )
 
 
 def example_among(lengths: Mapping[str, int]) -> str:

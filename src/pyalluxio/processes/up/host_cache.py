@@ -28,10 +28,6 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from pyalluxio import conf
 from pyalluxio import path as paths
-from pyalluxio.cli.fsadmin_path_conf import SERVICE
-from pyalluxio.cli.up import orphans, shared_cluster, spare_space, supervisor
-from pyalluxio.cli.up.settings import Plan, mount_options
-from pyalluxio.cli.up.storage import AGES, Storage
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import (
@@ -60,6 +56,9 @@ from pyalluxio.processes.local.local_process import (
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import HOST, PROXY_HOST, PROXY_PORT, UP_FILE, LocalCluster
 from pyalluxio.processes.share.settings import Share
+from pyalluxio.processes.up import orphans, shared_cluster, spare_space, supervisor
+from pyalluxio.processes.up.settings import Plan, mount_options
+from pyalluxio.processes.up.storage import AGES, Storage
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import nowhere
 from pyalluxio.wire.key_folders import BOOKKEEPING
@@ -564,6 +563,7 @@ class HostCache:
 
 async def _set_ages(fs: AsyncFileSystem, ages: Mapping[str, Mapping[str, str]]) -> None:
     """Set the maximum ages of paths, and remove those with an empty value."""
+    from pyalluxio.client.masters.master_client import CONFIGURATION
     from pyalluxio.wire.gen.meta_master_pb2 import RemovePathConfigurationPRequest, SetPathConfigurationPRequest
     from pyalluxio.wire.methods import method
 
@@ -571,11 +571,12 @@ async def _set_ages(fs: AsyncFileSystem, ages: Mapping[str, Mapping[str, str]]) 
     for path, own in ages.items():
         if filled := {key: age for key, age in own.items() if age}:
             await call(
-                method(SERVICE, "SetPathConfiguration"), SetPathConfigurationPRequest(path=path, properties=filled)
+                method(CONFIGURATION, "SetPathConfiguration"),
+                SetPathConfigurationPRequest(path=path, properties=filled),
             )
         if keys := sorted(own.keys() - filled):
             await call(
-                method(SERVICE, "RemovePathConfiguration"), RemovePathConfigurationPRequest(path=path, keys=keys)
+                method(CONFIGURATION, "RemovePathConfiguration"), RemovePathConfigurationPRequest(path=path, keys=keys)
             )
 
 
