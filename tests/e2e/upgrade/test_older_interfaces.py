@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import fcntl
 import os
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -57,6 +59,17 @@ def test_an_endpoint(servers: Cluster, s3: S3Server, released: Path, tmp_path: P
         client.copy_object(Bucket=bucket, Key="copy", CopySource=f"{bucket}/source")
         contents = [proxy.content(client, bucket, key) for key in ("replaced", "cold", "copy", "source")]
         assert contents == [b"new", CONTENT, CONTENT, CONTENT]
+
+
+def test_a_listing_shows_what_is_cached(servers: Cluster, s3: S3Server, released: Path) -> None:
+    """`fs ls` of a release would show a cached data set as cold."""
+    bucket = owned_bucket(servers, s3, "warm")
+    command = [sys.executable, "-m", "pyalluxio", "fs", "ls", f"/{bucket}"]
+    environment = cluster.environment(servers.client) | {"PYTHONPATH": str(released)}
+    cold, warm = subprocess.run(
+        command, env=environment, capture_output=True, text=True, timeout=60
+    ).stdout.splitlines()
+    assert " 0% " in cold and " 100% " in warm
 
 
 @mounted.needs_fuse
