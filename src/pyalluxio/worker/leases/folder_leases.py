@@ -139,6 +139,10 @@ class FolderLeases:
         for each in self.requests_in(path) if is_tree else self.requests.keys() & {path}:
             self.requests.pop(each)()
 
+    def end_all(self) -> None:
+        """Use no lease that was requested so far. Unlike a claim, this leaves objects and requests valid."""
+        self._oldest = self.next_stamp()
+
     def requests_in(self, top: str) -> list[str]:
         return [each for each in self.requests if paths.has_prefix(each, top)]
 
@@ -146,4 +150,4 @@ class FolderLeases:
         self._name_count -= lease.name_count
 
     def _forgotten(self, scope: str, stamp: int) -> None:
-        self._oldest = stamp
+        self._oldest = max(stamp, self._oldest)

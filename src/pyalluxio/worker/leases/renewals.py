@@ -293,6 +293,8 @@ class Renewals:
         elif is_saved:
             log.info("Keeping the saved table of leases; %d paths have changed", len(reply.renewal.recalled))
         self.catalog.renewed(tenure.last, reply.clusterId, reply.objectSettings, is_void=is_void)
+        if tenure.last.leadership != last.leadership:  # this leader may find another owner or mode in a bucket's ACL
+            self.catalog.leases.end_all()
         self._writer.apply(reply, asked_s, tenure.until_s)
         self._tenure = tenure
         self._is_renewed.set()
