@@ -72,6 +72,11 @@ class Trees(dict[str, int]):
             self.add(max(map(commonpath, pairwise(sorted(self))), key=len), number)
         return next(above for above in upwards(top) if above in self)
 
+    def cover(self, top: str) -> None:
+        """Add a tree unless another contains it, for callers that need no numbers."""
+        if self.keys().isdisjoint(upwards(top)):
+            self.add(top, 0)
+
 
 def claim_of(path: str, *, is_tree: bool) -> str:
     return path + _CLAIM if is_tree else f"{path}?{_CLAIM}"

@@ -17,12 +17,14 @@ import pytest
 from pyalluxio.client import FileSystem
 from pyalluxio.client.admin import cache_use
 from pyalluxio.errors import AlluxioError, AlreadyExists, NotDirectory, NotFound, PermissionDenied, StorageUnavailable
+from pyalluxio.path import has_prefix
 from pyalluxio.wire.auth.tls import Tls, client_context
 from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
-from tests.support.e2e import secure
+from tests.support.e2e import cluster, secure
 from tests.support.e2e.bucket_front import Front
 from tests.support.e2e.cluster import HOST, alluxio
 from tests.support.e2e.epochs import REMOTE
+from tests.support.e2e.owning import read_owned
 from tests.support.e2e.worker_processes import calls, metric
 from tests.support.storage.odd_service import odd_service, s3_error
 from tests.support.storage.s3_server import s3_server
@@ -60,9 +62,9 @@ class DataSet(Front):
             "alluxio.underfs.object.store.hedging.enabled": "false",
         }
         root.mount(f"/{self.name}", f"s3://{self.name}/", shared=is_shared, properties=service.options | properties)
-        self._content = b"%06d" % next(_numbers)  # it tells its blocks from those of other tests
+        self.content = b"%06d" % next(_numbers)  # it tells its blocks from those of other tests
         for name in (*names, "a/cold"):
-            service.put(self.name, f"set/{name}", self._content)
+            service.put(self.name, f"set/{name}", self.content)
         for path in self.paths:
             wait_until(lambda path=path: root._run(root._core.context.hits.look_up(path, FETCHES | ONLY_WHOLE, 0, 9)))
         self.until_blocks(len(names))
@@ -70,7 +72,7 @@ class DataSet(Front):
     def _block_count(self):
         with suppress(FileNotFoundError):
             files = self.servers.folder.glob("*/tier/alluxioworker/*")
-            return sum(each.name.isdigit() and each.read_bytes().startswith(self._content) for each in files)
+            return sum(each.name.isdigit() and each.read_bytes().startswith(self.content) for each in files)
         return None
 
     def until_blocks(self, count):
@@ -87,8 +89,14 @@ class DataSet(Front):
     def read(self):
         """Read all, and return the requests that this has taken. A pin fetches the cold object by itself."""
         self.requests()
-        assert set(map(self.fs.read_bytes, self.paths)) == {self._content}
+        assert set(map(self.fs.read_bytes, self.paths)) == {self.content}
         return Counter(request.split()[0] for request in self.requests() if "cold" not in request)
+
+    def saved(self):
+        """Return the files in which the workers keep their catalogs."""
+        with suppress(FileNotFoundError):
+            return [each.read_bytes() for each in self.servers.folder.glob("*/tier/**/.saved/object*")]
+        return []
 
     def fail(self):
         self.recorder.answer(lambda request: request.path.startswith(f"/{self.name}"), s3_error(500, "InternalError"))
@@ -345,7 +353,7 @@ def test_lookups_at_the_leader_load_no_page(shared):
 
 @pytest.mark.parametrize(
     "state",
-    ["expired", pytest.param("void", marks=pytest.mark.full), pytest.param("new leader", marks=pytest.mark.full)],
+    ["expired", "needsSync", *(pytest.param(state, marks=pytest.mark.full) for state in ("void", "new leader"))],
 )
 def test_cached_objects_and_their_folders_outlast_an_outage(shared, state):
     """A mount looks up each folder above a file, and the leader has never heard of these."""
@@ -355,6 +363,9 @@ def test_cached_objects_and_their_folders_outlast_an_outage(shared, state):
     if state == "void":
         data.read()
         data.fs.set_attribute(f"/{data.name}", mode=0o755)
+    if state == "needsSync":
+        data.fs.list_status(data.top, recursive=True, with_ids=False)
+        data.fs.needs_sync(data.top)
     data.fail()
     path_count = metric(data.servers.master, "Master_TotalPaths")
     if state == "new leader":
@@ -373,6 +384,97 @@ def test_cached_objects_and_their_folders_outlast_an_outage(shared, state):
     for call in (data.fs.exists, data.fs.list_status):
         with pytest.raises(StorageUnavailable):
             call(f"{data.top}/unknown")
+
+
+def test_a_later_leader_knows_what_was_read_and_what_was_removed(shared):
+    """The workers crash and miss changes, and then the leader crashes. Only the journal says what they may serve.
+
+    A new default ACL would open the private objects that were read. In an outage, the cached objects would be
+    unreadable, or the removed ones would be back.
+    """
+    print(f"SEED={(seed := int(os.environ.get('SEED', random.randrange(1 << 30))))}")
+    chance, names = random.Random(seed), [f"{top}/{rest}" for top in "bcde" for rest in ("1", "2", "x/1")]
+    private, data = DataSet(shared, ("b/1", "b/x/1", "c/1"), False), DataSet(shared, names, **{AGE: "immutable"})
+    fs, master, workers = data.fs, data.servers.master, data.servers.workers
+    wait_until(lambda: all(any(path.encode() in each for each in data.saved()) for path in data.paths))
+    for worker in workers:
+        worker.kill()
+    removed = [f"{data.top}/{top}{chance.choice(['', '/1', '/x', '/x/1'])}" for top in chance.sample("bcde", 3)]
+    for number, path in enumerate(removed):
+        if chance.random() < 0.5:
+            fs.delete(path, recursive=True, unchecked=True)
+        else:
+            fs.rename(path, f"{data.top}/moved{number}")
+    master.kill()
+    data.fail()
+    master.start()
+
+    for folder in (f"/{private.name}", private.top, f"{private.top}/b"):
+        fs.set_attribute(folder, mode=0o755)
+    fs.set_acl(f"{private.top}/b", "MODIFY", ["default:user:ann:r-x"])
+    with FileSystem(properties=data.site.certified("ann") | REMOTE) as ann:
+        for path in private.paths:
+            with pytest.raises(PermissionDenied):
+                ann.open_file(path)
+
+    for worker in workers:
+        worker.spawn()
+    for worker in workers:
+        worker.wait_until_ready()
+
+    def content(path):
+        with suppress(NotFound, StorageUnavailable):
+            return fs.read_bytes(path)
+        return None
+
+    gone = [path for path in data.paths if any(has_prefix(path, top) for top in removed)]
+    for path in sorted({*data.paths} - {*gone}):
+        wait_until(lambda path=path: content(path) == data.content, what=path)
+    assert not any(map(content, gone))
+
+
+def test_a_new_leader_gives_new_objects_the_mode_of_a_changed_bucket(shared):
+    """The workers' leases outlive a leader, and would keep the mode that the earlier one has read from the ACL."""
+    data, master = DataSet(shared, is_shared=False), shared[0].cluster.master
+    bucket, numbers = data.service.client, itertools.count()
+    owner = bucket.get_bucket_acl(Bucket=data.name)["Owner"]
+    grant = {"Grantee": {"Type": "CanonicalUser", "ID": owner["ID"]}, "Permission": "READ"}
+    bucket.put_bucket_acl(Bucket=data.name, AccessControlPolicy={"Owner": owner, "Grants": [grant]})
+
+    def mode_of_new_object():
+        data.service.put(data.name, f"set/a/new{(number := next(numbers))}", b"any")
+        return data.fs._run(read_owned(data.fs._core, f"{data.top}/a/new{number}")).mode
+
+    assert mode_of_new_object() == 0o700
+    master.stop()
+    master.start()
+    wait_until(lambda: mode_of_new_object() == 0o500)
+
+
+def test_a_new_default_acl_does_not_reach_what_a_worker_has_forgotten(shared, tmp_path):
+    """A full table drops the records of evicted objects. They were read all the same, and must stay private."""
+    service, names = shared[1], [f"{number:0200}" for number in range(90)]
+    bucket = service.new_bucket()
+    for name in names:
+        service.put(bucket, f"set/{name}", b"private")
+    with (
+        cluster.running(tmp_path, worker={"alluxio.worker.lease.table.size": "64KB"}) as servers,
+        servers.file_system(user_hostname="client.invalid") as fs,
+        servers.file_system(user_hostname="client.invalid", security_login_username="ann") as ann,
+    ):
+        fs.mount("/m", f"s3://{bucket}/", properties=service.options | {AGE: "immutable"})
+        paths = [f"/m/set/{name}" for name in names]
+        for path in paths[:5]:
+            fs._run(read_owned(fs._core, path))
+        fs.free("/m/set", recursive=True)
+        assert set(map(fs.read_bytes, paths[5:])) == {b"private"}
+        wait_until(lambda: "Owned objects fill" in servers.worker.log_text())
+        fs.set_attribute("/m", mode=0o755)
+        fs.set_attribute("/m/set", mode=0o755)
+        fs.set_acl("/m/set", "MODIFY", ["default:user:ann:r-x"])
+        for path in paths[:5]:
+            with pytest.raises(PermissionDenied):
+                ann.read_bytes(path)
 
 
 @pytest.mark.full

@@ -116,6 +116,7 @@ class RandomLife:
             pass
         for swept in self.ids.keys() - site.ids().keys():
             assert site.store.committed(self.ids.pop(swept)) is None
+            assert any(has_prefix(swept, top) for top in site.catalog.forgotten), "a default ACL would reach it"
             self.swept_count += 1
 
     async def claim_name(self) -> None:

@@ -8,6 +8,7 @@
 | `changes` | the paths whose answers a batch changes |
 | `recalls` | applies both to each batch of the commit pipeline |
 | `survey` | the exceptions of a folder lease. Pure |
+| `history` | what later leaders have to know about lent trees. Pure |
 | `demand` | which trees are worth a lease. Pure |
 | `statuses` | what a worker gets for a path, and who may read it |
 | `supply` | finds the statuses that each worker should get |

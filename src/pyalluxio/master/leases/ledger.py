@@ -122,7 +122,7 @@ class Ledger:
             for above in upwards(tree):
                 self._handed_out.add(above)
         self.loans = {holder: Loans[Recall](trees) for holder, trees in self.trees.items()}
-        self.unheard = Trees()
+        self.unheard = Trees()  # in which objects may have been read that no hand-over will show
         self._borrowers: dict[int, list[int]] = {}  # by slot
         self._changing: set[str] = set()
         self._vacant: BoundedMap[str, Recall] = BoundedMap(SCOPES_MAX)
@@ -183,7 +183,7 @@ class Ledger:
     def note_unheard(self, holder: int) -> None:
         """Remember the trees of a holder that cannot say which objects it has."""
         for top in self.loans[holder].tops if holder in self.loans else ():
-            self.unheard.add(top, 0)
+            self.unheard.cover(top)
 
     def end(self, holder: int) -> None:
         """End a holder that no longer answers readers."""

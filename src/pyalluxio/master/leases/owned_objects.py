@@ -4,14 +4,15 @@ The inode gets the id that the worker has chosen. So its block stays cached, and
 record is evidence like a kept page, and needs no request. If the leader has younger evidence, or the worker
 has missed claims, the caller asks the bucket as usual, and the id is used if the version is still the same.
 
-During an outage the bucket cannot be asked. Then a void record counts, too, if this leader has seen all changes since
-its time, and none has concerned its path. And an object proves that the folders above it exist.
+During an outage the bucket cannot be asked. Then a void record counts, too, unless the cluster may have changed its
+path since. This leader knows that for its own time, and `history.py` for earlier ones. And an object proves that the
+folders above it exist.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Container, Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import takewhile
@@ -25,13 +26,14 @@ from pyalluxio.client.ownership import slot_of
 from pyalluxio.errors import AlluxioError, DiskFull
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.leases.cached_objects import CachedObjects
+from pyalluxio.master.leases.history import was_never_removed
 from pyalluxio.master.leases.ledger import Recall
 from pyalluxio.master.leases.loans import Claim
 from pyalluxio.master.leases.owner_calls import OwnerCalls
 from pyalluxio.master.leases.pages import add_rows
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness.path_times import Descendants
-from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span
+from pyalluxio.master.namespace.freshness.sync_times import END, Span
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
@@ -61,7 +63,8 @@ class OwnedObjects:
         self._recalls = recalls
         self._calls = calls
         self.caches = CachedObjects(recalls, calls)
-        self._void: BoundedMap[str, tuple[Any, float]] = BoundedMap(VOID_MAX)  # with the time of their hand-over
+        # The records that were handed over, but have got no inode, each with the time of that call.
+        self._void: BoundedMap[str, tuple[Any, float]] = BoundedMap(VOID_MAX, self._dropped_void)
         self._options = load_metadata.LoadOptions(block_size_bytes)
         # By path or folder. Until they end, their objects are neither at a worker nor in the namespace.
         self._under_way: dict[asyncio.Task[Any], str] = {}
@@ -88,11 +91,14 @@ class OwnedObjects:
             for path in reply.paths if reply else ():
                 await self._metadata.bring_back(path)
 
-    def may_have_missed(self, folder: str) -> bool:
+    def missed_around(self, folder: str) -> list[str]:
         ledger = self._recalls.ledger
-        is_unheard = any(paths.has_prefix(folder, top) or paths.has_prefix(top, folder) for top in ledger.unheard)
         is_late = len(self._keepers(folder, is_tree=True)) < len(ledger.keepers_at(folder, is_tree=True))
-        return is_unheard or is_late or (len(self._void) >= VOID_MAX and bool(self.void_below(folder)))
+        with self._master.view() as context:
+            return self._recalls.history.unwatched_around(context.tx, folder, [*ledger.unheard, *[folder] * is_late])
+
+    def _dropped_void(self, path: str, _: object) -> None:
+        self._recalls.ledger.unheard.cover(paths.parent(path))
 
     def void_below(self, folder: str) -> list[str]:
         is_removed = self._metadata.times.is_removed
@@ -144,9 +150,11 @@ class OwnedObjects:
         """Return whether the cluster has certainly not changed an object since its worker has asked the bucket."""
         if owned.HasField("ageS"):
             return True
-        times, asked_s = self._metadata.times, sent_s - owned.voidAgeS
-        forgotten_s = times.since_s(owned.path, Descendants.NONE, NEVER_S, is_missing=True)
-        return asked_s > max(self._recalls.began_s, forgotten_s) and not times.may_be_outdated(owned.path, asked_s)
+        if self._metadata.times.may_be_superseded(owned.path, asked_s := sent_s - owned.voidAgeS):
+            return False
+        with self._master.view() as context:
+            is_same_mount = context.mounts.mount_of(owned.path).mount_id == owned.mountId
+            return asked_s > self._recalls.began_s or (is_same_mount and was_never_removed(context.tx, owned.path))
 
     async def compare(self, area: Area, span: Span, directories: Sequence[str]) -> int:
         ledger, page = self._recalls.ledger, span.page
@@ -198,13 +206,22 @@ class OwnedObjects:
             self._void.pop(each.path, None)
             if not each.HasField("ageS"):
                 self._void[each.path] = each, sent_s
-        if reply.objects:
+        loaded: Container[str] = ()
+        try:
             with suppress(DiskFull):
-                await self._load_all(reply.objects, sent_s)
+                loaded = await self._load_all(reply.objects, sent_s) if reply.objects else ()
                 return bool(reply.hasMore)
-        return False
+            self._recalls.ledger.note_unheard(request.holder)
+            return False
+        finally:
+            for each in reply.objects:
+                if each.HasField("ageS") and each.path not in loaded:  # no other record says that it was read
+                    each.voidAgeS = each.ageS
+                    each.ClearField("ageS")
+                    self._void[each.path] = each, sent_s
 
-    async def _load_all(self, objects: Sequence[Any], sent_s: float, *, is_outage: bool = False) -> None:
+    async def _load_all(self, objects: Sequence[Any], sent_s: float, *, is_outage: bool = False) -> Container[str]:
+        """Return the paths that have got inodes."""
         loaded: dict[str, FoundStatus] = {}
 
         def load(context: OpContext) -> Chunks[None]:
@@ -215,7 +232,7 @@ class OwnedObjects:
                 context.ids.handed_over[each.ufsPath, each.version.contentHash, each.version.lengthBytes] = each.fileId
                 with suppress(AlluxioError):  # it leads through a file, for example
                     counts = self._counts(each, sent_s) if is_outage else each.HasField("ageS")
-                    if counts and (status := self._load(context, each, sent_s)) is not None:
+                    if counts and (status := self._load(context, each, sent_s, is_outage=is_outage)) is not None:
                         loaded[each.path] = status
 
         end_loading = self._metadata.begin_loading(loaded)
@@ -225,10 +242,12 @@ class OwnedObjects:
             end_loading()
         self._recalls.counts.adoptions += len(loaded)
         for each in objects:
-            if each.path in loaded:
+            # A void record from before this leadership may be older than a `needs_sync` whose time is unknown.
+            if each.path in loaded and (each.HasField("ageS") or _asked_s(each, sent_s) > self._recalls.began_s):
                 self._metadata.times.checked(each.path, _asked_s(each, sent_s))
+        return loaded
 
-    def _load(self, context: OpContext, owned: Any, sent_s: float) -> FoundStatus | None:
+    def _load(self, context: OpContext, owned: Any, sent_s: float, *, is_outage: bool) -> FoundStatus | None:
         path, times, found = owned.path, self._metadata.times, lookup(context.tx, owned.path)
         ufs_path, mount = context.mounts.resolve(path)
         shared = Permissions(owned.permissions.owner, owned.permissions.group, owned.permissions.mode)
@@ -236,15 +255,18 @@ class OwnedObjects:
         if bucket is None or found.is_complete or ufs_path != owned.ufsPath or self._master.locks.blocks(path):
             return None
         new = [found.path_of(depth) for depth in range(len(found.inodes), len(found.names) + 1)]
-        if times.may_be_outdated(path, sent_s) or self._master.published.below(new[:1]):
+        if (not is_outage and times.may_be_outdated(path, sent_s)) or self._master.published.below(new[:1]):
             return None
         status = found_status(bucket.ufs, _status_of(owned.version, bucket.folder), paths.name(path))
         listed = times.entry(path, mount.path)
         is_listed = listed and listed.status and listed.status.fingerprint == status.fingerprint
-        if not is_listed and times.confirmed_s(path, mount.path) > _asked_s(owned, sent_s):
+        asked_s = _asked_s(owned, sent_s)
+        # In an outage, evidence that `needs_sync` has ended no longer speaks against the record.
+        younger_s = times.invalid_s(path, Descendants.NONE, asked_s) if is_outage else asked_s
+        if not is_listed and times.confirmed_s(path, mount.path) > younger_s:
             return None
         if listed is not None and not is_listed:
-            times.changed(path, mount.path, _asked_s(owned, sent_s))
+            times.changed(path, mount.path, asked_s)
         options = replace(self._options, accessed_ms=owned.accessedMs)
         load_metadata.load_path(context, path, {**dict.fromkeys(new, bucket.implied), path: status}, options)
         return status

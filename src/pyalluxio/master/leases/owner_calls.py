@@ -22,7 +22,7 @@ from pyalluxio.retry import now_s
 from pyalluxio.shielding import quiet_task
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.lease_pb2 import OwnerResponse
-from pyalluxio.wire.leases import OWNERS
+from pyalluxio.wire.leases import OWNERS, TREES_MAX
 from pyalluxio.wire.methods import method
 
 log = logging.getLogger(__name__)
@@ -69,8 +69,11 @@ class OwnerCalls:
             if holder not in self._supply.worker_ids or heard_s == state.heard_s:
                 self._silent[holder] = state.heard_s
                 self._recalls.wake(holder)
-        elif loans is not None and isinstance(reply, OwnerResponse) and reply.vacated:
-            loans.claimed(reply.vacated, Claim(number, None), is_tree=True)
+        elif isinstance(reply, OwnerResponse):
+            for top in reply.forgotten[:TREES_MAX]:
+                ledger.unheard.cover(top)
+            if loans is not None and reply.vacated:
+                loans.claimed(reply.vacated, Claim(number, None), is_tree=True)
         return reply if holder in self._recalls.ledger.holders else None
 
     async def _send(self, holder: int, name: str, request: Any, timeout_s: float) -> Any:

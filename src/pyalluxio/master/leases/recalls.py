@@ -23,6 +23,7 @@ from pyalluxio.master.leases.changes import (
     removed_trees,
     with_folder_names,
 )
+from pyalluxio.master.leases.history import History
 from pyalluxio.master.leases.ledger import Ledger, Recall
 from pyalluxio.master.leases.moved_ids import MovedIds
 from pyalluxio.master.state import features
@@ -52,6 +53,7 @@ class Recalls:
         self._properties_changed = properties_changed
         self.ledger = Ledger(0, (), 0.0)
         self.moved = MovedIds()
+        self.history = History()
         self.counts = LeaseCounts()
         self.first_sequence, self.began_s = 0, 0.0
         self.is_stopping = False
@@ -68,6 +70,7 @@ class Recalls:
             self.first_sequence, self.began_s = self.sequence(), self._now_s()
         self._sent_number = 0
         self.moved = MovedIds()
+        self.history = History()
         self.has_waited.clear()
 
     def step_down(self, reason: Exception) -> None:
@@ -136,7 +139,9 @@ class Recalls:
         return self._wait_for([*claims, *ledger.begin_change(changed, now_s)])
 
     def complete(self, batch: Batch) -> None:
-        """Journal the ends of holders and what parked ones miss, so that no later leader trusts their tables."""
+        """Journal the ends of holders, and what stopped ones miss, so that no later leader trusts their tables."""
+        for marks in self.history.removing(batch.tx, batch.entries):
+            batch.emit(marks)
         granted = (entry.holder for entry in batch.entries if type(entry) is LeaseEntry and entry.is_held)
         for lease in self.ledger.unjournaled(granted):
             batch.emit(LeaseEntry(*lease))

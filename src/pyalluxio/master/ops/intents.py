@@ -53,7 +53,7 @@ _KINDS: dict[str, type[Any]] = {
     "setAttribute": SetAttributeRequest,
     "setAcl": SetAclRequest,
 }
-_OF_ROOT = (intents.QUOTA_PREFIX, intents.STALE_TREES)
+_OF_MOUNT_POINTS = (intents.QUOTA_PREFIX, intents.STALE_TREES, intents.LENT_TREES)
 _OF_FILES = {
     intents.STORED_AT,
     intents.OLDER_VERSION,
@@ -140,7 +140,7 @@ def guarded(tx: ReadTx, entry: Entry) -> Entry:
         return entry
     if isinstance(entry, UpdateInodeEntry) and entry.xattr.keys() & _OF_FILES:
         return entry  # the master's own: `check_names` refuses such a request
-    if isinstance(entry, UpdateInodeEntry) and all(key.startswith(_OF_ROOT) for key in entry.xattr):
+    if isinstance(entry, UpdateInodeEntry) and all(key.startswith(_OF_MOUNT_POINTS) for key in entry.xattr):
         return entry  # likewise
     if isinstance(entry, UpdateInodeEntry) and intents.BUCKET_UPLOAD in entry.xattr:
         return entry  # likewise

@@ -27,6 +27,8 @@ SUPERUSER_MOUNTS = f"{FOLDER}.superuser-mounts"
 QUOTA_PREFIX, PINNER = f"{FOLDER}.quota.", f"{FOLDER}.pinner"
 # Set on the root: the trees that still have to be compared with their storages (`stale_trees.py`).
 STALE_TREES = f"{FOLDER}.stale-trees"
+# Set on mount points: where workers have owned objects, and what was removed there (`leases/history.py`).
+LENT_TREES, REMOVED_TREES = f"{FOLDER}.lent-trees", f"{FOLDER}.removed-trees"
 # Set on folders with a TTL, and on hidden files (`ops/acting_user.py`).
 ACTING_USER = f"{FOLDER}.acting-user"
 # Set on the next version of a file whose name does not fit into a temporary one: that name (`ops/new_permissions.py`).

@@ -386,19 +386,21 @@ class HandOverRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., range: _Optional[_Union[Listing, _Mapping]] = ..., isPreview: _Optional[bool] = ...) -> None: ...
 
 class OwnerResponse(_message.Message):
-    __slots__ = ("objects", "hasMore", "vacated", "confirmedCount")
+    __slots__ = ("objects", "hasMore", "vacated", "confirmedCount", "forgotten")
     OBJECTS_FIELD_NUMBER: _ClassVar[int]
     HASMORE_FIELD_NUMBER: _ClassVar[int]
     VACATED_FIELD_NUMBER: _ClassVar[int]
     CONFIRMEDCOUNT_FIELD_NUMBER: _ClassVar[int]
+    FORGOTTEN_FIELD_NUMBER: _ClassVar[int]
     objects: _containers.RepeatedCompositeFieldContainer[OwnedObject]
     hasMore: bool
     vacated: str
     confirmedCount: int
-    def __init__(self, objects: _Optional[_Iterable[_Union[OwnedObject, _Mapping]]] = ..., hasMore: _Optional[bool] = ..., vacated: _Optional[str] = ..., confirmedCount: _Optional[int] = ...) -> None: ...
+    forgotten: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, objects: _Optional[_Iterable[_Union[OwnedObject, _Mapping]]] = ..., hasMore: _Optional[bool] = ..., vacated: _Optional[str] = ..., confirmedCount: _Optional[int] = ..., forgotten: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class OwnedObject(_message.Message):
-    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions")
+    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions", "mountId")
     PATH_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -407,6 +409,7 @@ class OwnedObject(_message.Message):
     AGES_FIELD_NUMBER: _ClassVar[int]
     VOIDAGES_FIELD_NUMBER: _ClassVar[int]
     PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
+    MOUNTID_FIELD_NUMBER: _ClassVar[int]
     path: str
     ufsPath: str
     fileId: int
@@ -415,7 +418,8 @@ class OwnedObject(_message.Message):
     ageS: float
     voidAgeS: float
     permissions: BucketPermissions
-    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ...) -> None: ...
+    mountId: int
+    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ..., mountId: _Optional[int] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
     __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "awayMounts", "nowS", "heldS", "objectSettings", "holderCount")

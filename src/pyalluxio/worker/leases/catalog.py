@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import BlockId, InodeId
-from pyalluxio.path import ROOT, parent, relative, upwards
+from pyalluxio.path import ROOT, parent, relative
 from pyalluxio.system_calls import memfd_create
 from pyalluxio.ufs.key_order import END
 from pyalluxio.wire.gen import lease_pb2 as pb
@@ -67,6 +67,7 @@ class Catalog:
     """`open` it in the main process, and `close` it. Its methods raise lmdb.Error.
 
     containers  for the ids of new rows
+    forgotten   where this process has dropped rows that no inode has replaced
     unwanted    blocks whose rows are gone; remove and `disclose` them
     unsaved     the changes for the log; None if there were too many, so that all has to be saved
     """
@@ -75,6 +76,7 @@ class Catalog:
         self.environment: Any = None
         self.head, self.state, self.leases = ObjectsHead(), State(), FolderLeases()
         self.containers: deque[int] = deque()
+        self.forgotten = Trees()
         self.unwanted: deque[BlockId] = deque()
         self.unsaved: list[Change] | None = []
         self._store = store
@@ -191,7 +193,9 @@ class Catalog:
         with self.environment.begin(write=True) as tx:
             apply(tx, changes)
         self._log(changes)
-        self.unwanted += [] if keeps_blocks else [row.block_id for _, row in rows]
+        for path, row in () if keeps_blocks else rows:
+            self.unwanted.append(row.block_id)
+            self.forgotten.cover(parent(path))
 
     def release(self, rows: Sequence[tuple[str, Row]]) -> None:
         """Delete rows whose ids have inodes, and have their blocks reported."""
@@ -248,8 +252,7 @@ class Catalog:
             self.leases.moved_ids.bits, self.leases.moved_ids.version = bytearray(reply.movedIds), reply.movedVersion
         for message in reply.leases:
             self.leases.add(FolderLease(message, slots, stamp, asked_s))
-            if trees.keys().isdisjoint(upwards(top := parent(message.top) if message.isName else message.top)):
-                trees.add(top, 0)
+            trees.cover(parent(message.top) if message.isName else message.top)
         if reply.leases:
             self.state.trees, self.state.slots = list(trees), joined_slots(self.state.slots, slots)
 

@@ -73,7 +73,7 @@ class OwnerService:
             catalog.leases.claim(path, is_tree=False)
             self._describe(reply.objects.add(path=path), row)
         catalog.remove(rows, keeps_blocks=True)
-        reply.vacated = self._vacate(folder)
+        self._finish(reply, folder)
         block_ids = [row.block_id for _, row in rows]
         try:
             await self._fetches.until_kept(block_ids)
@@ -90,6 +90,7 @@ class OwnerService:
         version.isHashOpaque, owned.accessedMs = row.is_hash_opaque, row.accessed_ms
         version.xattr.update(row.xattr or {})
         owned.permissions.CopyFrom(catalog.form_of(row).permissions)
+        owned.mountId = catalog.form_of(row).mount_id
         age_s = (catalog.now_s() - row.confirmed_s) / CLOCK_RATE_MIN
         if catalog.is_void(owned.path, row):
             owned.voidAgeS = age_s
@@ -130,7 +131,7 @@ class OwnerService:
             catalog.update(rows)
             await asyncio.sleep(0)
             self._check_holder(request.holder)
-        reply.vacated = self._vacate(folder)
+        self._finish(reply, folder)
         return reply
 
     async def _void_lacking_folders(self, holder: int, page: Page) -> None:
@@ -151,6 +152,13 @@ class OwnerService:
             raise FailedPrecondition(
                 f"This worker is not the holder {holder} of leases. Only its leader may call this."
             )
+
+    def _finish(self, reply: pb.OwnerResponse, folder: str) -> None:
+        """Give back an empty tree around a folder, and name the forgotten ones: the leader will not ask again."""
+        reply.vacated = self._vacate(folder)
+        top = reply.vacated or folder
+        forgotten = self._catalog.forgotten
+        reply.forgotten.extend(each for each in forgotten if paths.has_prefix(each, top) or paths.has_prefix(top, each))
 
     def _vacate(self, folder: str) -> str:
         """Give back the highest tree around a folder that has no objects, and return it; "" if there is none."""

@@ -7,7 +7,7 @@ import random
 import pytest
 
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
-from pyalluxio.master.state import stale_trees
+from pyalluxio.master.state import tree_marks
 from pyalluxio.path import has_prefix
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.listing_calls import length
@@ -108,7 +108,7 @@ def test_the_stored_trees_stay_small_and_lose_no_path(seed: int) -> None:
     chance, tops, marked = random.Random(seed), [], ["/long" + "/ü" * 1000, "/quiet/f"]
     marked += [f"/busy/{chance.randrange(9)}/{chance.random()}" for _ in range(400)]
     for path in marked:
-        tops = stale_trees.including(tops, path)
-        assert len("?".join(tops).encode()) <= stale_trees.BYTES_MAX
+        tops = tree_marks.including(tops, path)
+        assert len("?".join(tops).encode()) <= tree_marks.BYTES_MAX
     assert all(any(has_prefix(path, top) for top in tops) for path in marked)
     assert "/quiet/f" in tops

@@ -449,6 +449,12 @@ class SyncTimes:
         """Return whether the cluster may have removed a file, or invalidated the answers about it, since a time."""
         return self.is_removed(path, asked_s) or self.since_s(path, Descendants.NONE, self._lost_removal_s) >= asked_s
 
+    def may_be_superseded(self, path: str, asked_s: float) -> bool:
+        """Like `may_be_outdated` for a path without an inode, but without `declare_stale`, which changes nothing."""
+        invalid_s = max(self._invalid.latest_s(path, Descendants.NONE), self._invalid.dropped_s)
+        forgotten_s = max(self._forgotten.latest_s(paths.parent(path), Descendants.ONE), self._forgotten.dropped_s)
+        return self.is_removed(path, asked_s) or max(self._lost_removal_s, invalid_s, forgotten_s) >= asked_s
+
     def is_removed(self, position: str, since_s: float) -> bool:
         """Return whether an absolute position, or a directory above it, was removed after a time."""
         while self._last_removal_s > since_s and position:

@@ -46,8 +46,8 @@ class Owners(Protocol):
     async def take_over_id(self, file_id: int) -> None:
         """Load the cached object with an id. It asks all workers."""
 
-    def may_have_missed(self, folder: str) -> bool:
-        """Return whether a worker may have objects in a folder that a hand-over has not shown."""
+    def missed_around(self, folder: str) -> list[str]:
+        """Return the trees at, above or below a folder in which a hand-over may not show all that was ever read."""
 
     def void_below(self, folder: str) -> list[str]:
         """Return the latest paths that were handed over, but get their inodes only when the bucket is asked."""

@@ -19,7 +19,7 @@ from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Wanted
 from pyalluxio.master.ops.context import OpContext, ReadContext
-from pyalluxio.master.state import features, stale_trees
+from pyalluxio.master.state import features, stale_trees, tree_marks
 from pyalluxio.master.state.inode_tree import lookup
 
 PRUNE_INTERVAL_S: Final = 10.0
@@ -60,10 +60,9 @@ class StaleMarks:
         with suppress(InvalidPath, DiskFull):
             with self._master.view() as context:
                 stored, moved = stale_trees.stored_in(context.tx), lookup(context.tx, target).inode
-            is_pending = any(paths.has_prefix(source, top) or paths.has_prefix(top, source) for top in stored)
-            if is_pending and moved is not None and moved.is_directory:
+            if tree_marks.overlapping(stored, source) and moved is not None and moved.is_directory:
                 self._times.declare_stale(target, self._master.clock.monotonic_s())
-                if stale_trees.including(stored, target) != stored:
+                if tree_marks.including(stored, target) != stored:
                     await self._master.write(None, lambda context: _store(context, target))
 
     async def trust(self, path: str) -> None:
@@ -102,7 +101,7 @@ class StaleMarks:
 
 def _store(context: OpContext, path: str) -> None:
     stored = stale_trees.stored_in(context.tx)
-    if (tops := stale_trees.including(stored, path)) != stored:
+    if (tops := tree_marks.including(stored, path)) != stored:
         context.emit(stale_trees.entry_of(tops))
 
 

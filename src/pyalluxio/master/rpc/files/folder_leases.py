@@ -137,6 +137,8 @@ class FolderLeases:
             for tree in trees:
                 if not ledger.covers(holder, tree):
                     context.emit(LeaseEntry(holder, tree, True))
+            for marks in self._recalls.history.lending(context.tx, folders):
+                context.emit(marks)
 
         moved = self._recalls.moved = MovedIds() if self._recalls.moved.is_worn else self._recalls.moved
         await self._master.write(None, journal)
