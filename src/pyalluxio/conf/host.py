@@ -115,6 +115,10 @@ class Machine:
         """Return whether a host name or address is this machine, according to the resolver and the kernel."""
         return any(address in self.local_addresses or _is_bindable(address) for address in resolve(host))
 
+    def has_interface_for(self, host: str) -> bool:
+        """Like `is_local`, but only the kernel counts: a line in /etc/hosts may be outdated."""
+        return any(map(_is_bindable, resolve(host)))
+
     def is_itself(self, host: str) -> bool:
         """Return whether a command for `host` runs on this machine, without ssh.
 

@@ -38,6 +38,7 @@ from pyalluxio.conf.sources import is_mistyped
 from pyalluxio.conf.values import parse_size_bytes
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
 from pyalluxio.processes.local import proc, starting
+from pyalluxio.processes.local.folder_claim import CLAIM_FILE
 from pyalluxio.processes.local.local_process import STOP_TIMEOUT_S, LocalProcess, StartFailed, WasRemoved, make_folder
 from pyalluxio.processes.local.proc import Identity
 from pyalluxio.processes.local.starting import Outcome, Port, Report
@@ -79,7 +80,7 @@ CLUSTER_FILE = "cluster.json"
 UP_FILE = "up.json"
 NEW_SUFFIX = ".new"
 # Files that may remain if the starter is killed early.
-LEFTOVERS = frozenset({LOCK, CLUSTER_FILE + NEW_SUFFIX, UP_FILE, UP_FILE + NEW_SUFFIX})
+LEFTOVERS = frozenset({LOCK, CLAIM_FILE, CLUSTER_FILE + NEW_SUFFIX, UP_FILE, UP_FILE + NEW_SUFFIX})
 
 TLS_PREFIX = "alluxio.network.tls."
 PROXY_HOST, PROXY_PORT = "alluxio.proxy.web.hostname", "alluxio.proxy.web.port"

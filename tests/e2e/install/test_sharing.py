@@ -167,6 +167,7 @@ def test_four_commands_make_a_cluster_that_survives_its_first_host(s3: S3Server,
         job = background.submit(site.python, "g1", JOB)
         run_epochs(2)
         check_limits_of_a_worker(site, token_in(printed, "worker"))
+        check_a_copy_is_refused(site)
         assert site.gets == []
         assert site.run("g1", "sed -n 2p epochs") == "0\n"
         status = site.run("g1", "alluxio status")
@@ -192,6 +193,14 @@ def check_limits_of_a_worker(site: Site, token: str) -> None:
     assert "does not open its folder /etc" in site.run("h2", "! alluxio fs mount /etc /etc")
     assert "200" in site.run("g1", GET)
     assert "200" not in site.host("g1").run_as_root(f'setpriv --reuid 4712 bash -c "{GET}"; true')
+
+
+def check_a_copy_is_refused(site: Site) -> None:
+    """A clone has the certificate of its original, which it could displace and revoke."""
+    site.clone("g1", "c1")
+    for command in ("up", "leave --force"):
+        assert "this machine does not have that address" in site.run("c1", f"! alluxio {command}")
+    site.run("c1", "rm -r .local")
 
 
 def check_refused_tokens(site: Site, printed: str) -> None:

@@ -17,6 +17,7 @@ from tests.support.hosts.sharing import (
     PORTS,
     START,
     UPLOAD,
+    age_certificate,
     lake_server,
     token_in,
     type_lines,
@@ -31,16 +32,6 @@ pytestmark = [
     pytest.mark.timeout(900),
     pytest.mark.skipif(not seaweedfs_server.is_there(), reason=seaweedfs_server.WHY_MISSING),
 ]
-
-# Prints a certificate like the one in `old.pem` that has five days left.
-AGED = f"""
-import pathlib
-from pyalluxio.processes.setup import authority
-from pyalluxio.processes.share import host_certificate
-host_certificate.NODE_DAYS = 5
-signer = authority.Authority.read(pathlib.Path("{FOLDER}/conf/tls/authority"))
-print(host_certificate.renewed(signer, authority.read_certificates(pathlib.Path("old.pem"))[0]))
-"""
 
 
 @pytest.fixture
@@ -130,8 +121,7 @@ def test_hosts_stop_renew_and_leave_without_a_loss(s3: S3Server) -> None:
         assert "run this on a master" in site.run("g1", "! alluxio up s3://lake")
         for name in ("g1", "h3"):
             file = f"{FOLDER}/conf/tls/node.pem"
-            site.run("h2", f"echo '{site.run(name, f'cat {file}')}' > old.pem")
-            site.run(name, f"echo '{site.python('h2', AGED)}' > aged && mv aged {file}")
+            age_certificate(site, name, "h2", days=5)
             site.run(name, f"until openssl x509 -checkend 30000000 -in {file}; do sleep 0.5; done")
 
         site.run("h1", "alluxio quorum elect --address h1:19200 && alluxio down")

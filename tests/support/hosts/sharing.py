@@ -25,6 +25,15 @@ key["UploadId"] = s3.create_multipart_upload(**key)["UploadId"]
 parts = [dict(PartNumber=n, ETag=s3.upload_part(PartNumber=n, Body=b"p" * (5 << 20), **key)["ETag"]) for n in (1, 2)]
 s3.complete_multipart_upload(MultipartUpload=dict(Parts=parts), **key)
 """
+# Prints a certificate like the one in `old.pem` that has so many days left.
+AGED = f"""
+import pathlib
+from pyalluxio.processes.setup import authority
+from pyalluxio.processes.share import host_certificate
+host_certificate.NODE_DAYS = {{days}}
+signer = authority.Authority.read(pathlib.Path("{FOLDER}/conf/tls/authority"))
+print(host_certificate.renewed(signer, authority.read_certificates(pathlib.Path("old.pem"))[0]))
+"""
 
 
 @contextmanager
@@ -46,3 +55,10 @@ def type_lines(site: Site, lines: list[pages.Typed], printed: str) -> list[str]:
         return re.sub(r"(\w+)_TOKEN", lambda match: token_in(printed, match[1].lower()), line)
 
     return [site.run(line.host, filled(line.command)) for line in lines]
+
+
+def age_certificate(site: Site, name: str, master: str, days: float) -> None:
+    """Replace a host's certificate by one that has so many days left."""
+    file = f"{FOLDER}/conf/tls/node.pem"
+    site.run(master, f"echo '{site.run(name, f'cat {file}')}' > old.pem")
+    site.run(name, f"echo '{site.python(master, AGED.format(days=days))}' > aged && mv aged {file}")

@@ -9,6 +9,7 @@ import os
 import re
 import shlex
 import socket
+import subprocess
 import sys
 import sysconfig
 import threading
@@ -39,8 +40,9 @@ printf '#!/bin/sh\\nexec /opt/env/bin/python -P -m pyalluxio "$@"\\n' > /opt/env
 chmod -R a+rX /opt/env && chmod 755 /opt/env/bin/alluxio
 # A Python with a shared library may look for it in a closed home folder, and then take that of the distribution.
 mkdir /opt/lib && find /mnt/python/lib -maxdepth 1 -name 'libpython*.so.*' -exec ln -s {{}} /opt/lib ';'
-mknod -m 666 /run/fuse c 10 229 && mount --bind /run/fuse /dev/fuse  # with the mode that distributions give it
 """
+# With the mode that distributions give it.
+_FUSE_DEVICE = "mknod -m 666 /run/fuse c 10 229 && mount --bind /run/fuse /dev/fuse"
 
 
 class Site:
@@ -57,7 +59,7 @@ class Site:
         if name not in self.network.hosts:
             version = sysconfig.get_python_version()
             packages = f"/opt/env/lib/python{version}/site-packages"
-            self.network.add(name).run_as_root(_INSTALL.format(version=version, packages=packages))
+            self.network.add(name).run_as_root(_INSTALL.format(version=version, packages=packages) + _FUSE_DEVICE)
             self.open_only(name, self.ports)
         return self.network[name]
 
@@ -67,22 +69,43 @@ class Site:
         os.chown(home, UID, UID)
         self.host(name).run_as_root(f"mount --bind /mnt/homes/{name} {HOME} && mount -o remount,bind,rw {HOME}")
 
+    def reboot(self, name: str, number: int, new_name: str = "") -> str:
+        """Cut a host's power, and boot it with the address of this number, which is returned."""
+        host = self.host(name)
+        host.power_off()
+        host.number = number
+        host.power_on()
+        host.run_as_root(f"{_FUSE_DEVICE} && hostname {new_name or name}")
+        self.open_only(name, self.ports)
+        return host.address
+
+    def clone(self, name: str, copy: str) -> None:
+        """Give another host a copy of the user's state."""
+        source, target = (self.host(each).root / HOME[1:] for each in (name, copy))
+        # Files of a running cache come and go.
+        subprocess.run(["cp", "-a", source / ".local", target], check=False, timeout=120)
+
+    def share_home(self, name: str) -> None:
+        """Let a host have the same state folder as the others for which this is called."""
+        self.host(name).run_as_root(f"install -d -o {UID} /mnt/ufs/home")
+        self.host(name).mount_at(f"{HOME}/.local", "/mnt/ufs/home")
+
     def open_only(self, name: str, ports: Iterable[int]) -> None:
         rule = f"iifname eth0 tcp flags & (syn|ack) == syn tcp dport != {{ {', '.join(map(str, ports))} }} drop"
         table = f"table inet firewall {{\nchain input {{\ntype filter hook input priority 0;\n{rule}\n}}\n}}"
         self.host(name).run_as_root(f"nft flush ruleset && nft -f - <<'END'\n{table}\nEND")
 
-    def run(self, name: str, line: str, code: int = 0) -> str:
+    def run(self, name: str, line: str, code: int = 0, timeout_s: float = 300.0) -> str:
         """Return the output of a line of shell, which must have this exit code."""
         began_s = time.monotonic()
-        done = self.host(name).run(self.profile + line, 300.0)
+        done = self.host(name).run(self.profile + line, timeout_s)
         print(f"{time.monotonic() - began_s:5.1f} s  {name}$ {line[:70]!r}")
         assert done.returncode == code, f"{name}$ {line}\n{done.stdout}"
         return str(done.stdout)
 
-    def python(self, name: str, program: str) -> str:
+    def python(self, name: str, program: str, timeout_s: float = 300.0) -> str:
         """Run a program that has no keys for the storage."""
-        return self.run(name, f"AWS_SECRET_ACCESS_KEY=none python -c {shlex.quote(program)}")
+        return self.run(name, f"AWS_SECRET_ACCESS_KEY=none python -c {shlex.quote(program)}", timeout_s=timeout_s)
 
     def print_logs(self) -> None:
         for name, host in self.network.hosts.items():

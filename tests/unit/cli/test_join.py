@@ -10,14 +10,14 @@ from pathlib import Path
 import pytest
 
 from pyalluxio import __version__
-from pyalluxio.cli.up import join, leave
+from pyalluxio.cli.up import join
 from pyalluxio.errors import FailedPrecondition, InvalidArgument
 from pyalluxio.journal.transport.admission import Admission
 from pyalluxio.passwords import MASK, without_passwords
 from pyalluxio.processes.master.join_service import passed_on
 from pyalluxio.processes.share import host_certificate
 from pyalluxio.processes.share.join_token import JoinToken
-from pyalluxio.processes.up import enrollment, systemd
+from pyalluxio.processes.up import enrollment, shared_cluster, systemd
 from pyalluxio.processes.up.shared_cluster import MasterState
 from pyalluxio.wire.auth.callers import NODE_NAME, WORKER_NAME
 from pyalluxio.wire.gen.join_pb2 import ClusterDescription
@@ -84,11 +84,11 @@ async def test_another_version_or_time_is_refused(version: str, ahead_s: int, re
 
 def test_leaving_keeps_a_majority() -> None:
     members = [MasterState(host, 19200, answers=host != "lost", votes=True) for host in ("a", "b", "lost")]
-    assert leave.without(members, "lost") == members[:2]
-    assert leave.without(members, "a-worker") == members
+    assert shared_cluster.without(members, "lost") == members[:2]
+    assert shared_cluster.without(members, "a-worker") == members
     for quorum in (members, members[:1]):
         with pytest.raises(FailedPrecondition):
-            leave.without(quorum, "a")
+            shared_cluster.without(quorum, "a")
 
 
 @pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="needs systemd-analyze")

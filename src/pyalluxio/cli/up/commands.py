@@ -43,7 +43,6 @@ from pyalluxio.ufs.local.host_mounts import file_system_type
 from pyalluxio.wire.server import own_user
 
 DEMO = "demo"
-NETWORK_FILE_SYSTEMS = ("nfs", "cifs", "smb", "ceph", "lustre", "gpfs", "beegfs")
 WRITE_TYPES = {
     "CACHE_THROUGH": "are in the storage when the file is closed",
     "ASYNC_THROUGH": "return once the cache has them, and are stored in the background",
@@ -278,7 +277,7 @@ def _for_machine(cache: HostCache, cache_size: str | None) -> dict[str, str]:
         return {}  # measuring the room walks the whole cache
     machine = conf.Machine()
     kind = file_system_type(str(next(each for each in (cache.folder, *cache.folder.parents) if each.exists())))
-    if kind.startswith(NETWORK_FILE_SYSTEMS):
+    if kind.startswith(host_cache.NETWORK_FILE_SYSTEMS):
         report(f"Warning: {cache.folder} is on a network file system ({kind}). Name a local disk with --dir.")
     room_bytes = machine.room_bytes(str(cache.folder / "worker1/tier"))
     room = sizes.Room(machine.cpus, machine.memory_bytes, room_bytes, kind in ("tmpfs", "ramfs"))
@@ -451,8 +450,11 @@ def down(folder: Path | None, wait_s: float, force: bool) -> None:
     if HostCache.at(folder, report).cluster is None:
         _stop_orphans(folder, force=force)
         return
-    with HostCache.locked(folder, report) as cache:
+    with HostCache.locked(folder, report, may_have_moved=True) as cache:
         running = {process.role for process in cache.running()}
+        if cache.has_moved and not running and cache.supervisor.running() is None:
+            click.echo(f"Nothing to stop. {cache.why_foreign()}")
+            return
         _unmount(filter(mount_table.at, cache.folders), force=force)
         doubt = "The cache was not stopped in order, so it may have files that are not stored yet" * cache.is_up
         if cache.share is not None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import secrets
-import ssl
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,10 +15,9 @@ from pyalluxio.cli.forms import printable
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.path import parse_own
-from pyalluxio.processes.setup.secure_files import CA_FILE
-from pyalluxio.processes.share.join_token import JoinToken, pin_of, stored_hash
-from pyalluxio.processes.share.settings import CLIENT, MASTER, ROLES, TLS_FOLDER
-from pyalluxio.processes.up import host_cache, shared_cluster
+from pyalluxio.processes.share.join_token import JoinToken, stored_hash
+from pyalluxio.processes.share.settings import CLIENT, MASTER, ROLES
+from pyalluxio.processes.up import enrollment, host_cache, shared_cluster
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.wire.auth.credentials import TOKEN_BYTES, TOKEN_PREFIX, utc
 
@@ -86,10 +84,5 @@ def create(cache: HostCache, role: str, lifetime_ms: int = DAY_MS, **of_client: 
     secret = TOKEN_PREFIX + secrets.token_urlsafe(TOKEN_BYTES)
     fields = {"role": role, "secret_hash": stored_hash(role, secret), "lifetime_ms": min(lifetime_ms, 1 << 62)}
     reply = cache.call(lambda fs: shared_cluster.ask(fs, "Invite", **fields, **of_client))
-    token = JoinToken(role, pin_in(cache.folder), secret, tuple(reply.masters))
+    token = JoinToken(role, enrollment.pin_in(cache.folder), secret, tuple(reply.masters))
     return token.text(), f"id {reply.id}, until {utc(reply.expires_ms)}"
-
-
-def pin_in(folder: Path) -> bytes:
-    """Return the hash of the authority that a host trusts."""
-    return pin_of(ssl.PEM_cert_to_DER_cert((folder / TLS_FOLDER / CA_FILE).read_text()))

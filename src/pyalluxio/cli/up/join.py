@@ -12,7 +12,6 @@ import io
 import os
 import shutil
 import sys
-import time
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -23,21 +22,21 @@ from pyalluxio import conf
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
-from pyalluxio.cli.up import commands, invite, leave, sharing
+from pyalluxio.cli.up import commands, leave, sharing
 from pyalluxio.client.admin.workers import IN_SERVICE, WorkerAdministration
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.conf import text_file
 from pyalluxio.conf.addresses import split
-from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, InvalidArgument
+from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
 from pyalluxio.processes import local_cluster
-from pyalluxio.processes.local import starting
+from pyalluxio.processes.local import folder_claim, starting
 from pyalluxio.processes.local_cluster import LocalCluster
 from pyalluxio.processes.setup import node_certificate
 from pyalluxio.processes.setup.secure_files import AUTHORITY, CA_FILE, CA_KEY_FILE, write_file
-from pyalluxio.processes.share import join_token, settings
+from pyalluxio.processes.share import host_certificate, join_token, settings
 from pyalluxio.processes.share.join_token import JoinToken
 from pyalluxio.processes.share.settings import CLIENT, MASTER, WORKER, Share
-from pyalluxio.processes.up import enrollment, environment, host_cache, shared_cluster, systemd
+from pyalluxio.processes.up import enrollment, environment, host_cache, reenrollment, shared_cluster, systemd
 from pyalluxio.processes.up import storage as storages
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.storage import Storage
@@ -45,7 +44,6 @@ from pyalluxio.wire.gen.join_pb2 import ClusterDescription
 
 VARIABLE = "ALLUXIO_JOIN_TOKEN"
 TOKEN_FILE_BYTES_MAX = 16_384
-VOTE_TIMEOUT_S = 1800.0  # a large namespace is copied first
 HEARD_WITHIN_S = 5
 
 
@@ -76,7 +74,8 @@ def join(
 
     TOKEN is a token, a file with one, or - for standard input; by default it is in ALLUXIO_JOIN_TOKEN. It decides
     whether this host becomes a master, a worker or only a client. Masters and workers use the storage's credentials of
-    this shell. Afterwards, `down` and `up` stop and start this host, and `leave` removes it.
+    this shell. Afterwards, `down` and `up` stop and start this host, and `leave` removes it. On a host that has
+    got a new address, or whose certificate has ended, `join` enrolls it again with its data.
 
     \b
     Examples:
@@ -94,19 +93,19 @@ def join(
         raise InvalidArgument(f"This is a {token.role}'s token: {advice} on a master.")
     if via is not None:
         token = replace(token, masters=(via if ":" in via else f"{via}:{split(token.masters[0])[1]}",))
-    folder, of_user = folder.expanduser().resolve() if folder else host_cache.default_folder(), dict(os.environ)
+    folder, of_user = _claim(context, folder, token.role), dict(os.environ)
     environment.prepare_for_servers()
-    with HostCache.locked(folder, report) as cache:
+    with HostCache.locked(folder, report, may_have_moved=True) as cache:
         is_new = cache.cluster is None
         if is_new:
             _enter(cache, invocation, token, host)
         else:
-            _resume(cache, token)
+            _resume(cache, token, host)
     os.environ.update(of_user)
     try:
         with contextlib.redirect_stdout(io.StringIO()) as summary:
             context.invoke(commands.up, folder=folder, **for_up)
-        members = _members_with(HostCache.at(folder, report).existing)
+        members = shared_cluster.until_voting(HostCache.at(folder, report).existing)
     except BaseException:
         if is_new:
             with starting.without_interruptions(), HostCache.locked(folder, report) as cache:
@@ -133,12 +132,34 @@ def read_token(source: str | None) -> JoinToken:
     return JoinToken.parse(text)
 
 
-def _resume(cache: HostCache, token: JoinToken) -> None:
-    """Accept a folder that has joined before in this role; a client gets its new token."""
-    if cache.share is None or cache.share.role != token.role or invite.pin_in(cache.folder) != token.pin:
+def _claim(context: click.Context, named: Path | None, role: str) -> Path:
+    """Return this host's folder, which no other machine can take until the command ends."""
+    folder = named.expanduser().resolve() if named else reenrollment.folder_to_join(role, report)
+    try:
+        context.with_resource(host_cache.claimed(folder))
+    except folder_claim.UsedElsewhere:
+        if named:
+            raise
+        folder = host_cache.named_folder()  # several hosts with one home folder have begun at the same time
+        context.with_resource(host_cache.claimed(folder))
+    return folder
+
+
+def _resume(cache: HostCache, token: JoinToken, host: str | None) -> None:
+    """Accept a folder that has joined before in this role. A client gets its new token, others enroll if need be."""
+    if cache.share is None or cache.share.role != token.role or enrollment.pin_in(cache.folder) != token.pin:
         what = "a private cache" if cache.share is None else f"a {cache.share.role} of a shared cache"
         how = "run `alluxio down` and remove it" if cache.share is None else "run `alluxio leave`"
+        how = "delete it if it is a copy" if cache.has_moved else how
         raise FailedPrecondition(f"{cache.folder} is {what} already: first {how}, or name another folder with --dir.")
+    if token.role != CLIENT:
+        if host is None and cache.has_moved and not reenrollment.is_only_master(cache):
+            host = asyncio.run(enrollment.find(token)).own_address
+        host = sharing.own_address(host, "" if cache.has_moved else cache.share.host)
+        if reenrollment.is_only_master(cache) and host != cache.share.host:
+            sharing.enroll_again(cache, host)
+            return
+        host_certificate.renew_own(cache.folder / settings.TLS_FOLDER)
     description = asyncio.run(enrollment.describe(token, cache.folder / settings.TLS_FOLDER / CA_FILE))
     settings.write_masters(cache.folder / settings.MASTERS_FILE, description.masters)
     if token.role == CLIENT:
@@ -147,6 +168,8 @@ def _resume(cache: HostCache, token: JoinToken) -> None:
             cache.share.user = description.user
             cache.existing.write()
         cache.stop()  # so that the endpoint logs in with it
+    elif host is not None and reenrollment.is_needed(cache, host, description.masters):
+        reenrollment.enroll_again(cache, token, host, description.masters)
 
 
 def _enter(cache: HostCache, invocation: Invocation, token: JoinToken, host: str | None) -> None:
@@ -191,7 +214,7 @@ def _checked_host(cache: HostCache, invocation: Invocation, token: JoinToken, ho
         checks = invocation.configuration("master")
         hadoop = environment.hadoop_files(checks.text(environment.HADOOP_FILES))
         cache.storages = _checked_storages(description, checks.with_overrides(hadoop | cluster.overrides))
-        ports, key = sharing.ports_of(cluster.members), node_certificate.request(tls)
+        ports, key = shared_cluster.ports_of(cluster.members), node_certificate.request(tls)
         reply = asyncio.run(enrollment.enroll(token, tls / CA_FILE, share.host, ports, key))
         node_certificate.install(tls, reply.certificate)
         if token.role == MASTER:
@@ -231,19 +254,3 @@ async def _check_others(cache: HostCache, configuration: conf.Configuration, sha
         await cache.read_storages(fs)
     addresses += [each.rpc_address for each in workers if each.state == IN_SERVICE and each.silent_s < HEARD_WITHIN_S]
     await enrollment.require_reachable(addresses)
-
-
-def _members_with(cluster: LocalCluster) -> list[shared_cluster.MasterState]:
-    """Return the quorum, once this host's master votes in it, if there is one."""
-    ends_s = time.monotonic() + VOTE_TIMEOUT_S
-    while True:
-        members = shared_cluster.masters(cluster)
-        if not cluster.masters or any(each.host == cluster.masters[0].host and each.votes for each in members):
-            return members
-        process = cluster.process_of(cluster.masters[0])
-        identity = process.running()
-        if why := "it has ended" if identity is None else process.why_unhealthy(identity):
-            raise FailedPrecondition(f"This master has not entered the quorum: {why}")
-        if time.monotonic() > ends_s:
-            raise DeadlineExceeded(f"This master has not caught up within {VOTE_TIMEOUT_S:.0f} s: see its log.")
-        time.sleep(5 * shared_cluster.POLL_S)

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import shutil
 import time
-from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
@@ -22,13 +20,12 @@ from pyalluxio.processes.local import starting
 from pyalluxio.processes.local.local_process import START_TIMEOUT_S
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.settings import CLIENT
-from pyalluxio.processes.up import host_cache, shared_cluster, systemd
+from pyalluxio.processes.up import host_cache, reenrollment, shared_cluster, systemd
 from pyalluxio.processes.up.host_cache import HostCache
-from pyalluxio.processes.up.shared_cluster import MasterState
+from pyalluxio.processes.up.shared_cluster import RUNNING_WITHIN_S
 
 DRAIN_WAIT_S = 300.0
 SETTLE_S = 3.0  # until a leader without a majority has stepped down
-RUNNING_WITHIN_S = 3  # workers report every second, except in large clusters
 
 
 @click.command(context_settings=HELP_NAMES)
@@ -58,6 +55,7 @@ def leave(host: str | None, wait_s: float, force: bool, folder: Path | None) -> 
     if (share := HostCache.at(folder, report).share) is None:
         raise FailedPrecondition(f"{folder} is not part of a shared cache; `alluxio down` stops a private one.")
     with HostCache.locked(folder, report) as cache:
+        reenrollment.require_original(cache)
         if host is not None and host.lower() != share.host:
             _remove_other(cache, host.lower(), force=force)
             return
@@ -69,23 +67,6 @@ def leave(host: str | None, wait_s: float, force: bool, folder: Path | None) -> 
     click.echo(f"This host has left, and {folder} is deleted.")
 
 
-def without(members: Sequence[MasterState], host: str) -> list[MasterState]:
-    """Return the masters that would remain. Raises FailedPrecondition: they could not elect a leader."""
-    rest = [each for each in members if each.host != host]
-    if not rest:
-        raise FailedPrecondition(
-            f"{host} is the only master. Let another one join first; or end the cache with `alluxio down`, and remove "
-            "its folder."
-        )
-    missing = [each.host for each in rest if not (each.answers and each.votes)]
-    if len(rest) < len(members) and 2 * len(missing) >= len(rest):
-        raise FailedPrecondition(
-            f"Without {host} the masters would have no majority, since {', '.join(missing)} cannot vote now. Start "
-            f"that, or first run `alluxio leave {missing[0]}`."
-        )
-    return rest
-
-
 def _depart(cache: HostCache, host: str, wait_s: float, *, force: bool) -> None:
     try:
         members = shared_cluster.masters(cache.existing)
@@ -95,7 +76,7 @@ def _depart(cache: HostCache, host: str, wait_s: float, *, force: bool) -> None:
         cache.unmount_folders(force=True)
         report(f"Warning: The cluster was not informed. If it still exists, run `alluxio leave {host}` on a master.")
         return
-    without(members, host)
+    shared_cluster.without(members, host)
     cache.unmount_folders(force=force)
     try:
         if not any(process.role == "worker" for process in cache.running()):
@@ -115,20 +96,8 @@ def _depart(cache: HostCache, host: str, wait_s: float, *, force: bool) -> None:
 
 
 def _end_vote(cache: HostCache, host: str) -> None:
-    """Remove a host's master from the quorum, if it has one there."""
-
-    async def remove(member: MasterState) -> None:
-        async with shared_cluster.quorum_of(cache.client_configuration()) as quorum:
-            await quorum.remove(member.host, member.journal_port)
-
-    members = shared_cluster.masters(cache.existing)
-    rest = without(members, host)
-    for member in members:
-        if member.host == host:
-            asyncio.run(remove(member))
-            port = cache.existing.masters[0].ports["rpc"]
-            settings.write_masters(cache.folder / settings.MASTERS_FILE, [f"{each.host}:{port}" for each in rest])
-            report(shared_cluster.what_survives(rest))
+    if rest := shared_cluster.end_vote(cache.existing, host):
+        report(shared_cluster.what_survives(rest))
 
 
 def _remove_other(cache: HostCache, host: str, *, force: bool) -> None:

@@ -10,7 +10,8 @@ import contextlib
 import functools
 import io
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -20,12 +21,14 @@ from pyalluxio import path as paths
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.up import invite
-from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
+from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument, LoginRefused
 from pyalluxio.fuse.kernel import mount_table
 from pyalluxio.processes.local import proc
-from pyalluxio.processes.local_cluster import TLS_PREFIX, Member
+from pyalluxio.processes.local.folder_claim import UsedElsewhere
+from pyalluxio.processes.local_cluster import TLS_PREFIX
 from pyalluxio.processes.share import settings
-from pyalluxio.processes.share.settings import ALL_ADDRESSES, MASTER, WORKER, Share
+from pyalluxio.processes.share.join_token import JoinToken
+from pyalluxio.processes.share.settings import ALL_ADDRESSES, CLIENT, MASTER, WORKER, Share
 from pyalluxio.processes.up import host_cache, shared_cluster, systemd
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.shared_cluster import Leaderless
@@ -36,6 +39,7 @@ from pyalluxio.wire.server import own_user
 if TYPE_CHECKING:
     from pyalluxio.client.file_system import AsyncFileSystem
 
+OWN_TOKEN_MS = 600_000
 DOWN_WAIT_S = 3.0  # for an election, or for uploads that are about to end
 # The arguments of `up` that concern only this host.
 _OF_THE_HOST = ("mount_at", "mount_options", "write_type", "fallback", "cache_size", "port", "folder")
@@ -71,39 +75,62 @@ def with_sharing(up: Callable[..., None]) -> Callable[..., None]:
     def command(
         invocation: Invocation, /, share: bool, host: str | None, share_keys: bool, has_unit: bool, **given: Any
     ) -> None:
-        folder = given["folder"].expanduser().resolve() if given["folder"] else host_cache.default_folder()
-        cache, of_user = HostCache.at(folder, report), dict(os.environ)
-        if (share or cache.share is not None) and (given["demo"] or given["url"]):
-            _refuse_folder("The sample of --demo" if given["demo"] else given["url"])
-        if cache.share is not None:
-            _prepare_shared(cache, given, host, share=share, share_keys=share_keys)
-        elif share:
-            address = own_address(host)
-            with contextlib.redirect_stdout(io.StringIO()):
-                up(invocation, **given)
-            os.environ.update(of_user)  # which `up` has changed for its servers
-            with HostCache.locked(folder, report) as cache:
-                if cache.share is None:
-                    _make_shared(cache, address, share_keys=share_keys)
-            given |= dict.fromkeys(("url", "mount_at", *_storage_options(given))) | {
-                "mount_options": (),
-                "properties": (),
-            }
-        elif host or share_keys:
-            raise click.UsageError("--host and --share-keys need --share.")
+        named, of_user = given.pop("folder"), dict(os.environ)
+        folder = named.expanduser().resolve() if named else host_cache.default_folder()
+        start = functools.partial(_up, functools.partial(up, invocation), host=host, share=share, share_keys=share_keys)
         try:
-            up(invocation, **given)
-        except Leaderless as error:
-            text = f"This host is up, and waits for a majority of the masters: run `alluxio up` on them. {error}"
-            if share or given["url"] or given["mount_at"] or any(not mount_table.at(each) for each in cache.folders):
-                raise Leaderless(f"{text} Then repeat this command, which has not added or mounted anything.") from None
-            click.echo(text)
-        if share:
-            _print_lines(HostCache.at(folder, report))
+            start(folder, dict(given))
+        except UsedElsewhere:
+            if named:
+                raise
+            os.environ.update(of_user)
+            start(folder := host_cache.named_folder(), given)  # hosts with one home folder have begun at the same time
         if has_unit:
             systemd.install(folder, report)
 
     return command
+
+
+def _up(
+    up: Callable[..., None], folder: Path, given: dict[str, Any], *, host: str | None, share: bool, share_keys: bool
+) -> None:
+    """Run the plain `up` with its arguments, and do what sharing needs before and after it."""
+    cache, of_user = HostCache.at(folder, report), dict(os.environ)
+    if (share or cache.share is not None) and (given["demo"] or given["url"]):
+        _refuse_folder("The sample of --demo" if given["demo"] else given["url"])
+    is_enrolled = False
+    if cache.share is not None:
+        is_enrolled = _prepare_shared(cache, given, host, share=share, share_keys=share_keys)
+    elif share:
+        address = own_address(host)
+        with contextlib.redirect_stdout(io.StringIO()):
+            up(**given, folder=folder)
+        os.environ.update(of_user)  # which `up` has changed for its servers
+        with HostCache.locked(folder, report) as cache:
+            if cache.share is None:
+                _make_shared(cache, address, share_keys=share_keys)
+        given |= dict.fromkeys(("url", "mount_at", *_storage_options(given))) | {
+            "mount_options": (),
+            "properties": (),
+        }
+    elif host or share_keys:
+        raise click.UsageError("--host and --share-keys need --share.")
+    try:
+        up(**given, folder=folder)
+    except Leaderless as error:
+        text = f"This host is up, and waits for a majority of the masters: run `alluxio up` on them. {error}"
+        if share or given["url"] or given["mount_at"] or any(not mount_table.at(each) for each in cache.folders):
+            raise Leaderless(f"{text} Then repeat this command, which has not added or mounted anything.") from None
+        click.echo(text)
+    except LoginRefused as error:
+        if cache.share is None or cache.share.role == CLIENT:
+            raise
+        raise LoginRefused(f"{error} `{cache.command_to_enroll}` enrolls this host again with its data.") from None
+    else:
+        if is_enrolled:
+            click.echo(shared_cluster.what_survives(shared_cluster.until_voting(HostCache.at(folder, report).existing)))
+    if share:
+        _print_lines(HostCache.at(folder, report))
 
 
 def _storage_options(given: dict[str, Any]) -> list[str]:
@@ -114,13 +141,25 @@ def _storage_options(given: dict[str, Any]) -> list[str]:
 
 def _prepare_shared(
     cache: HostCache, given: dict[str, Any], host: str | None, *, share: bool, share_keys: bool
-) -> None:
-    """Check the arguments on a host that is shared already."""
+) -> bool:
+    """Check a host that is shared already, and the arguments; return whether it has enrolled again."""
+    from pyalluxio.processes.up import reenrollment  # late: its libraries slow every start
+
     assert cache.share is not None
-    if host is not None and host.lower() != cache.share.host:
+    is_enrolled = False
+    if host is not None and cache.share.role == MASTER:
+        with HostCache.locked(cache.folder, report, may_have_moved=True) as locked:
+            if is_enrolled := reenrollment.is_needed(locked, address := own_address(host)):
+                enroll_again(locked, address)
+    elif host is not None and host.lower() != cache.share.host:
         raise FailedPrecondition(
-            f"This host has joined as {cache.share.host}: to change that, `leave` and `join` again."
+            f"This {cache.share.role} has joined as {cache.share.host}, and needs a token for another address: run "
+            f"`{cache.command_to_enroll} --host {host}`, which keeps its data."
         )
+    if not is_enrolled:
+        if why := cache.why_foreign() or cache.why_shut_out():
+            raise FailedPrecondition(why)
+        reenrollment.require_original(cache)
     if share or share_keys or given["url"] or _storage_options(given):
         invite.require_master(cache)
     if share_keys:
@@ -128,6 +167,30 @@ def _prepare_shared(
             assert locked.share is not None
             locked.share.shares_keys = True
             locked.existing.write()
+    return is_enrolled
+
+
+def enroll_again(cache: HostCache, host: str) -> None:
+    """Give a master an address. It needs no token, since it can make one."""
+    from pyalluxio.processes.share import host_certificate
+    from pyalluxio.processes.up import reenrollment
+
+    if reenrollment.is_only_master(cache):
+        reenrollment.move_only_master(cache, host)
+        report(f"Other hosts find it after `alluxio join TOKEN --via {host}`, with a valid token of their role.")
+        return
+    host_certificate.renew_own(cache.folder / settings.TLS_FOLDER)
+    try:
+        shared_cluster.masters(cache.existing)
+    except Leaderless as error:
+        raise Leaderless(
+            f"A majority of the masters has to admit the new address. {error} If they have new addresses, too, first "
+            "run `alluxio journal force-quorum` here."
+        ) from None
+    except LoginRefused as error:
+        raise LoginRefused(f"{error} `alluxio join TOKEN --master` enrolls this host again with its data.") from None
+    token = JoinToken.parse(invite.create(cache, MASTER, OWN_TOKEN_MS)[0])
+    reenrollment.enroll_again(cache, token, host, token.masters)
 
 
 def own_address(given: str | None, default: str = "") -> str:
@@ -162,16 +225,6 @@ def _refuse_folder(uri: str) -> None:
         )
 
 
-def ports_of(members: Iterable[Member]) -> list[int]:
-    """Return the ports of a host that the others must reach."""
-    ports = []
-    for member in members:
-        ports.append(member.ports["rpc"])
-        if member.role == MASTER:
-            ports += [member.ports["journal"], settings.link_port(member.ports["journal"])]
-    return ports
-
-
 def _make_shared(cache: HostCache, host: str, *, share_keys: bool) -> None:
     """Stop a running private cache, and make it the first master. It stays private until the last step."""
     from pyalluxio.processes.setup import force_quorum, node_certificate
@@ -185,7 +238,7 @@ def _make_shared(cache: HostCache, host: str, *, share_keys: bool) -> None:
             raise FailedPrecondition(f"A cache with its own {key} cannot be shared: start another one with --dir.")
     for each in cache.storages.values():
         _refuse_folder(each.uri)
-    for port in ports_of([master])[1:]:
+    for port in shared_cluster.ports_of([master])[1:]:
         if not proc.is_free(ALL_ADDRESSES, port):
             raise FailedPrecondition(f"Sharing needs port {port}, which {proc.holder_of(port)} has: stop that process.")
     owner = cache.call(functools.partial(_checked_owner, share_keys=share_keys))
@@ -227,7 +280,7 @@ def _print_lines(cache: HostCache) -> None:
         _LINES.format(
             master=invite.create(cache, MASTER),
             worker=invite.create(cache, WORKER),
-            ports=", ".join(map(str, ports_of(cache.existing.members))),
+            ports=", ".join(map(str, shared_cluster.ports_of(cache.existing.members))),
             survives=shared_cluster.what_survives(shared_cluster.masters(cache.existing)),
         )
     )
@@ -236,7 +289,9 @@ def _print_lines(cache: HostCache) -> None:
 def go_down(cache: HostCache, wait_s: float, again: str, *, force: bool) -> None:
     """Stop one host of a shared cache. Other hosts may keep writing, so it waits only for its own worker's files."""
     notes = []
-    if any(process.role == WORKER for process in cache.running()):
+    if cache.has_moved:  # the leader would drain the machine that has the address
+        notes.append(cache.why_foreign())
+    elif any(process.role == WORKER for process in cache.running()):
         try:
             members = shared_cluster.masters(cache.existing, DOWN_WAIT_S)
             others = [each for each in members if each.answers and each.host != cache.existing.workers[0].host]

@@ -209,14 +209,33 @@ def rename_only_member(folder: Path, address: str, state: State) -> None:
     """
     with _locked(folder, state) as journal:
         meta, found = MetaFiles(journal.current), _read(journal, state.position())
-        if found.damage or any(len(_peers(each)) > 1 for each in (*found.configurations, *_stored(meta))):
-            why = found.damage or "it has several members."
-            raise errors.FailedPrecondition(f"The journal in {folder} cannot get another address: {why}")
-        term = Term(max(meta.read_hard_state().term, found.last.term) + 1)
-        meta.write_hard_state(HardState(term, NO_PEER))
+        term = _next_term_alone(folder, meta, found)
         applied = state.secure()
         _drop_log(journal, applied)
         _make_only_member(journal, address, term, applied)
+
+
+def is_only_member(folder: Path) -> bool:
+    """Return whether a journal, which may be in use, last recorded a quorum of one."""
+    meta = MetaFiles(JournalFolder(folder).current)
+    return not meta.is_joining and [len(_peers(each)) for each in _stored(meta)] == [1]
+
+
+def move_only_member(folder: Path, address: str, state: State) -> None:
+    """Like `rename_only_member`, but the log stays. So it also works after a power cut, when the state is behind."""
+    with _locked(folder, state) as journal:
+        meta, found = MetaFiles(journal.current), _read(journal, state.position())
+        _make_only_member(journal, address, _next_term_alone(folder, meta, found), found.last)
+
+
+def _next_term_alone(folder: Path, meta: MetaFiles, found: _Found) -> Term:
+    """Begin a new term, and return it. Raises FailedPrecondition: the journal is damaged, or has several members."""
+    if found.damage or any(len(_peers(each)) > 1 for each in (*found.configurations, *_stored(meta))):
+        why = found.damage or "it has several members."
+        raise errors.FailedPrecondition(f"The journal in {folder} cannot get another address: {why}")
+    term = Term(max(meta.read_hard_state().term, found.last.term) + 1)
+    meta.write_hard_state(HardState(term, NO_PEER))
+    return term
 
 
 def _drop_log(journal: JournalFolder, applied: LogPosition) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import lmdb
@@ -13,6 +14,7 @@ from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.snapshots import Snapshots
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.metastore.store_marker import StoreMarker, Trust
+from pyalluxio.master.state.tx import REVOKED_CERTIFICATES
 from pyalluxio.raft.messages import Configuration, LogPosition
 
 UNPACED_BYTES_PER_S = 1 << 62
@@ -38,6 +40,13 @@ class StateAtRest:
     def configuration(self) -> Configuration | None:
         """Return the members of the quorum according to the state. Raises DataLoss."""
         return self._read()[1]
+
+    def revoked_serials(self) -> set[str]:
+        """Return the serial numbers of the revoked certificates."""
+        if (found := self._usable()) is None:
+            return set()
+        with closing(LmdbStore(found, is_read_only=True)) as store, store.read() as tx:
+            return {serial for serial, _ in tx.scan(REVOKED_CERTIFICATES)}
 
     def secure(self) -> LogPosition:
         """Make sure that a snapshot on disk contains the whole state, and return `position`.

@@ -44,6 +44,20 @@ def rename_only_member(conf: Configuration, address: str) -> None:
     )
 
 
+def is_only_member(conf: Configuration) -> bool:
+    return forced_recovery.is_only_member(Path(conf.text("alluxio.master.journal.folder")))
+
+
+def move_only_member(conf: Configuration, address: str) -> None:
+    """Like `rename_only_member`, but keeps the log."""
+    forced_recovery.move_only_member(Path(conf.text("alluxio.master.journal.folder")), address, _state(conf))
+
+
+def revoked_serials(conf: Configuration) -> set[str]:
+    """Return the serial numbers of the certificates that a stopped master knows as revoked."""
+    return _state(conf).revoked_serials()
+
+
 def _state(conf: Configuration, *, scrubs: bool = False) -> StateAtRest:
     return StateAtRest(Path(conf.text("alluxio.master.metastore.dir")), scrubs=scrubs)
 

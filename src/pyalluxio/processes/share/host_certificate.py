@@ -76,6 +76,12 @@ def due(folder: Path) -> x509.Certificate | None:
     return own if own.not_valid_after_utc < datetime.now(UTC) + RENEWED_WITH else None
 
 
+def expiry_in_past(folder: Path) -> datetime | None:
+    """Return when this host's certificate has expired; None if it has not."""
+    old = due(folder)
+    return old.not_valid_after_utc if old is not None and old.not_valid_after_utc < datetime.now(UTC) else None
+
+
 def renew_own(folder: Path) -> None:
     """On a master, renew the certificate if it is due. That needs no leader, which expired masters could not elect."""
     if (old := due(folder)) is not None and (signer := Authority.read(folder / AUTHORITY)) is not None:

@@ -23,6 +23,7 @@ from pyalluxio.conf.addresses import split
 from pyalluxio.errors import FailedPrecondition, Unavailable
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.setup import authority
+from pyalluxio.processes.setup.secure_files import CA_FILE
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.host_certificate import MASTER_NAME
 from pyalluxio.processes.share.join_token import JoinToken, pin_of
@@ -42,6 +43,20 @@ class Contact(NamedTuple):
 
     authority_pem: str
     own_address: str
+
+
+def pin_in(folder: Path) -> bytes:
+    """Return the hash of the authority that a host trusts."""
+    return pin_of(ssl.PEM_cert_to_DER_cert((folder / settings.TLS_FOLDER / CA_FILE).read_text()))
+
+
+def is_present(host: str, port: int) -> bool:
+    """Return whether a machine has an address: it accepts or refuses a connection."""
+    try:
+        socket.create_connection((host, port), CONNECT_TIMEOUT_S).close()
+    except OSError as error:
+        return isinstance(error, ConnectionRefusedError)
+    return True
 
 
 async def find(token: JoinToken) -> Contact:

@@ -4,6 +4,7 @@ Its root is read-only, so a write either reaches one of these storages or fails.
 cluster, its folder has:
 
     DIR/up.json     the storages, the mounted folders, and a digest of the credentials that the servers have
+    DIR/.hosts      locked by the machine that uses the folder (`folder_claim`)
     DIR/uploads/    the storage for parts of multipart uploads
     DIR/demo/       the sample of `--demo`
     DIR/trial/      a copy of it, while `--demo` times two reads
@@ -17,6 +18,8 @@ import fcntl
 import json
 import os
 import secrets
+import shlex
+import socket
 import subprocess
 import sys
 import time
@@ -45,7 +48,7 @@ from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.master.state.mount_table import uri_is_below
 from pyalluxio.passwords import MASK
 from pyalluxio.processes import local_cluster
-from pyalluxio.processes.local import proc, starting
+from pyalluxio.processes.local import folder_claim, proc, starting
 from pyalluxio.processes.local.local_process import (
     START_TIMEOUT_S,
     STOP_TIMEOUT_S,
@@ -55,12 +58,13 @@ from pyalluxio.processes.local.local_process import (
 )
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import HOST, PROXY_HOST, PROXY_PORT, UP_FILE, LocalCluster
-from pyalluxio.processes.share.settings import Share
+from pyalluxio.processes.share.settings import MASTER, TLS_FOLDER, WORKER, Share
 from pyalluxio.processes.up import orphans, shared_cluster, spare_space, supervisor
 from pyalluxio.processes.up.settings import Plan, mount_options
 from pyalluxio.processes.up.storage import AGES, Storage
 from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import nowhere
+from pyalluxio.ufs.local.host_mounts import file_system_type
 from pyalluxio.wire.key_folders import BOOKKEEPING
 
 if TYPE_CHECKING:
@@ -80,6 +84,7 @@ PROPERTIES = {
 }
 ANNOUNCED = (up_cluster.HOSTNAME, up_cluster.RPC_PORT, "alluxio.master.web.port", PROXY_HOST, PROXY_PORT)
 ANSWER_TIMEOUT_S = 20.0
+NETWORK_FILE_SYSTEMS = ("nfs", "cifs", "smb", "ceph", "lustre", "gpfs", "beegfs")
 EARLIER_FOLDERS_MAX = 100
 LOCK_TIMEOUT_S, CALLS_TIMEOUT_S, MOUNT_TIMEOUT_S, POLL_S = 600.0, 120.0, 180.0, 0.1
 
@@ -93,13 +98,40 @@ def state_folder() -> str:
 def default_folder() -> Path:
     """Return the folder of the cache that was started last and not stopped, else the user's standard one."""
     found = up_cluster.read(up_cluster.file_in(state_folder()))
-    if found and (Path(found.folder, UP_FILE).is_file() or orphans.processes(Path(found.folder))):
-        return Path(found.folder)
+    last = Path(found.folder) if found else None
+    if last and ((last / UP_FILE).is_file() or orphans.processes(last)) and not folder_claim.is_used_elsewhere(last):
+        return last
     return standard_folder()
 
 
 def standard_folder() -> Path:
+    """Return `first_folder`, unless this host has or needs a `named_folder`."""
+    is_named = os.access(named_folder() / UP_FILE, os.F_OK) or folder_claim.is_used_elsewhere(first_folder())
+    return named_folder() if is_named else first_folder()
+
+
+def first_folder() -> Path:
     return Path(state_folder(), "up").resolve()
+
+
+def named_folder() -> Path:
+    """Return this host's folder in a home that it shares with the host that has the `first_folder`."""
+    return Path(state_folder(), f"up-{socket.gethostname()}").resolve()
+
+
+def is_on_network(folder: Path) -> bool:
+    """Return whether a folder, which may not exist yet, is on a file system that other hosts may have, too."""
+    existing = next(each for each in (folder, *folder.parents) if each.exists())
+    return file_system_type(str(existing)).startswith(NETWORK_FILE_SYSTEMS)
+
+
+def claimed(folder: Path) -> contextlib.AbstractContextManager[None]:
+    """Make a folder if needed, and keep other machines from it. A folder with other files is left as it is."""
+    if not folder.is_dir():
+        make_folder(folder)
+    names = {each.name for each in folder.iterdir()}
+    is_for_cache = UP_FILE in names or names <= local_cluster.LEFTOVERS
+    return folder_claim.claimed(folder) if is_for_cache else contextlib.nullcontext()
 
 
 def used_by(client: conf.Configuration) -> HostCache | None:
@@ -125,12 +157,14 @@ class MountSettings(NamedTuple):
 class HostCache:
     """The cache in one folder, which may not exist yet.
 
-    storages     by their paths in the cluster
-    folders      the local folders at which paths are mounted, with these paths
-    settings     of these folders, and of some that were mounted earlier
-    credentials  `environment.digest` at the servers' start, with `salt`
-    is_up        whether it was started and not stopped; also after a crash
-    no_leader    why `start` has found no leader of a shared cache
+    storages      by their paths in the cluster
+    folders       the local folders at which paths are mounted, with these paths
+    settings      of these folders, and of some that were mounted earlier
+    credentials   `environment.digest` at the servers' start, with `salt`
+    is_up         whether it was started and not stopped; also after a crash
+    no_leader     why `start` has found no leader of a shared cache
+    machine_name  of the machine that has last saved it; "" before version 0.6
+    bound_host    its address in a shared cache, once an interface of this machine has had it; behind NAT none has
     """
 
     folder: Path
@@ -143,6 +177,8 @@ class HostCache:
     is_up: bool = False
     cluster: LocalCluster | None = None
     no_leader: str = ""
+    machine_name: str = ""
+    bound_host: str = ""
 
     @classmethod
     def at(cls, folder: Path, report: Report) -> HostCache:
@@ -165,35 +201,83 @@ class HostCache:
             settings |= {each: [cache.write_type] for each in cache.folders if each not in settings}
             cache.settings = {each: MountSettings(*values) for each, values in settings.items()}
             cache.credentials, cache.is_up = str(saved["credentials"]), bool(saved["is_up"])
+            cache.machine_name, cache.bound_host = str(saved.get("machine_name", "")), str(saved.get("bound_host", ""))
         except (ValueError, KeyError, TypeError) as error:
             raise ConfigurationError(f"{file} cannot be read ({error}): restore it, or use another --dir.") from error
         return cache
 
     @classmethod
     @contextlib.contextmanager
-    def locked(cls, folder: Path, report: Report) -> Iterator[HostCache]:
-        """Provide the cache of a folder, which is made if needed; another `up` or `down` waits meanwhile."""
-        if not folder.is_dir():
-            make_folder(folder)
-        descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-        try:
+    def locked(cls, folder: Path, report: Report, *, may_have_moved: bool = False) -> Iterator[HostCache]:
+        """Provide the cache of a folder, which is made if needed; another `up` or `down` waits meanwhile.
+
+        Raises:   UsedElsewhere.  FailedPrecondition: it `has_moved`, unless the caller deals with that.
+        """
+        with claimed(folder), contextlib.ExitStack() as on_exit:
+            descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+            on_exit.callback(os.close, descriptor)
             if not _lock(descriptor, 0.0):
                 report(f"Waiting for another `up` or `down` of {folder} ...")
                 if not _lock(descriptor, LOCK_TIMEOUT_S):
                     raise DeadlineExceeded(f"That command has not ended in {LOCK_TIMEOUT_S:.0f} s: stop it first.")
+            cache = cls.at(folder, report)
+            if not may_have_moved and (why := cache.why_foreign()):
+                raise FailedPrecondition(why)
             spare_space.adjust(folder)
-            yield cls.at(folder, report)
-        finally:
-            os.close(descriptor)
+            yield cache
 
     def save(self) -> None:
+        if self.share and self.share.host != self.bound_host and conf.Machine().has_interface_for(self.share.host):
+            self.bound_host = self.share.host
         storages = [asdict(each) for each in self.storages.values()]
         given = {each["path"]: each.pop("given") for each in storages}  # version 0.4 would refuse the field there
         content = {"version": FORMAT_VERSION, "storages": storages, "given": given}
         earlier = [each for each in self.settings if each not in self.folders][-EARLIER_FOLDERS_MAX:]
         content["settings"] = {each: self.settings[each] for each in (*earlier, *self.folders)}
         more = {"folders": self.folders, "salt": self.salt, "credentials": self.credentials, "is_up": self.is_up}
+        more |= {"machine_name": socket.gethostname(), "bound_host": self.bound_host}
         local_cluster.write_private(self.folder / UP_FILE, json.dumps(content | more, indent=2) + "\n")
+
+    # --- whose folder it is; see `reenrollment.py`
+
+    @property
+    def has_moved(self) -> bool:
+        """Whether it is a master or a worker whose address this machine lacks. Cost: a look-up, if that is a name."""
+        if self.share is None or self.share.role not in (MASTER, WORKER):
+            return False
+        machine, host = conf.Machine(), self.share.host
+        return not (machine.has_interface_for(host) if host == self.bound_host else machine.is_local(host))
+
+    @property
+    def command_to_enroll(self) -> str:
+        """The command that enrolls this host again."""
+        words = "up --host ADDRESS" if self.share and self.share.role == MASTER else "join TOKEN"
+        return f"alluxio {words} --dir {shlex.quote(str(self.folder))}"
+
+    def why_foreign(self) -> str:
+        """Return why this machine must not start or remove the cache, with the next step; else ""."""
+        if folder_claim.is_used_elsewhere(self.folder):
+            return str(folder_claim.UsedElsewhere.at(self.folder))
+        if self.share is None or not self.has_moved:
+            return ""
+        return (
+            f"{self.folder} belongs to the {self.share.role} {self.share.host}, and this machine does not have that "
+            f"address. If it has got a new one, `{self.command_to_enroll}` enrolls it again with its data. If the "
+            "folder is a copy, or another host's, `alluxio join TOKEN` makes this machine a new host."
+        )
+
+    def why_shut_out(self) -> str:
+        """Return the next step for a worker whose certificate has expired; else "". A master renews its own."""
+        if self.share is None or self.share.role != WORKER:
+            return ""
+        from pyalluxio.processes.share import host_certificate  # late: its libraries slow every start
+
+        if (ended := host_certificate.expiry_in_past(self.folder / TLS_FOLDER)) is None:
+            return ""
+        return (
+            f"This host's certificate expired on {ended:%Y-%m-%d}. Get a token with `alluxio invite worker` on a "
+            f"master; `{self.command_to_enroll}` then enrolls this host again with its data."
+        )
 
     # --- processes
 
@@ -254,7 +338,7 @@ class HostCache:
     def start(self, properties: Mapping[str, str], warn: local_cluster.Warn) -> None:
         """Start what does not run, all at the same time, and wait until it serves."""
         if not (self.folder / UP_FILE).exists():
-            if any(self.folder.iterdir()):
+            if any(each.name != folder_claim.CLAIM_FILE for each in self.folder.iterdir()):
                 raise FailedPrecondition(
                     f"{self.folder} contains other files: name a new or an empty folder with --dir."
                 )

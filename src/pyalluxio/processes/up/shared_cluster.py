@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio import conf
@@ -15,10 +15,10 @@ from pyalluxio.client.admin.workers import KnownWorker, WorkerAdministration, wh
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.conf.masked import shown_option
-from pyalluxio.errors import AlluxioError, FailedPrecondition, LoginRefused, TlsRefused, Unavailable
+from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, LoginRefused, TlsRefused, Unavailable
 from pyalluxio.passwords import MASK
 from pyalluxio.processes.local.starting import Report
-from pyalluxio.processes.local_cluster import LocalCluster
+from pyalluxio.processes.local_cluster import LocalCluster, Member
 from pyalluxio.processes.share import settings
 from pyalluxio.shielding import wait_for
 from pyalluxio.wire.gen.journal_master_pb2 import AVAILABLE
@@ -28,6 +28,8 @@ if TYPE_CHECKING:
     from pyalluxio.client.file_system import AsyncFileSystem
 
 LEADER_WAIT_S, ELECT_TIMEOUT_S, POLL_S = 8.0, 60.0, 0.2
+VOTE_TIMEOUT_S = 1800.0  # a large namespace is copied first
+RUNNING_WITHIN_S = 3  # workers report every second, except in large clusters
 
 
 class Leaderless(Unavailable):
@@ -110,6 +112,66 @@ def what_survives(members: Sequence[MasterState]) -> str:
     return f"The cache has {count} masters, and now survives the failure of {max(spare, 0)}."
 
 
+def until_voting(cluster: LocalCluster) -> list[MasterState]:
+    """Return the quorum, once this host's master votes in it, if there is one."""
+    ends_s = time.monotonic() + VOTE_TIMEOUT_S
+    while True:
+        members = masters(cluster)
+        if not cluster.masters or any(each.host == cluster.masters[0].host and each.votes for each in members):
+            return members
+        process = cluster.process_of(cluster.masters[0])
+        identity = process.running()
+        if why := "it has ended" if identity is None else process.why_unhealthy(identity):
+            raise FailedPrecondition(f"This master has not entered the quorum: {why}")
+        if time.monotonic() > ends_s:
+            raise DeadlineExceeded(f"This master has not caught up within {VOTE_TIMEOUT_S:.0f} s: see its log.")
+        time.sleep(5 * POLL_S)
+
+
+def without(members: Sequence[MasterState], host: str) -> list[MasterState]:
+    """Return the masters that would remain. Raises FailedPrecondition: they could not elect a leader."""
+    rest = [each for each in members if each.host != host]
+    if not rest:
+        raise FailedPrecondition(
+            f"{host} is the only master. Let another one join first; or end the cache with `alluxio down`, and remove "
+            "its folder."
+        )
+    missing = [each.host for each in rest if not (each.answers and each.votes)]
+    if len(rest) < len(members) and 2 * len(missing) >= len(rest):
+        raise FailedPrecondition(
+            f"Without {host} the masters would have no majority, since {', '.join(missing)} cannot vote now. Start "
+            f"that, or first run `alluxio leave {missing[0]}`."
+        )
+    return rest
+
+
+def end_vote(cluster: LocalCluster, host: str) -> list[MasterState]:
+    """Remove a host's master from the quorum, and return the others; none if it has no master there."""
+
+    async def remove(member: MasterState) -> None:
+        async with quorum_of(configuration_of(cluster)) as members:
+            await members.remove(member.host, member.journal_port)
+
+    before = masters(cluster)
+    rest = without(before, host)
+    if len(rest) == len(before):
+        return []
+    asyncio.run(remove(next(each for each in before if each.host == host)))
+    port = cluster.masters[0].ports["rpc"]
+    settings.write_masters(cluster.folder / settings.MASTERS_FILE, [f"{each.host}:{port}" for each in rest])
+    return rest
+
+
+def ports_of(members: Iterable[Member]) -> list[int]:
+    """Return the ports of a host that the others must reach."""
+    ports = []
+    for member in members:
+        ports.append(member.ports["rpc"])
+        if member.role == settings.MASTER:
+            ports += [member.ports["journal"], settings.link_port(member.ports["journal"])]
+    return ports
+
+
 async def lead_here(fs: AsyncFileSystem, cluster: LocalCluster) -> None:
     """Make this host's master the leader."""
     own = cluster.masters[0]
@@ -127,6 +189,16 @@ async def ask(fs: AsyncFileSystem, name: str, **fields: object) -> Any:
 
 async def workers_at(fs: AsyncFileSystem, host: str) -> list[KnownWorker]:
     return [each for each in await WorkerAdministration(fs.context.master).workers() if each.host == host]
+
+
+async def stays_heard(fs: AsyncFileSystem, host: str) -> bool:
+    """Return whether a host's worker runs. One that has just been killed seems to do so for some seconds."""
+    ends_s = time.monotonic() + RUNNING_WITHIN_S + 1
+    while any(each.state != "LOST" and each.silent_s < RUNNING_WITHIN_S for each in await workers_at(fs, host)):
+        if time.monotonic() > ends_s:
+            return True
+        await asyncio.sleep(POLL_S)
+    return False
 
 
 async def drain(fs: AsyncFileSystem, host: str, wait_s: float, report: Report) -> None:

@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from pyalluxio.processes.local import proc, ready
+from pyalluxio.processes.local import folder_claim, proc, ready
 from pyalluxio.retry import RetryPolicy
 
 NAME = "supervisor"
@@ -115,4 +115,5 @@ def log(text: str) -> None:
 
 
 if __name__ == "__main__":
-    supervise(Path(sys.argv[1]))
+    with folder_claim.held(Path(sys.argv[1])):
+        supervise(Path(sys.argv[1]))

@@ -39,7 +39,7 @@ WantedBy=default.target
 
 
 def unit_of(folder: Path) -> Path:
-    suffix = "" if folder == host_cache.standard_folder() else f"-{hashlib.sha256(bytes(folder)).hexdigest()[:8]}"
+    suffix = "" if folder == host_cache.first_folder() else f"-{hashlib.sha256(bytes(folder)).hexdigest()[:8]}"
     return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config", f"systemd/user/alluxio{suffix}.service")
 
 
