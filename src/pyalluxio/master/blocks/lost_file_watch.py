@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
 from typing import Protocol
 
 from pyalluxio.conf import Configuration
@@ -38,6 +38,7 @@ from pyalluxio.wire.key_folders import is_passed_part
 INTERVAL_S = 1.0
 # Files that are examined in one step of the event loop: about 3 ms.
 PAGE = 200
+BLOCKS_PAGE = 5_000
 # After each step, the watch pauses for this many times the step's duration.
 REST = 3
 SILENT_AFTER_MS = 30_000
@@ -79,6 +80,7 @@ class LostFileWatch:
         self._being_written = BlockIds()
         self._undecided = BlockIds()
         self._silent: set[WorkerId] = set()
+        self._judged: tuple[int, list[Worker]] = (0, [])  # the number of missing blocks, and the lost workers
         self.lost_versions = BlockIds()  # of reverted files; they are reported separately
         self._on_incomplete = on_incomplete
 
@@ -107,14 +109,21 @@ class LostFileWatch:
                 await self._examine_all(self._to_examine)
                 undecided, self._undecided = self._undecided, BlockIds()
                 await self._examine_all(undecided)
+                await self._find_needed_workers()
                 await asyncio.sleep(INTERVAL_S)
         finally:
-            locations.files_with_losses, self._silent = None, set()
+            for worker in self._blocks.registry.in_state(*WorkerState):
+                worker.holds_only_copies = False
+            locations.files_with_losses, self._silent, self._judged = None, set(), (0, [])
             for ids in (locations.missing, self._to_examine, self._being_written, self._undecided, self.lost_versions):
                 ids.clear()
 
     async def lost_without(self, host: str) -> str | None:
-        """Return the path of a complete file that neither a storage nor the running workers of other hosts have."""
+        """Return the path of a complete file that needs a host: no storage and no running worker of another one has it.
+
+        If this master does not know the blocks of that host, any such file counts.
+        """
+        of_host = await self._blocks_at(host)
         heard = self._blocks.heard_until(self._blocks.clock.now_ms())
         others = {worker.id for worker in heard if worker.address.host != host}
         start: int | None = 0
@@ -129,11 +138,39 @@ class LostFileWatch:
                     if any(
                         others.isdisjoint(self._locations.workers_of(each))
                         for each in needed
-                        if each not in self._stored
+                        if each not in self._stored and (of_host is None or each in of_host)
                     ):
                         return path_of(tx, inode)
             await _rest(began_s)
         return None
+
+    async def _blocks_at(self, host: str) -> BlockIds | None:
+        """Return the blocks that a host's workers may have; None if that is unknown."""
+        workers = [each for each in self._blocks.registry.in_state(*WorkerState) if each.address.host == host]
+        arrays = [each.block_ids[:] if each.contact is WorkerState.LIVE else each.last_block_ids for each in workers]
+        if not workers or any(each.registration is not None for each in workers):
+            return None
+        found = BlockIds()
+        for block_ids in arrays:
+            if block_ids is None:
+                return None
+            async for some in _slices(block_ids):
+                found.update(some)
+        return found
+
+    async def _find_needed_workers(self) -> None:
+        """Mark the lost workers that have a missing block, and keep the registry from forgetting them."""
+        missing = self._locations.missing
+        now = len(missing), self._blocks.registry.in_state(WorkerState.LOST)
+        if now == self._judged:
+            return
+        self._judged = now
+        for worker in now[1]:
+            is_needed = False
+            async for some in _slices((worker.last_block_ids or ()) if missing else ()):
+                if is_needed := any(each in missing for each in some):
+                    break
+            worker.holds_only_copies = is_needed and worker.contact is WorkerState.LOST
 
     async def _examine_unpersisted(self, *, is_first: bool) -> None:
         start: int | None = 0
@@ -200,6 +237,13 @@ class LostFileWatch:
 def _is_dispensable(inode: Inode) -> bool:
     """Listings do not show a file with a temporary name, and a passed part is in its bucket."""
     return is_temporary(inode.name) or is_passed_part(inode.xattr)
+
+
+async def _slices(block_ids: Sequence[int]) -> AsyncIterator[Sequence[int]]:
+    for start in range(0, len(block_ids), BLOCKS_PAGE):
+        began_s = time.monotonic()
+        yield block_ids[start : start + BLOCKS_PAGE]
+        await _rest(began_s)
 
 
 async def _rest(began_s: float) -> None:

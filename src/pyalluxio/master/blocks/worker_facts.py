@@ -173,6 +173,10 @@ class Worker(Struct, eq=False):
     directories: Sequence[DirectorySpace] = ()
     owned: OwnedBlocks = OwnedBlocks()
     only_there: int | None = None  # blocks to copy before it may stop; None until counted
+    # The ids that it had when it was lost, with some that it had dropped before; and whether a file needs one of them.
+    last_block_ids: array[int] | None = None
+    holds_only_copies: bool = False
+    copied_ms: int | None = None  # when a worker at another address has last shown this one's id
     reports: ReportOrder = field(default_factory=ReportOrder)
     # Blocks committed since the first part of a long report; None: no such report, or a registration has ended it.
     committed_meanwhile: set[int] | None = None

@@ -4,6 +4,8 @@
     (absent) ------------------> TEMPORARY ----------> LIVE -------------------------> LOST --30 min--> (absent)
                                                         ^------- registers again -------+
 
+A lost worker stays for as long as it holds the only copy of a block (`lost_file_watch`), or until it is removed.
+
 Independently of this, the operator may have taken a worker out of service (`removals`): then it is shown as
 DECOMMISSIONED or DISABLED whether it lives or not, and while it lives it reports, commits and is read like any other.
 
@@ -69,6 +71,8 @@ __all__ = [
 FREE_COUNT_MAX = 10_000
 # A registration corrects everything. If the counts differ again this soon, asking for one each second would not help.
 REGISTRATION_PAUSE_MS = 30_000
+# A worker that is silent for this long, while its disk reports from another address, has moved.
+MOVED_AFTER_MS = 15_000
 
 
 class WorkerRegistry:
@@ -188,7 +192,8 @@ class WorkerRegistry:
         """Return the id of the worker at an address, known or not.
 
         kept_id  the one stored on its disk. It is used unless another live worker has it: then the worker has moved.
-                 Otherwise its disk was copied, and the copy is a separate worker.
+                 Otherwise its disk was copied, and the copy is a separate worker; if the other one then stays silent,
+                 it has moved after all, and is soon forgotten.
         """
         worker = self._by_address.get(address.key)
         if worker is None:
@@ -196,6 +201,8 @@ class WorkerRegistry:
             if before is not None and before.contact is WorkerState.LOST:
                 self._forget(before)
                 before = None
+            if before is not None:
+                before.copied_ms = now_ms
             is_kept = kept_id > 0 and before is None
             return self._introduce(WorkerId(kept_id) if is_kept else self._id_of(address), address, now_ms).id
         self._move(worker, address)
@@ -337,6 +344,7 @@ class WorkerRegistry:
         self.blocks.show(worker.locations.values())
         self.changes.note(worker.id)
         worker.contact = WorkerState.LIVE
+        worker.last_block_ids, worker.holds_only_copies = None, False
         worker.last_contact_ms = now_ms
         worker.registration_count += 1
         # An official worker registers once with each new leader, and again after a restart.
@@ -602,13 +610,17 @@ class WorkerRegistry:
         lost: list[Worker] = []
         for worker in list(self._workers.values()):
             silent_ms = now_ms - worker.last_contact_ms
+            is_copied = worker.copied_ms is not None and worker.copied_ms >= worker.last_contact_ms
+            is_kept = worker.registration is not None or (worker.holds_only_copies and worker.removal is None)
             if silent_ms > self._worker_timeout_ms:
                 self.drop_parked(worker.id)
-            if worker.contact is WorkerState.LIVE:
+            if is_copied and silent_ms > MOVED_AFTER_MS:
+                self._forget(worker)
+            elif worker.contact is WorkerState.LIVE:
                 if silent_ms > self._worker_timeout_ms:
                     self.leave(worker)
                     lost.append(worker)
-            elif worker.registration is None and silent_ms > self._worker_timeout_ms + self._deletion_timeout_ms:
+            elif not is_kept and silent_ms > self._worker_timeout_ms + self._deletion_timeout_ms:
                 self._forget(worker)
         return lost
 
@@ -640,6 +652,8 @@ class WorkerRegistry:
         for worker in self._workers.values():
             worker.last_contact_ms += by_ms
             worker.registered_ms += by_ms
+            if worker.copied_ms is not None:
+                worker.copied_ms += by_ms
             if worker.disk_failed_ms is not None:
                 worker.disk_failed_ms += by_ms
         self.unknown.clock_jumped(by_ms)
@@ -712,6 +726,8 @@ class WorkerRegistry:
         """Mark a worker lost, which is silent or has shut down, and drop the locations of its blocks."""
         if worker.registration is not None:
             self.abort_registration(worker.registration)
+        if worker.contact is WorkerState.LIVE:
+            worker.last_block_ids = self.parked.get(worker.id, worker).block_ids
         self.changes.note(worker.id)
         worker.contact = WorkerState.LOST
         worker.to_remove.clear()
