@@ -220,7 +220,8 @@ def test_again_and_with_more(user: User, s3: S3Server, bucket: str, tmp_path: Pa
     first = user.up(f"s3://{bucket}/shop/2026")
     pids = user.pids()
     assert user.up(f"s3://{bucket}/shop/2026") == first
-    assert user.alluxio("up", **NO_KEYS) == first
+    warning, _, printed = user.alluxio("up", **NO_KEYS).partition("\n")
+    assert warning.startswith("Warning: The cache keeps its credentials") and printed == first
     assert f"takes the place of s3://{bucket}/shop/2026" in user.up(f"s3://{bucket}")
     assert "takes the place" not in user.up(f"s3://{bucket}/shop")
     assert put(user, f"{bucket}/top") == 200
@@ -535,6 +536,7 @@ def test_a_second_bucket_with_other_keys(user: User, s3: S3Server, service: OddS
         user.up(f"s3://{bucket}")
         pids, words = user.pids(), (f"s3://{second}/runs", "--endpoint-url", lab.endpoint)
         assert f"s3://{bucket} would stop working" in user.up(*words, AWS_ACCESS_KEY_ID="LAB", code=1)
+        assert "keeps its credentials" in user.up(AWS_ACCESS_KEY_ID="MISTYPED")
         (user.home / ".aws").mkdir()
         (user.home / ".aws/credentials").write_text(f"[lab]\naws_access_key_id=LAB\naws_secret_access_key={SECRET}\n")
         assert "runs has no files yet" in user.up(*words, "--profile", "lab", **NO_KEYS)
@@ -546,6 +548,8 @@ def test_a_second_bucket_with_other_keys(user: User, s3: S3Server, service: OddS
 
         accept_only(service, "REVOKED")  # a storage that fails already must not keep the others from new keys
         assert "Only what is cached" in user.up(*words, "--profile", "", AWS_ACCESS_KEY_ID="LAB")
+        assert "with the credentials of this shell" in user.up(AWS_ACCESS_KEY_ID="LAB", AWS_SESSION_TOKEN="next")
+        assert put(user, f"{second}/runs/next") == 200
 
 
 def test_crashed_processes_return_and_the_status_says_so(user: User, bucket: str) -> None:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 import subprocess
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,8 +19,10 @@ from pyalluxio.passwords import MASK, without_passwords
 from pyalluxio.processes.master.join_service import passed_on
 from pyalluxio.processes.share import host_certificate
 from pyalluxio.processes.share.join_token import JoinToken
-from pyalluxio.processes.up import enrollment, shared_cluster, systemd
+from pyalluxio.processes.up import enrollment, environment, shared_cluster, systemd
+from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.shared_cluster import MasterState
+from pyalluxio.processes.up.storage import Storage
 from pyalluxio.wire.auth.callers import NODE_NAME, WORKER_NAME
 from pyalluxio.wire.gen.join_pb2 import ClusterDescription
 from tests.support.journal.callers import Caller
@@ -104,3 +108,48 @@ def test_systemd_accepts_the_unit(tmp_path: Path, monkeypatch) -> None:
     assert commands[0][-1] == unit.name
     systemd.remove(folder)
     assert not unit.exists()
+
+
+@pytest.fixture
+def cache_with_unit(tmp_path: Path, monkeypatch) -> HostCache:
+    """A cache that has the credentials of this shell; systemd accepts every command."""
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("AWS_PROFILE", 'the "team"')
+    monkeypatch.setattr(systemd, "_run", lambda *words: "")
+    cache = HostCache(tmp_path, print, {"/lake": Storage("s3://lake", "/lake")})
+    cache.credentials = environment.digest(cache.salt)
+    cache.save()
+    return cache
+
+
+def test_the_unit_has_the_credentials_of_the_running_cache(cache_with_unit: HostCache, monkeypatch) -> None:
+    """Without them it would restart the cache with the default account, or have no access after a boot."""
+    cache, saved = cache_with_unit, cache_with_unit.folder / systemd.SAVED_FILE
+    systemd.install(cache.folder, print)
+    assert f"EnvironmentFile=-{saved}\n" in systemd.unit_of(cache.folder).read_text()
+    assert saved.stat().st_mode & 0o077 == 0
+    monkeypatch.setenv("AWS_PROFILE", "next")
+    systemd.keep_current(cache)
+    with pytest.raises(FailedPrecondition, match="other credentials than this shell's"):
+        systemd.install(cache.folder, print)
+    assert 'AWS_PROFILE=the "team"' in shlex.split(saved.read_text())
+    cache.credentials = environment.digest(cache.salt)
+    systemd.keep_current(cache)
+    assert "AWS_PROFILE=next" in shlex.split(saved.read_text())
+    (cache.folder / systemd.OWN_FILE).write_text("AWS_PROFILE=service\n")
+    systemd.install(cache.folder, print)
+    assert "AWS_" not in saved.read_text()
+
+
+def test_a_unit_that_changes_the_account_is_an_error(cache_with_unit: HostCache, monkeypatch) -> None:
+    """The user's systemd may have keys of its own."""
+
+    def run(*words: str) -> str:
+        if "start" in words:
+            replace(cache_with_unit, credentials="those of systemd").save()
+        return ""
+
+    monkeypatch.setattr(systemd, "_run", run)
+    with pytest.raises(FailedPrecondition, match="show-environment"):
+        systemd.install(cache_with_unit.folder, print)

@@ -34,7 +34,7 @@ from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import starting
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
-from pyalluxio.processes.up import environment, host_cache, orphans, settings, shared_cluster, sizes
+from pyalluxio.processes.up import environment, host_cache, orphans, settings, shared_cluster, sizes, systemd
 from pyalluxio.processes.up import storage as storages
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.storage import Storage
@@ -196,7 +196,7 @@ def up(
     with HostCache.locked(folder, report) as cache, cache.undone_on_failure():
         _require_ready(cache, port, mount_at, storage)
         was_running = bool(cache.running())
-        _start(cache, invocation, wanted, storage, for_checks)
+        are_keys_proven = _start(cache, invocation, wanted, storage, for_checks)
         if cache.no_leader:
             cache.is_up = True
             cache.save()
@@ -220,6 +220,8 @@ def up(
         cache.is_up = True
         cache.save()
         cache.announce()
+        if are_keys_proven:  # a shell without any must not take them from the next boot
+            systemd.keep_current(cache)
     if plan and storage.is_empty:
         report(f"Warning: {storage} has no files yet. If it is not meant for new ones, check its name.")
     if advice := environment.advice_on_proxy(HOST):
@@ -320,19 +322,21 @@ def _require_ready(cache: HostCache, port: int, mount_at: str | None, storage: S
 
 def _start(
     cache: HostCache, invocation: Invocation, wanted: Mapping[str, str], new: Storage | None, checks: conf.Configuration
-) -> None:
-    """Start the cluster; restart it if it runs with other properties or credentials."""
+) -> bool:
+    """Start the cluster, or restart it if its properties or credentials differ; return whether these open a storage."""
     credentials, running = environment.digest(cache.salt), {process.role for process in cache.running()}
     has_servers = bool(running - {"proxy"})
     is_renewed = credentials != cache.credentials
-    failures, endangered = [], []
+    failures: list[tuple[Storage, AlluxioError]] = []
+    endangered, is_proven = [], False
     if (is_renewed or not has_servers) and (cache.cluster is None or cache.cluster.workers):
         for each in cache.storages.values():
             try:
                 if new is None or new.uri != each.uri:
                     storages.checked(each, checks)
+                    is_proven = is_proven or each.uses_shell
             except AlluxioError as error:
-                failures.append(f"Warning: Only what is cached of {each} can be read. {error}")
+                failures.append((each, error))
                 if has_servers and cache.reaches(each):
                     endangered.append((each, error))
     _, others = local_cluster.split_ports(local_cluster.worth_keeping(wanted))
@@ -349,15 +353,17 @@ def _start(
     if running and is_changed:
         report("Restarting the cache with the new settings ...")
         cache.stop()
-    elif endangered or (failures and not needs_shell and {"master", "worker"} <= running):
+    elif endangered or (failures and not (needs_shell or is_proven) and {"master", "worker"} <= running):
         # A shell without these credentials must not take them from the servers.
+        refused, reason = (endangered or failures)[0]
+        report(f"Warning: The cache keeps its credentials, since those of this shell do not open {refused}. {reason}")
         credentials, failures = cache.credentials, []
     elif has_servers and is_renewed:
         report("Restarting the cache with the credentials of this shell ...")
         cache.stop(("master", "worker"))
         is_endpoint_outdated = "proxy" in running and _has_fallback(cache, new)
-    for failure in failures:
-        report(failure)
+    for each, reason in failures:
+        report(f"Warning: Only what is cached of {each} can be read. {reason}")
     if credentials != cache.credentials:
         cache.supervisor.stop()  # it would pass the old ones on
     cache.start(wanted, invocation.warn)
@@ -366,6 +372,7 @@ def _start(
         cache.start(wanted, invocation.warn)
     cache.credentials = credentials
     cache.save()
+    return is_proven or needs_shell
 
 
 def _has_fallback(cache: HostCache, new: Storage | None) -> bool:

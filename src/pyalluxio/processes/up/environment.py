@@ -46,10 +46,20 @@ _OF_CONNECTION_STRING = {
 }
 
 
+def is_for_storages(name: str) -> bool:
+    """Return whether a variable may decide with which account, or by which route, the servers reach a storage."""
+    return name.upper().startswith(_OF_STORAGES + _OF_LOGINS)
+
+
+def of_storages() -> dict[str, str]:
+    """Return the variables with which another process reaches the storages as this one does."""
+    return {name: value for name, value in os.environ.items() if is_for_storages(name) or name in _FILES}
+
+
 def prepare_for_servers() -> None:
     """Change this process's environment into the one that the servers get; they have another working directory."""
     for name, value in os.environ.items():
-        if name.upper().startswith(_OF_STORAGES + _OF_LOGINS):
+        if is_for_storages(name):
             os.environ[name] = value.rstrip("\r\n")  # from a file with CRLF, or a secret with a final newline
     for name in _FILES:
         if os.environ.get(name):
@@ -67,7 +77,7 @@ def digest(salt: str) -> str:
     """Return a value that changes with the credentials of this environment, and does not show them."""
     found = hashlib.sha256(salt.encode())
     for name, value in sorted(os.environ.items()):
-        if name.upper().startswith(_OF_STORAGES + _OF_LOGINS):
+        if is_for_storages(name):
             found.update(os.fsencode(f"{name}={value}\0"))
     files = [os.environ.get(name) or default for name, default in _READ_ONCE.items()]
     for file in filter(None, [*files, default_file()]):
