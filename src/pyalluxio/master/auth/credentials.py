@@ -74,8 +74,9 @@ class Credentials:
     async def _of_token(self, secret_hash: str) -> Identity:
         with self._state() as tx:
             token = tx.get(TOKENS, secret_hash)
+            is_invited = token is not None and operations.is_invited(tx, token)
         if token is not None:
-            identity = operations.identity_of(token)
+            identity = operations.identity_of(token)._replace(is_invited=is_invited)
             check_expiry(identity)
             return identity
         if not self._file_system.is_serving:

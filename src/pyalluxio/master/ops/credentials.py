@@ -40,6 +40,9 @@ REVOKED_CERTIFICATES_MAX: Final = 10_000
 PATHS_MAX: Final = 32
 PATH_CHARACTERS_MAX: Final = 4096  # of all paths of a token
 TEXT_LENGTH_MAX: Final = 256
+# In a shared cache these parents replace the certificate of a master, so that a token outlives the host that made it.
+INVITATION: Final = "invitation"
+ANY_MASTER: Final = "any master"
 _YEAR_10000_MS: Final = 253_402_300_800_000
 
 
@@ -69,6 +72,24 @@ def find(tx: ReadTx, token_id: str) -> TokenEntry | None:
 def identity_of(token: TokenEntry) -> Identity:
     user, token_id = token.user, id_of(token.secret_hash)
     return Identity(user, user, TOKEN, token.groups, token.is_read_only, token.paths, token_id, token.expires_ms)
+
+
+def is_invited(tx: ReadTx, token: TokenEntry) -> bool:
+    """Return whether a token comes from `alluxio invite`, or was created with one that does."""
+    seen, parent = set(), token.parent
+    while parent.startswith(f"{TOKEN}:") and parent not in seen:
+        seen.add(parent)
+        found = find(tx, parent.partition(":")[2])
+        parent = "" if found is None else found.parent
+    return parent == INVITATION
+
+
+def parent_in_shared_cache(caller: Identity, request: TokenRequest) -> str:
+    """Return the `parent` of a request. A read-only token from a master, as for monitoring, stays when that one leaves.
+
+    That gives a master nothing new, since it can invite a reader. The logins of workers have paths, and do not count.
+    """
+    return ANY_MASTER if request.is_read_only and caller.is_node and not caller.paths else ""
 
 
 # --- tokens ----------------------------------------------------------------------------------------------------------

@@ -45,8 +45,7 @@ from pyalluxio.wire.server.handlers import Call
 
 log = logging.getLogger(__name__)
 
-# In place of the credential that has created a token, which thus outlives the host that printed it.
-PARENT: Final = "invitation"
+PARENT: Final = credentials.INVITATION
 PORTS_MAX: Final = 4
 KEY_LENGTH_MAX: Final = 1024
 CALL_BACK_TIMEOUT_S: Final = 5.0

@@ -178,7 +178,13 @@ def handlers(parts: Parts) -> list[Handler]:
         blocks, files.check_superuser, partial(files.check_file, bits=READ) if is_secure else None, master.cluster_id
     )
     of_meta = handlers_of(meta_service.SERVICE, meta)
-    auth = AuthService(master.file_system, parts.credentials.judge, conf.duration_ms(LIFETIME_MAX), stop_journal_to)
+    auth = AuthService(
+        master.file_system,
+        parts.credentials.judge,
+        conf.duration_ms(LIFETIME_MAX),
+        stop_journal_to,
+        is_shared=conf.is_set(share.FOLDER),
+    )
     limits = StorageLimitService(master.file_system, lambda: len(blocks.registry.in_state(WorkerState.LIVE)))
     evidence = None if masters_allowed is None else master.evidence  # it names paths, and so is only for a quorum
     of_the_leader = [

@@ -139,10 +139,13 @@ class Guard:
 def sees_all_metrics(request: Request) -> bool:
     """Return whether the caller gets the metrics of single users and under storages.
 
-    A superuser's token that can read no file is enough, so that a scraper needs no stronger one.
+    A superuser's token that can read no file is enough, so that a scraper needs no stronger one. A colleague's token
+    looks the same, since it has the supergroup, but is not.
     """
-    guard: Guard | None = request.scope.get(_GUARD)
-    return guard is None or guard.is_superuser(request.scope[PERSON])
+    if (guard := request.scope.get(_GUARD)) is None:
+        return True
+    person: Person = request.scope[PERSON]
+    return guard.is_superuser(person) and not person.identity.is_invited
 
 
 @contextmanager

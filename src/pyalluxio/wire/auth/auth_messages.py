@@ -25,6 +25,7 @@ def identity_of(message: pb.Identity) -> Identity:
         tuple(message.paths),
         message.credential,
         message.expires_ms,
+        message.is_invited,
     )
 
 

@@ -38,6 +38,7 @@ class Identity(NamedTuple):
     paths         the credential is limited to these folders and files; (): it is not limited
     credential    names the credential in logs, and is not secret: a token's id, a certificate's serial number
     expires_ms    when the credential expires, in ms since 1970; 0: there is none
+    is_invited    it is a colleague's token in a shared cache, whose groups only serve to open its paths
 
     The fields are plain values, so that the processes of a worker can pass an identity on.
     """
@@ -50,6 +51,7 @@ class Identity(NamedTuple):
     paths: tuple[str, ...] = ()
     credential: str = ""
     expires_ms: int = 0
+    is_invited: bool = False
 
     @property
     def is_node(self) -> bool:

@@ -7,7 +7,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Identity(_message.Message):
-    __slots__ = ("user", "connection_user", "method", "groups", "is_read_only", "paths", "credential", "expires_ms")
+    __slots__ = ("user", "connection_user", "method", "groups", "is_read_only", "paths", "credential", "expires_ms", "is_invited")
     USER_FIELD_NUMBER: _ClassVar[int]
     CONNECTION_USER_FIELD_NUMBER: _ClassVar[int]
     METHOD_FIELD_NUMBER: _ClassVar[int]
@@ -16,6 +16,7 @@ class Identity(_message.Message):
     PATHS_FIELD_NUMBER: _ClassVar[int]
     CREDENTIAL_FIELD_NUMBER: _ClassVar[int]
     EXPIRES_MS_FIELD_NUMBER: _ClassVar[int]
+    IS_INVITED_FIELD_NUMBER: _ClassVar[int]
     user: str
     connection_user: str
     method: str
@@ -24,7 +25,8 @@ class Identity(_message.Message):
     paths: _containers.RepeatedScalarFieldContainer[str]
     credential: str
     expires_ms: int
-    def __init__(self, user: _Optional[str] = ..., connection_user: _Optional[str] = ..., method: _Optional[str] = ..., groups: _Optional[_Iterable[str]] = ..., is_read_only: _Optional[bool] = ..., paths: _Optional[_Iterable[str]] = ..., credential: _Optional[str] = ..., expires_ms: _Optional[int] = ...) -> None: ...
+    is_invited: bool
+    def __init__(self, user: _Optional[str] = ..., connection_user: _Optional[str] = ..., method: _Optional[str] = ..., groups: _Optional[_Iterable[str]] = ..., is_read_only: _Optional[bool] = ..., paths: _Optional[_Iterable[str]] = ..., credential: _Optional[str] = ..., expires_ms: _Optional[int] = ..., is_invited: _Optional[bool] = ...) -> None: ...
 
 class Credential(_message.Message):
     __slots__ = ("secret", "serial")

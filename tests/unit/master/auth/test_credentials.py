@@ -23,7 +23,7 @@ from pyalluxio.master.state.backup import entries_of
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import REVOKED_CERTIFICATES, TOKENS
 from pyalluxio.wire.auth.credentials import hash_of, id_of
-from pyalluxio.wire.auth.sasl import CERTIFICATE, JWT, Identity
+from pyalluxio.wire.auth.sasl import CERTIFICATE, JWT, NODE, Identity
 from tests.support.master.namespace import START_MS, Namespace
 
 HOUR_MS = 3_600_000
@@ -113,6 +113,28 @@ def test_revoking_a_credential_revokes_all_that_came_from_it(state):
     for caller in (identity_of(third), ALICE, BOB._replace(expires_ms=START_MS)):
         with pytest.raises(Unauthenticated):
             create(state, caller)
+
+
+def test_only_the_read_only_tokens_of_a_master_outlive_their_host_in_a_shared_cache(state):
+    """Monitoring must not end when a master is replaced, and a worker that is shut out must keep nothing."""
+    master = ROOT._replace(method=NODE, credential="E")
+    worker = master._replace(credential="F", paths=("/",))
+    for caller, is_read_only in itertools.product((master, worker), (True, False)):
+        parent = credentials.parent_in_shared_cache(caller, TokenRequest("", is_read_only=is_read_only))
+        create(state, caller, is_read_only=is_read_only, parent=parent, comment=f"{caller.credential} {is_read_only}")
+    for host in (master, worker):
+        run(state, credentials.revoke_certificate, ROOT, host.credential)
+    assert managed(state, ROOT) == {"E True"}
+
+
+def test_a_colleague_cannot_shed_the_mark_of_an_invitation(state):
+    """Without it, a token with the supergroup gets the names of all users from the metrics."""
+    invited = create(state, ROOT, user="ann", paths=("/lake",), groups=("supergroup",), parent=credentials.INVITATION)
+    grandchild = create(state, identity_of(create(state, identity_of(invited))))
+    scraper = create(state, ROOT, is_read_only=True, paths=("/none",), parent=credentials.ANY_MASTER)
+    tokens = (invited, grandchild, scraper, create(state, identity_of(scraper)))
+    marks = state.ask(lambda context: [credentials.is_invited(context.tx, token) for token in tokens])
+    assert marks == [True, True, False, False]
 
 
 def test_a_superuser_cannot_revoke_the_certificate_in_use(state):

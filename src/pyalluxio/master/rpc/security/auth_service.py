@@ -33,9 +33,19 @@ class AuthService:
     """The handlers; only the leader serves them."""
 
     def __init__(
-        self, file_system: FileSystemMaster, judge: Ask, lifetime_max_ms: int, on_revoked: Callable[[str], None]
+        self,
+        file_system: FileSystemMaster,
+        judge: Ask,
+        lifetime_max_ms: int,
+        on_revoked: Callable[[str], None],
+        *,
+        is_shared: bool = False,
     ) -> None:
-        """on_revoked  gets the serial number of a certificate, before its revocation is acknowledged"""
+        """
+        on_revoked  gets the serial number of a certificate, before its revocation is acknowledged
+        is_shared   this is a cache of `up --share`
+        """
+        self._is_shared = is_shared
         self._on_revoked = on_revoked
         self._file_system = file_system
         self._judge = judge
@@ -61,6 +71,8 @@ class AuthService:
             tuple(map(_text, request.paths)),
             _text(request.comment),
         )
+        if self._is_shared:
+            token_request = token_request._replace(parent=credentials.parent_in_shared_cache(caller, token_request))
         token = await write_credentials(
             self._file_system,
             call,
