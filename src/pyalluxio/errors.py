@@ -432,6 +432,24 @@ class UfsError(Unavailable):
     """The under storage failed; another worker or another attempt may succeed."""
 
 
+class WorkerOutOfUse(UfsError):
+    """A storage refuses this worker and accepts others. The text does not quote the refusal, which would be final."""
+
+    MARKS = ("but accepts other workers",)
+
+    @classmethod
+    def of(cls, host: str, mount_id: int) -> WorkerOutOfUse:
+        return cls(
+            f"The under storage of mount {mount_id} refuses the worker on {host}, {cls.MARKS[0]}: try again, and see "
+            "`alluxio status`."
+        )
+
+    @classmethod
+    def is_in(cls, report: str) -> bool:
+        """Return whether a worker's report of a failure quotes this error."""
+        return cls._matches(report)
+
+
 class StorageUnavailable(Unavailable, _SystemError):
     """The call needs an answer that the under storage did not give; the master has already waited for it.
 

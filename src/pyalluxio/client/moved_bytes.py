@@ -27,6 +27,7 @@ METRICS = "alluxio.grpc.metric.MetricsMasterClientService"
 # Neither a program that ends nor the next report waits longer for these counters.
 REPORT_TIMEOUT_S = 2.0
 _PAGE_CACHE_OPENS = "PageCacheOpens"
+_BUSY_MOUNT = "BusyMount"
 _UNLINKED = "Unlinked:"  # and the address of a worker
 
 
@@ -40,6 +41,7 @@ class MovedBytes:
         self._source = configuration.text_or_none("alluxio.user.app.id") or "python"
         self._unreported: Counter[str] = Counter()
         self._page_cache = ReadCounts[Origin]()
+        self._busy_percent = 0
         self._reporting: asyncio.Task[None] | None = None
 
     def read(self, count: int, *, is_counted_by_worker: bool = False) -> None:
@@ -63,6 +65,11 @@ class MovedBytes:
     def unlinked(self, worker: str) -> None:
         """Note that reads from a worker use gRPC, since no link can be opened."""
         self._add(_UNLINKED + worker, 1)
+
+    def busy_mount(self, share: float) -> None:
+        """Note that this process is a mount, and has lately been busy for this share of the time."""
+        self._busy_percent = round(100 * share)
+        self._add(_BUSY_MOUNT, 1)
 
     def _add(self, name: str, count: int) -> None:
         if not self._is_on or not count:
@@ -90,13 +97,15 @@ class MovedBytes:
         counters = [
             Metric(instance="Client", source=self._source, name=name, value=count, metricType=MetricType.COUNTER)
             for name, count in counts.items()
-            if not name.startswith((_PAGE_CACHE_OPENS, _UNLINKED))
+            if not name.startswith((_PAGE_CACHE_OPENS, _BUSY_MOUNT, _UNLINKED))
         ]
         for counter in counters:
             if counter.name == COUNTED_BY_WORKER:
                 counter.name, counter.tags[COUNTED_BY_WORKER] = "BytesReadLocal", "true"
         report = pb.ClientMetrics(source=self._source, metrics=counters)
         report.unlinkedWorkers.extend(name.removeprefix(_UNLINKED) for name in counts if name.startswith(_UNLINKED))
+        if counts[_BUSY_MOUNT]:
+            report.busyMountPercent = self._busy_percent
         page_cache, self._page_cache = self._page_cache, ReadCounts()
         page_cache.thin(PAGE_CACHE_ROWS_MAX)
         for _, _, files in page_cache:

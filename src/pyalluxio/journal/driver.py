@@ -72,6 +72,7 @@ from pyalluxio.raft.messages import (
     Ready,
     Role,
     VoteReply,
+    VoteRequest,
 )
 
 log = logging.getLogger(__name__)
@@ -240,7 +241,9 @@ class Driver:
     def _receive(self, message: Message) -> None:
         if not self._membership.takes(message):
             return
-        self._heard[message.sender] = self._now
+        # A member that the leader cannot reach, as at a wrong address, keeps asking for votes. That is no contact.
+        if type(message) is not VoteRequest or self._core.role is not Role.LEADER:
+            self._heard[message.sender] = self._now
         self._lost.discard(message.sender)
         if type(message) is VoteReply:
             self._leaderless.asked(message)

@@ -327,6 +327,7 @@ class Master:
             self.overflowed.__contains__,
             conf.duration_ms("alluxio.master.persistence.append.wait.time"),
             self._is_python_worker,
+            self.block_master.host_reports,
         )
         self.held_files = HeldFiles(
             self.persistence,

@@ -296,8 +296,8 @@ METRICS = (
         "alluxio_problem",
         GAUGE,
         MASTER,
-        "1 for each problem of `info doctor` that this master sees, at most 30 s ago; absent otherwise",
-        ("kind", "severity"),
+        "1 for each problem that this master has seen at most 30 s ago, and up to 5 of its servers",
+        ("kind", "severity", "server"),
     ),
     Metric("alluxio_journal_term", GAUGE, MASTER, "the term; it grows with every election"),
     Metric("alluxio_journal_direct_links", GAUGE, MASTER, "other masters that it reaches on their direct port"),
@@ -384,6 +384,12 @@ METRICS = (
     Metric("alluxio_ufs_hedges_total", COUNTER, BOTH, "stalled requests to buckets that were sent a second time"),
     Metric("alluxio_ufs_hedges_won_total", COUNTER, BOTH, "those in which the second request was answered first"),
     # --- workers
+    Metric(
+        "alluxio_storage_reads_total", COUNTER, WORKER, "requests to a storage that readers waited for", ("storage",)
+    ),
+    Metric("alluxio_storage_wait_seconds_total", COUNTER, WORKER, "their time, with that of the bytes", ("storage",)),
+    Metric("alluxio_storage_retries_total", COUNTER, WORKER, "requests to a bucket that were repeated", ("storage",)),
+    Metric("alluxio_storage_throttled_total", COUNTER, WORKER, "those that it had throttled", ("storage",)),
     Metric("Worker.CapacityTotal", GAUGE, WORKER, "bytes that this worker may use"),
     Metric("Worker.CapacityUsed", GAUGE, WORKER, "bytes in its cache"),
     Metric("Worker.CapacityFree", GAUGE, WORKER, "bytes that are free"),

@@ -40,6 +40,7 @@ from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.requests import Requests
+from pyalluxio.obs.waits import report_busy_loop
 from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.mount_launch import Supervised
@@ -122,6 +123,7 @@ async def _run(
         if options.hang_timeout:
             _report_alive(channel, options.hang_timeout)
         handing_over = asyncio.create_task(_hand_over_when_asked(channel, requests, connection))
+        watching = asyncio.create_task(report_busy_loop(fs.context.moved.busy_mount))
         try:
             async with asyncio.timeout(KERNEL_TIMEOUT_S):
                 await connection.started
@@ -139,6 +141,7 @@ async def _run(
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
         finally:
             handing_over.cancel()
+            watching.cancel()
             is_unused = False  # an unmount by others may have been forced
             unmounted_s = time.monotonic() if connection.ended.is_set() else None
             if not connection.ended.is_set():

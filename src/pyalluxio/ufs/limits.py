@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
 from pyalluxio.errors import ConfigurationError, InvalidArgument
+from pyalluxio.obs import waits
 from pyalluxio.obs.read_counts import REQUEST_KINDS
 from pyalluxio.obs.request_id import current_user
 
@@ -138,7 +139,11 @@ async def urgently(request: Callable[[], Awaitable[T]]) -> T:
 class Limiter:
     """The limits of one storage in one process, for the user of the current call."""
 
-    def __init__(self, requests: Sequence[Allowance] = (), bandwidth: Sequence[Allowance] = ()) -> None:
+    def __init__(
+        self, requests: Sequence[Allowance] = (), bandwidth: Sequence[Allowance] = (), mount_id: int | None = None
+    ) -> None:
+        """mount_id  under which a worker counts the retries"""
+        self._mount_id = mount_id
         self.is_limited = bool(requests or bandwidth)
         self._requests = requests
         self._bandwidth = bandwidth
@@ -147,6 +152,11 @@ class Limiter:
         """Like `request`, and count it as one of REQUEST_KINDS; any other change of a bucket costs as much as a PUT."""
         REQUESTS[kind if kind in REQUESTS else "PUT"] += 1
         return self.request(length_bytes)
+
+    def count_retry(self, *, is_throttled: bool) -> None:
+        if self._mount_id is not None:
+            waits.TOTALS[waits.RETRIES, self._mount_id] += 1
+            waits.TOTALS[waits.THROTTLED, self._mount_id] += is_throttled
 
     async def request(self, length_bytes: int = 0) -> None:
         """Return when a request may be sent that moves so many bytes."""

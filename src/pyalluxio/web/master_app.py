@@ -11,6 +11,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import BaseRoute, Route
 
+from pyalluxio.client.admin import waits
 from pyalluxio.conf import Configuration
 from pyalluxio.master.cluster.config_report import config_report
 from pyalluxio.web.auth.access import Guard
@@ -83,7 +84,10 @@ def build(
         view = master(known_to_caller(request, facts))
         use = await sources.hits(user_of(request), None)
         saving = {} if use is None else savings(use["total"])
-        return await site.page(request, "master.html", view, name=facts.address, leads=facts.is_serving, saving=saving)
+        waited_for = [] if use is None else [waits.text(wait) for wait in use["waits"]]
+        return await site.page(
+            request, "master.html", view, name=facts.address, leads=facts.is_serving, saving=saving, waits=waited_for
+        )
 
     async def hits_page(request: Request) -> Response:
         name = (await shown()).address

@@ -83,7 +83,7 @@ def _shared(numbers: Numbers) -> Numbers:
 
     labelled: dict[str, Samples] = {}
     for name, samples in numbers.labelled.items():
-        if (metric := known(name)) is not None and "user" not in metric.labels:
+        if (metric := known(name)) is not None and {"user", "storage"}.isdisjoint(metric.labels):
             has_kind = metric.labels[:1] == ("kind",)  # a quota is of a user or of a folder
             labelled[name] = {key: value for key, value in samples.items() if not (has_kind and key[0] == "user")}
     return Numbers(kept(numbers.gauges), kept(numbers.counters), kept(numbers.timers), labelled, numbers.texts)

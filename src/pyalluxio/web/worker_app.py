@@ -14,8 +14,10 @@ from starlette.routing import Route
 
 from pyalluxio import __version__
 from pyalluxio.conf import Configuration
-from pyalluxio.obs.exposition import Numbers
+from pyalluxio.obs import waits
+from pyalluxio.obs.exposition import Numbers, Samples
 from pyalluxio.obs.official_words import size, span, time_text
+from pyalluxio.passwords import without_passwords
 from pyalluxio.ufs import limits
 from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.web import health, metrics
@@ -33,6 +35,12 @@ from pyalluxio.web.views.worker import worker
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.worker.status import WorkerStatus
 
+_STORAGE_METRICS = {
+    waits.STORAGE_REQUESTS: "alluxio_storage_reads_total",
+    waits.STORAGE: "alluxio_storage_wait_seconds_total",
+    waits.RETRIES: "alluxio_storage_retries_total",
+    waits.THROTTLED: "alluxio_storage_throttled_total",
+}
 NAVIGATION = (("/", "Overview"), ("/numbers", "Metrics"), ("/logs", "Log"), ("/config", "Configuration"))
 
 
@@ -44,6 +52,7 @@ class WorkerPages(Struct):
     is_new       it waits for its first master, and has not created its directories
     pages        returns the web addresses of the masters by their RPC address
     own_calls    the handlers of actions
+    storage_uri  returns the address of the mount with an id
     """
 
     conf: Configuration
@@ -54,6 +63,7 @@ class WorkerPages(Struct):
     is_new: bool = False
     own_calls: OwnCalls = field(default_factory=OwnCalls)
     tls: Tls | None = None
+    storage_uri: Callable[[int], str] = lambda mount_id: ""
 
 
 def build(source: WorkerPages, guard: Guard | None = None) -> Any:
@@ -196,6 +206,16 @@ def official_overview(state: dict[str, Any]) -> dict[str, Any]:
     }
 
 
+def _of_storages(uri_of: Callable[[int], str]) -> dict[str, Samples]:
+    """Return the totals of `obs/waits.py` by address: a mount gets a new id when its options change."""
+    metrics: dict[str, dict[tuple[str, ...], float]] = {}
+    for (name, mount_id), value in waits.TOTALS.items():
+        if name in _STORAGE_METRICS:
+            samples, key = metrics.setdefault(_STORAGE_METRICS[name], {}), (without_passwords(uri_of(mount_id)),)
+            samples[key] = samples.get(key, 0) + value
+    return {name: {**samples} for name, samples in metrics.items()}
+
+
 def numbers_of(source: WorkerPages) -> Numbers:
     """Return the metrics of a worker; a starting one only has those of its process, and is not registered."""
     own, texts = OF_THIS_PROCESS.gauges("Worker"), OF_THIS_PROCESS.texts()
@@ -205,6 +225,7 @@ def numbers_of(source: WorkerPages) -> Numbers:
     labelled |= status.call_times.labelled()
     labelled["alluxio_worker_is_registered"] = {(): int(status.reporting.is_registered)}
     labelled |= {name: {(): count} for name, count in (hedged_requests.TOTALS | limits.TOTALS).items()}
+    labelled |= _of_storages(source.storage_uri)
     if status.processes is not None:
         labelled["alluxio_worker_serving_processes"] = {(): status.processes.serving_count}
         labelled["alluxio_worker_serving_processes_ended_total"] = {(): status.processes.ended_count}

@@ -46,6 +46,7 @@ SERVICES: dict[str, str] = {
     "pyalluxio.join.JoinService": "join",
     "pyalluxio.lease.LeaseService": "lease",
     "pyalluxio.lease.OwnerService": "lease",
+    "pyalluxio.problems.StorageCheckService": "problems",
     "pyalluxio.process.ProcessService": "process",
     "pyalluxio.storage.FetchedObjectService": "fetched_object",
     "pyalluxio.storage.StorageLimitService": "storage_limit",

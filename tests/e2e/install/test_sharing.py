@@ -85,6 +85,15 @@ for block in map(open, blocks):
 print(len(blocks))
 """
 GET = "exec 3<>/dev/tcp/127.0.0.1/39999; printf 'GET /lake/images/1 HTTP/1.0\\r\\n\\r\\n' >&3; head -c 12 <&3"
+SCRAPE = """
+import os, ssl, urllib.request
+context = ssl.create_default_context(cafile=os.path.expanduser("~/{folder}/conf/tls/ca.pem"))
+for line in open(os.path.expanduser("~/{folder}/conf/master-addresses")):
+    url = "https://%s:19999/metrics" % line.partition(":")[0]
+    request = urllib.request.Request(url, headers={{"Authorization": "Bearer {token}"}})
+    if not line.startswith("h1"):
+        print(*(row for row in urllib.request.urlopen(request, context=context, timeout=60) if b"user=" in row))
+"""
 # What a worker's host might try with its certificate, without the checks of the commands.
 AS_WORKER = """
 import asyncio, os, pathlib
@@ -174,6 +183,7 @@ def test_four_commands_make_a_cluster_that_survives_its_first_host(s3: S3Server,
         assert "the failure of any 1 host" in status
         assert not re.search("cannot open (a link|links)", status)
 
+        scraper = re.findall(r"alxt_\S+", site.run("h1", "alluxio auth token create --read-only --path /none"))[0]
         site.host("h1").power_off()
         run_epochs(2)
         check_refused_tokens(site, printed)
@@ -181,6 +191,7 @@ def test_four_commands_make_a_cluster_that_survives_its_first_host(s3: S3Server,
         site.run("g1", "echo written > lake/result; touch stop")
         job.result()
         assert stored(s3, "result") == b"written\n"
+        assert names_users(site, scraper), "h1 has made this token, and was shut out"
         check_a_colleague(site, s3)
         secrets = [JoinToken.parse(token_in(printed, role)).secret[5:] for role in ("master", "worker")]
         for name in ("h2", "h3", "h4", "g1"):
@@ -219,12 +230,18 @@ def check_refused_tokens(site: Site, printed: str) -> None:
         assert reason in site.run("h4", f"! alluxio join {words} && ! test -e {FOLDER}")
 
 
+def names_users(site: Site, token: str) -> bool:
+    """Return whether the metrics of a master name users to the holder of a token."""
+    return "user=" in site.python("h2", SCRAPE.format(token=token, folder=FOLDER))
+
+
 def check_a_colleague(site: Site, s3: S3Server) -> None:
     invite, join = next(block for block in pages.blocks(PAGE) if block.mark == "sh").text.splitlines()
     printed = site.run("h3", f"{invite}\ncat ann.token")
     site.run("c1", f"printf '%s\\r\\n' {token_in(printed, 'client')} > ann.token; AWS_SECRET_ACCESS_KEY=none {join}")
     assert site.run("c1", "ls lake; wc -c < lake/images/1; echo hers > lake/images/note").split() == ["images", "50000"]
     assert "user=ann" in site.run("c1", "! alluxio fs cat /lake/private/plan")
+    assert not names_users(site, JoinToken.parse(token_in(printed, "client")).secret)
     site.python("c1", UPLOAD.format(key="images/parts"))
     assert (stored(s3, "images/note"), stored(s3, "images/parts")) == (b"hers\n", b"p" * (10 << 20))
     site.run("h2", f"alluxio auth token revoke {re.findall(r'id ([0-9a-f]+)', printed)[0]}")

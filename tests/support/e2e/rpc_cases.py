@@ -248,6 +248,7 @@ def _of_workers(it: Private) -> dict[str, dict[str, list[Case]]]:
         "OwnerService": _each(
             refused(), "CheckLoaded ComparePage FindObjects FreeObjects HandOver LoadObjects SumFolders"
         ),
+        "StorageCheckService": {"CheckStorage": refused(mountId=1)},
         "CopyService": {"Copy": refused(user="alice", paths=[{"source": FILE, "target": "/all/mine"}])},
     }
 

@@ -5,13 +5,18 @@ from __future__ import annotations
 import pytest
 
 from pyalluxio.cli.status import facts, text
-from pyalluxio.processes.up.supervisor import Crashes
+from pyalluxio.processes.local.crashes import Crashes
 
 
 def servers(hosts: str) -> list[facts.Data]:
-    """Each word is the host of a server; with `!` it is down, and with `?` it has no vote."""
+    """Each word is the host of a server; with `!` it is down, with `?` it has no vote, with `*` a fault."""
     return [
-        {"host": word.rstrip("!?"), "state": facts.SILENT if "!" in word else facts.RUNNING, "votes": "?" not in word}
+        {
+            "host": word.rstrip("!?*"),
+            "state": facts.SILENT if "!" in word else facts.RUNNING,
+            "votes": "?" not in word,
+            "fault": "cut off" * ("*" in word),
+        }
         for word in hosts.split()
     ]
 
@@ -23,6 +28,8 @@ def servers(hosts: str) -> list[facts.Data]:
         ("a b c", "a b c", (1, 1, 2)),
         ("a b c!", "a b c!", (0, 0, 1)),
         ("a b c?", "a b", (0, 0, 1)),
+        ("a b c*", "a b", (0, 0, 1)),
+        ("a b c", "a b*", (0, 1, 0)),
         ("a a b", "a b", (0, 1, 1)),
         ("a b c", "d d", (0, 1, 1)),
         ("a a b c d", "a b c", (1, 2, 2)),
@@ -49,3 +56,17 @@ def test_the_pause_grows_until_a_process_runs_steadily() -> None:
         crashes.add(minute * 60_000, "")
         pauses_s.append(crashes.pause_s)
     assert pauses_s == [0.5, 1, 2, 4, 8, 16, 32, 60, 60, 0.5]
+
+
+def test_a_crash_loop_is_over_when_the_process_outlives_its_last_run() -> None:
+    """A process that crashes every two minutes must stay listed between its crashes, and a repaired one must not."""
+    crashes = Crashes()
+    for at_s in (1000, 1120, 1241):
+        assert not crashes.is_loop(at_s, 0)
+        crashes.add(at_s * 1000, "")
+    assert [crashes.is_loop(1243 + running_s, 1243) for running_s in (0, 239, 241)] == [True, True, False]
+    for _ in range(6):  # now it fails at once
+        crashes.add(crashes.last_ms + int(1000 * crashes.pause_s), "")
+    last_s = crashes.last_ms / 1000
+    assert crashes.is_loop(last_s + 70, last_s - 1) and not crashes.is_loop(last_s + 81, last_s + 60)
+    assert not crashes.is_loop(last_s + 26, last_s + 5), "its user has started it during the pause"

@@ -91,7 +91,7 @@ def test_what_needs_somebody_is_said_first() -> None:
     view = master(known)
     assert [problem.text for problem in view.problems] == [
         "h3:19998 does not answer the leader.",
-        "w2:29999 is lost, with the files that only it held.",
+        "w2:29999 is lost.",
     ]
     assert all("alluxio process start" in problem.fix for problem in view.problems)
     assert view.workers.counts == "2 live, 1 lost"

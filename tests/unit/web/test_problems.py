@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
+from pyalluxio import __version__
 from pyalluxio.cli.cluster.process_status import problem_lines
 from pyalluxio.cli.reports import info_doctor
 from pyalluxio.client.admin.problems import ERROR, WARNING, Problem, reported
 from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.master.blocks.worker_facts import DirectorySpace
 from pyalluxio.master.blocks.workers import Worker
+from pyalluxio.master.cluster.masters import StandbyFacts
 from pyalluxio.master.metastore.journal_disk import JournalDisk, Space
 from pyalluxio.path import beside
 from pyalluxio.web.sources.master_facts import MasterFacts
@@ -20,6 +23,7 @@ from pyalluxio.web.sources.other_masters import reports_from
 from pyalluxio.web.views.master import master
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
+from pyalluxio.wire.gen.problems_pb2 import HostReport
 from tests.support.configuration import conf_of
 from tests.support.web.cluster_facts import GB, NOW_MS, facts, journal, workers
 
@@ -40,7 +44,30 @@ def with_metastore(free_gb: int, *, is_shared: bool = False) -> dict[str, Journa
     return {"journal_disk": JournalDisk("", "/", GB, 0, GB, metastore=Space(100 * GB, free_gb * GB, is_shared))}
 
 
+def with_faults(*faults: dict[str, bool] | None) -> dict[str, Any]:
+    """Each argument is of one worker."""
+    rows = {f"w{number}:29999": each for number, each in enumerate(faults) if each is not None}
+    fault = partial(problems_pb2.StorageFault, mountId=1, reason="Old keys.")
+    return {"host_reports": {server: HostReport(storageFaults=[fault(**each)]) for server, each in rows.items()}}
+
+
+def with_unreached(port: str, steady_ms: int = 60_000) -> dict[str, Any]:
+    standby = StandbyFacts("h3:19998", "h3:19200", steady_ms, HostReport(version=__version__))
+    return {"standbys": [standby], "host_reports": {"h2:19998": HostReport(unreachedMasters=[port])}}
+
+
+REFUSED, OUT_OF_USE = {"isRefusal": True}, {"isRefusal": True, "isOutOfUse": True}
+LOOP = HostReport(crashLoops=[problems_pb2.CrashLoop(role="endpoint", count=4, reason="Its port is taken.")])
 CASES = {
+    "workers-without-access": (with_faults(None, OUT_OF_USE), "w1:29999 cannot use /data at /", "credentials"),
+    "crash-loop": (
+        {"host_reports": {"h2:19998": LOOP, "h2:29999": LOOP}},
+        "The endpoint on h2 keeps crashing, 4 times so far. Its port is taken.",
+        "alluxio status",
+    ),
+    "unreached-masters": (with_unreached("h3:19200"), "h2 cannot reach the master at h3:19200", "fail-over"),
+    "mixed-versions": (with_worker(revision="0.4.0"), "0.4.0 on w1:29999", "upgrade"),
+    "settings-differ": ({"differing_settings": {"a.b": ["h2:19998"]}}, "a.b on h2:19998", "doctor configuration"),
     "lost-files": ({"lost_file_count": 1_002, "lost_paths": ["/a", "/b"]}, ": /a, /b and 1,000 others.", "fs rm"),
     "cache-full": (with_directory(200, 200, 9_000, quota_mb=256), "w1:29999 (200 MB of 256 MB)", "fs unpin"),
     "worker-disk-full": (with_directory(300, 0, 5), "/c of w1:29999 (5 MB free, 300 MB of its quota of 1 GB", "Free"),
@@ -90,12 +117,42 @@ def test_each_problem_has_its_value_and_the_next_step(kind: str) -> None:
         pytest.param(with_directory(0, 0, None), id="a disk that is not checked yet"),
         pytest.param(with_directory(0, 0, 9_000, quota_mb=32), id="an empty cache that is smaller than a block"),
         pytest.param(with_metastore(7, is_shared=True), id="the journal's disk is reported once"),
+        pytest.param(with_unreached("h3:19200", steady_ms=5_000), id="a master that has just come back"),
+        pytest.param(with_unreached("h9:19998"), id="a worker that still lists a former master"),
+        pytest.param(with_worker(revision="a3c5e1f"), id="an official worker"),
+        pytest.param({**with_faults(REFUSED), "mounts": []}, id="a storage that is unmounted or hidden"),
         pytest.param(with_worker(last_contact_ms=NOW_MS - 29_000), id="a short silence"),
         pytest.param({"is_serving": False, "journal": replace(journal(), leader_since_ms=NOW_MS - 900)}, id="elected"),
     ],
 )
 def test_normal_and_passing_states_are_not_problems(known: dict[str, Any]) -> None:
     assert master(facts(**known)).problems == ()
+
+
+@pytest.mark.parametrize(
+    ("faults", "outages", "servers"),
+    [
+        ((None, {}), {}, {"workers-without-access": ("w1:29999",)}),
+        (({}, {}), {}, {"storage-unavailable": ("w0:29999", "w1:29999")}),
+        ((None, REFUSED), {}, {"storage-unavailable": ("w1:29999",)}),
+        ((REFUSED, REFUSED), {1: "Old keys."}, {"storage-unavailable": ("h1:19998",)}),
+        (
+            (None, OUT_OF_USE),
+            {1: "Old keys."},
+            {"storage-unavailable": ("h1:19998",), "workers-without-access": ("w1:29999",)},
+        ),
+    ],
+)
+def test_a_storage_is_an_error_only_if_calls_fail(faults, outages: dict[int, str], servers: dict[str, Any]) -> None:
+    found = master(facts(**with_faults(*faults), outages=outages)).problems
+    assert {problem.kind: problem.servers for problem in found} == servers
+
+
+def test_a_lost_worker_is_said_to_have_only_copies_if_it_does() -> None:
+    """Spot workers vanish all the time, and most need no action."""
+    plain, needed = workers(2, lost=2)
+    [problem] = master(facts(workers=[plain, replace(needed, holds_only_copies=True)])).problems
+    assert problem.text == "w0:29999 and w1:29999 are lost. Some files have their only copy on w1:29999."
 
 
 def test_a_large_disk_is_low_only_by_a_percentage_that_the_user_has_set() -> None:

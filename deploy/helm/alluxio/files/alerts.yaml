@@ -12,21 +12,21 @@ groups:
           description: Start a majority of the masters. /health/ready of each has its reason.
 
       # A master that is cut off reports no-leader while the others serve.
-      # Problems are grouped by kind, so that an alert continues under the next leader.
+      # Problems are grouped by kind and server, so that an alert continues under the next leader.
       - alert: AlluxioError
-        expr: max by (kind) (alluxio_problem{job=~"alluxio.*",severity="error",kind!="no-leader"})
+        expr: max by (kind, server) (alluxio_problem{job=~"alluxio.*",severity="error",kind!="no-leader"})
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The cluster loses data or fails calls: {{ $labels.kind }}."
+          summary: "The cluster loses data or fails calls: {{ $labels.kind }}{{ with $labels.server }} at {{ . }}{{ end }}."
           description: Run `alluxio info doctor` for the details and the next step.
 
       - alert: AlluxioWarning
-        expr: max by (kind) (alluxio_problem{job=~"alluxio.*",severity="warning"})
+        expr: max by (kind, server) (alluxio_problem{job=~"alluxio.*",severity="warning"})
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The cluster works, but needs attention: {{ $labels.kind }}."
+          summary: "The cluster works, but needs attention: {{ $labels.kind }}{{ with $labels.server }} at {{ . }}{{ end }}."
           description: Run `alluxio info doctor` for the details and the next step.
 
       - alert: AlluxioServerDown

@@ -58,6 +58,14 @@ def warn_of_options(uri: str, options: Mapping[str, str]) -> None:
         click.echo(f"Warning: {warning}", err=True)
 
 
+async def _warn_of_workers(fs: AsyncFileSystem, path: str) -> None:
+    """The leader has checked a storage only with the credentials of its own host."""
+    from pyalluxio.client.admin.storage_checks import warnings_of_workers
+
+    for warning in await warnings_of_workers(fs.context, path):
+        click.echo(f"Warning: {printable(warning)}", err=True)
+
+
 def path_of_bucket(uri: str) -> str:
     """Return the directory that the S3 endpoint serves by the name of a bucket. Raises InvalidArgument."""
     bucket, _, folder = uri.partition("://")[2].rstrip("/").partition("/")
@@ -123,6 +131,7 @@ def mount(
             raise Unknown(str(error).rstrip().splitlines()[-1]) from error
         click.echo(f"Mounted {without_passwords(ufs_uri)} at {path}")
         warn_of_options(ufs_uri, wanted)
+        await _warn_of_workers(fs, path)
 
     return run(invocation, words[:1], add if words else list_mounts)
 
@@ -145,6 +154,7 @@ def update_mount(
         click.echo(f"Updated mount point options at {path}")
         if any(map(is_about_encryption, wanted)) and (point := (await fs.mount_table()).get(path)):
             warn_of_options(point.ufs_uri, wanted)
+        await _warn_of_workers(fs, path)
 
     return run_each(invocation, words, change)
 

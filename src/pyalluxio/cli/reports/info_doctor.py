@@ -65,16 +65,26 @@ async def _findings(invocation: Invocation, category: str, form: str, defaults: 
     """Return all findings. If no master serves, print the problems, which masters report even then, and raise."""
     client, conf = master_client(invocation), invocation.configuration()
     wants_problems = category in ("all", "problems")
+    of_host = _of_this_host(conf) if wants_problems else []
     try:
         found = await reported(client, conf, _examine(client, conf, category, defaults))
     except AlluxioError:
-        if wants_problems and (problems := await problems_at(client.finder.addresses, conf)):
-            show(form, {"problems": problems}, lambda: as_text({"problems": problems}))
+        if wants_problems and (known := [*of_host, *(await problems_at(client.finder.addresses, conf) or ())]):
+            show(form, {"problems": known}, lambda: as_text({"problems": known}))
         raise
     if not wants_problems:
         return found
     problems, of_security = await problems_at(client.finder.addresses, conf), found.pop("security")
-    return {"problems": None if problems is None else [*problems, *of_security], **found}
+    return {"problems": None if problems is None else [*of_host, *problems, *of_security], **found}
+
+
+def _of_this_host(conf: Configuration) -> list[dict[str, Any]]:
+    """Return what `status` says about the processes and mounts of `up`, which no master can see."""
+    from pyalluxio.cli.status import facts
+    from pyalluxio.processes.up import host_cache
+
+    cache = host_cache.used_by(conf)
+    return [] if cache is None else list(facts.of_this_host(cache)["problems"])
 
 
 async def _examine(client: MasterClient, conf: Configuration, category: str, defaults: bool) -> dict[str, Any]:

@@ -23,7 +23,7 @@ from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.master_calls import REPORT_GIVES_UP_AFTER_S, master_client, masters_at, patiently
 from pyalluxio.cli.reports.report_cache import ROWS_MAX, TITLES, hit_rate, line, size
-from pyalluxio.client.admin import cache_use
+from pyalluxio.client.admin import cache_use, waits
 from pyalluxio.errors import AlluxioError, Status, Unavailable, Unimplemented
 from pyalluxio.obs.read_counts import REQUEST_KINDS, TO_CACHE, TO_STORAGE
 
@@ -35,6 +35,7 @@ Data = dict[str, Any]
 
 WINDOW_MS = 5_000
 ANSWER_S = 5.0
+WAITS_MAX = 3
 _HEADS = ("Hit rate", "Read", "From storage", "Saved", "Cached")
 _PASSING = frozenset({Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED, Status.CANCELLED})
 # The alternate screen, no cursor, and no wrapping of long lines; and the way back.
@@ -58,7 +59,7 @@ _ENTER, _LEAVE = "\x1b[?1049h\x1b[?25l\x1b[?7l", "\x1b[?7h\x1b[?25h\x1b[?1049l"
 def command(invocation: Invocation, interval_s: float, count: int | None, form: str) -> None:
     """Show how fast each mount, top-level folder, user and worker reads, and how much of it the cache serves.
 
-    The first lines also show the cluster's writes, and its requests to buckets by kind.
+    The first lines also show the cluster's writes, its requests to buckets by kind, and what readers wait for.
 
     In a terminal the screen is updated until q or Ctrl-C is pressed. In a pipe, or with --count, the updates follow
     each other. --json and --yaml measure one interval, and end. Rates are averages of the last five seconds.
@@ -165,6 +166,7 @@ def rates(earlier: Mapping[str, Any], later: Mapping[str, Any]) -> Data:
         "writtenBytesPerSecond": of_traffic((TO_CACHE, TO_STORAGE), None),
         "requestsPerSecond": of_traffic(REQUEST_KINDS, 1),
         "ageCosts": later["ageCosts"],
+        "waits": later["waits"],
         **{table: of_table(table) for table in cache_use.TABLES},
     }
 
@@ -206,6 +208,8 @@ def _traffic_lines(update: Mapping[str, Any]) -> Iterator[str]:
         yield f"written   {_rate(written[TO_CACHE])} to the cache, {_rate(written[TO_STORAGE])} to storage"
     if requests := update["requestsPerSecond"]:
         yield "requests  " + ", ".join(f"{kind} {rate:,.{int(0 < rate < 10)}f}/s" for kind, rate in requests.items())
+    for wait in update["waits"][:WAITS_MAX]:
+        yield f"waits     for {printable(waits.text(wait))}"
     for cost in update["ageCosts"][:1]:
         yield f"hits wait for the maximum age in {printable(cost['folder'])}; see alluxio info doctor"
 

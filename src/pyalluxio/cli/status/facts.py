@@ -9,14 +9,14 @@ from __future__ import annotations
 import asyncio
 import shlex
 from collections import Counter
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Iterable, Sequence
 from typing import Any
 
 from pyalluxio.cli.fs.format import shown_properties
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.master_calls import master_client, masters_at
 from pyalluxio.client.admin import cache_use, problems, quorum
-from pyalluxio.client.admin.problems import ERROR, NO_LEADER, WARNING, Problem
+from pyalluxio.client.admin.problems import ERROR, NO_LEADER, UNREACHED_MASTERS, WARNING, WITHOUT_ACCESS, Problem
 from pyalluxio.client.admin.workers import IN_SERVICE, SILENT_S, WorkerAdministration
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.masters.master_client import MasterClient
@@ -25,6 +25,7 @@ from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.passwords import without_passwords
 from pyalluxio.path import has_prefix
+from pyalluxio.processes.local.crashes import Crashes, crashes_in
 from pyalluxio.processes.up import supervisor
 from pyalluxio.processes.up.host_cache import WRITE_TYPE, HostCache, standard_folder
 from pyalluxio.processes.up.storage import AGES
@@ -38,6 +39,13 @@ Data = dict[str, Any]
 
 LEADER, STANDBY, NO_VOTE, RUNNING, SILENT = "leader", "standby", "without a vote", "running", "not responding"
 HEALTHY = (LEADER, STANDBY, RUNNING)
+# The kinds of problems whose servers answer, but cannot stand in for others; and the words for their rows.
+_FAULTS = {
+    UNREACHED_MASTERS: "not reached by all",
+    "journal-disk-full": "disk full",
+    "metastore-disk-full": "disk full",
+    WITHOUT_ACCESS: "without access to a storage",
+}
 ANSWER_TIMEOUT_S = 10.0
 _OF_CLUSTER = ("masters", "workers", "endpoints", "survives", "storages", "writeType", "cache", "unpersistedFiles")
 
@@ -61,11 +69,11 @@ def of_this_host(cache: HostCache | None) -> Data:
 
 def _add_processes(status: Data, cache: HostCache) -> None:
     up = shlex.join(["alluxio", "up", *(["--dir", str(cache.folder)] if cache.folder != standard_folder() else [])])
-    crashes, is_supervised = supervisor.crashes_in(cache.folder), cache.supervisor.running() is not None
+    crashes, is_supervised = crashes_in(cache.folder), cache.supervisor.running() is not None
     is_stopped = not (is_supervised or cache.running())
     status["up"] = {"folder": str(cache.folder), "page": cache.existing.web_page, "processes": []}
     for process in cache.processes():
-        identity, record = process.running(), crashes.get(process.name, supervisor.Crashes())
+        identity, record = process.running(), crashes.get(process.name, Crashes())
         role = "endpoint" if process.role == "proxy" else process.role
         row = {"role": role, "address": process.rpc, "pid": identity and identity.pid, "log": str(process.log)}
         status["up"]["processes"].append(row | {"crashes": record.count, "lastCrashMs": record.last_ms or None})
@@ -74,7 +82,11 @@ def _add_processes(status: Data, cache: HostCache) -> None:
             if is_supervised and supervisor.has_crashed(cache.folder, process.name):
                 fix = f"{record.reason} It is started again within {max(1.0, record.pause_s):.0f} s.".lstrip()
             _add(status, Problem("process-down", ERROR, f"The {role} of this host does not run.", fix))
-    if is_stopped:
+    if why := cache.why_foreign():
+        status["problems"].insert(0, Problem("foreign-folder", ERROR, why)._asdict())
+    elif why := cache.why_shut_out():
+        status["problems"].insert(0, Problem("host-shut-out", ERROR, why)._asdict())
+    elif is_stopped:
         _add(status, Problem("stopped", ERROR, "The cache does not run on this host.", f"Run `{up}`."))
     elif not is_supervised:
         _add(status, Problem("unsupervised", WARNING, "A crashed process would not be restarted.", f"Run `{up}`."))
@@ -85,7 +97,8 @@ async def add_cluster(status: Data, invocation: Invocation) -> None:
     client = master_client(invocation)
     try:
         view = await masters_at(client.finder.addresses, invocation.configuration(), quorum.CALLER)()
-        status["masters"], reported = _masters(view), problems.reported(view) or ()
+        reported = problems.reported(view) or ()
+        status["masters"] = _masters(view, reported)
         for problem in reported:
             _add(status, problem)
         # An official master without an embedded journal serves, and only refuses that question.
@@ -124,13 +137,22 @@ async def _add_of_leader(status: Data, client: MasterClient) -> None:
             _add(status, Problem("no-workers", ERROR, "No worker serves.", "Start one, or see its worker.log."))
 
 
+def is_healthy(server: Data) -> bool:
+    return server["state"] in HEALTHY and not server.get("fault")
+
+
+def _faults(reported: Iterable[Problem]) -> dict[str, str]:
+    """Return the words for the faults of servers, by their RPC addresses."""
+    return {server: _FAULTS[each.kind] for each in reported if each.kind in _FAULTS for server in each.servers}
+
+
 def survives(masters: Sequence[Data], workers: Sequence[Data]) -> dict[str, int]:
     """Return how many further masters, workers or hosts may fail, whichever they are.
 
     The cluster serves as long as it has a majority of its voting masters, and one worker.
     """
-    voters = Counter(each["host"] for each in masters if each["votes"] and each["state"] in HEALTHY)
-    serving = Counter(each["host"] for each in workers if each["state"] == RUNNING)
+    voters = Counter(each["host"] for each in masters if each["votes"] and is_healthy(each))
+    serving = Counter(each["host"] for each in workers if is_healthy(each))
     spare_count = voters.total() - (sum(each["votes"] for each in masters) // 2 + 1)
     largest_first = sorted(voters.values(), reverse=True)
     host_count = sum(sum(largest_first[: n + 1]) <= spare_count for n in range(len(largest_first)))
@@ -138,10 +160,11 @@ def survives(masters: Sequence[Data], workers: Sequence[Data]) -> dict[str, int]
     return {name: max(0, count) for name, count in counts.items()}
 
 
-def _masters(view: quorum.QuorumView) -> list[Data] | None:
+def _masters(view: quorum.QuorumView, reported: Sequence[Problem]) -> list[Data] | None:
+    """A master counts as healthy only if it could take part in a fail-over."""
     if view.best is None:
         return None
-    rows = []
+    rows, faults = [], _faults(reported)
     for member in view.best.serverInfo:
         journal, votes = quorum.address_of(member), member.votes or not member.HasField("votes")
         if view.of_leader is None:  # only a leader hears from all members
@@ -152,18 +175,21 @@ def _masters(view: quorum.QuorumView) -> list[Data] | None:
             state = SILENT
         else:
             state = STANDBY if votes and not member.isRecovering else NO_VOTE
-        rows.append({"host": member.serverAddress.host, "journal": journal, "state": state, "votes": votes})
+        fault = faults.get(member.rpcAddress) if state in HEALTHY else None
+        row = {"host": member.serverAddress.host, "journal": journal, "state": state, "votes": votes}
+        rows.append(row | {"fault": fault})
     return rows
 
 
 async def _workers(client: MasterClient, reported: Sequence[Data]) -> list[Data]:
     # Only the leader knows how often they have to report.
     has_silent = any(problem["kind"] == "silent-workers" for problem in reported)
-    rows = []
+    rows, faults = [], _faults(map(Problem.of, reported))
     for worker in await WorkerAdministration(client).workers():
         is_silent = has_silent and worker.silent_s >= SILENT_S
         state = worker.state.lower() if worker.state != IN_SERVICE else SILENT if is_silent else RUNNING
-        rows.append({"host": worker.host, "port": worker.rpc_port, "state": state})
+        fault = faults.get(f"{worker.host}:{worker.rpc_port}")
+        rows.append({"host": worker.host, "port": worker.rpc_port, "state": state, "fault": fault})
     return rows
 
 
@@ -216,7 +242,7 @@ async def _cache_use(client: MasterClient) -> Data | None:
     return {
         **figures["total"],
         "cachedBytes": used.bytes,
-        **{key: figures[key] for key in ("capacityBytes", "sinceMs")},
+        **{key: figures[key] for key in ("capacityBytes", "sinceMs", "waits")},
     }
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 
-from pyalluxio.cli.status.facts import HEALTHY, RUNNING, Data
+from pyalluxio.cli.status.facts import HEALTHY, RUNNING, Data, is_healthy
+from pyalluxio.client.admin import waits
 from pyalluxio.client.admin.problems import Problem
 from pyalluxio.master.state.mount_table import MAY_BE_EMPTY
 from pyalluxio.processes.up.storage import NO_OWNER
@@ -22,12 +23,13 @@ def lines(status: Data) -> Iterator[str]:
     writes = [status["writeType"], None if waiting is None else f"{_counted(waiting, 'file')} waiting to be stored"]
     parts = {
         "hosts": _hosts(status),
-        "survives": [_survives(status["survives"])] if status["survives"] else [],
+        "survives": [_survives(status)] if status["survives"] else [],
         "storages": [_storage(each) for each in status["storages"] or ()],
         "endpoint": [each["address"] for each in processes if each["role"] == "endpoint" and each["pid"]],
         "mounts": [_mount(each) for each in status["mounts"]],
         "cached": [f"{size(cache['cachedBytes'])} of {size(cache['capacityBytes'])}"] if cache else [],
         "hits": [_hits(cache)] if cache else [],
+        "waits": [f"for {waits.text(each)}" for each in cache["waits"]] if cache else [],
         "writes": ["; ".join(filter(None, writes))] if any(writes) else [],
         "folder": [up["folder"]] if up else [],
         "page": [up["page"]] if up and status["masters"] else [],
@@ -45,7 +47,8 @@ def _hosts(status: Data) -> list[str]:
     roles: defaultdict[str, Counter[tuple[str, str]]] = defaultdict(Counter)
     for role in ("master", "worker", "endpoint"):
         for server in sorted(status[f"{role}s"] or (), key=lambda each: (each["host"], each["state"])):
-            roles[server["host"]][role, server["state"]] += 1
+            words = (server["state"] != RUNNING and server["state"], server.get("fault"))
+            roles[server["host"]][role, ", ".join(filter(None, words)) or RUNNING] += 1
     width, rows = max(map(len, roles), default=0), []
     for host in sorted(roles, key=lambda host: all(state in HEALTHY for _, state in roles[host])):
         names = (
@@ -56,11 +59,14 @@ def _hosts(status: Data) -> list[str]:
     return rows
 
 
-def _survives(counts: Mapping[str, int]) -> str:
+def _survives(status: Data) -> str:
+    counts = status["survives"]
     if counts["hosts"]:
         return f"the failure of any {_counted(counts['hosts'], 'host')}"
     spare = [_counted(counts[f"{role}s"], role) for role in ("master", "worker") if counts[f"{role}s"]]
     now = f"the failure of {' and '.join(spare)}, but not of a whole host" if spare else "no failure of a host"
+    if not all(map(is_healthy, (*status["masters"], *status["workers"]))):
+        return f"{now}; servers with a fault do not count"
     return f"{now}; that takes masters on three hosts, and workers on two"
 
 

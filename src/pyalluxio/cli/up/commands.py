@@ -222,6 +222,8 @@ def up(
         cache.announce()
         if are_keys_proven:  # a shell without any must not take them from the next boot
             systemd.keep_current(cache)
+    if plan and was_running and cache.share:
+        _warn_of_workers(cache, plan.storage.path)
     if plan and storage.is_empty:
         report(f"Warning: {storage} has no files yet. If it is not meant for new ones, check its name.")
     if advice := environment.advice_on_proxy(HOST):
@@ -229,6 +231,14 @@ def up(
     click.echo(_summary(cache, storage, is_found=_is_found(cache, of_user)))
     if demo:
         _show_two_reads(folder)
+
+
+def _warn_of_workers(cache: HostCache, path: str) -> None:
+    """Check a storage with the credentials of the other hosts."""
+    from pyalluxio.client.admin.storage_checks import warnings_of_workers
+
+    for warning in cache.call(lambda fs: warnings_of_workers(fs.context, path)):
+        report(f"Warning: {printable(warning)}")
 
 
 def _options(uri: str, texts: Sequence[str]) -> dict[str, str]:

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from pyalluxio.client.admin import quotas
+from pyalluxio.client.admin import quotas, waits
 from pyalluxio.wire.gen import cache_use_pb2, metric_master_pb2
 from pyalluxio.wire.methods import method
 
@@ -52,6 +52,7 @@ def content(figures: cache_use_pb2.CacheUse) -> dict[str, Any]:
             for point in figures.curve
         ],
         "ageCosts": [age_cost(cost) for cost in figures.ageCosts],
+        "waits": [waits.content(wait) for wait in figures.waits],
         "traffic": dict(sorted(figures.traffic.items())),
         **({"shares": quotas.content(figures.shares)} if figures.HasField("shares") else {}),
         **(

@@ -1,7 +1,7 @@
-"""The list of a cluster's problems, as `info doctor`, `process status` and the overview page show it.
+"""The list of a cluster's problems, as `status`, `info doctor`, `process status`, the pages and the alerts show it.
 
 Each master finds the problems that it can see (`web/views/problems.py`): those of its own disks and, while it leads,
-those of workers, files and the other masters. It returns them with its view of the quorum, which every master answers,
+those of files and of the other hosts. It returns them with its view of the quorum, which every master answers,
 also one that refuses all other calls. `merged` makes one list of them.
 """
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 # An error loses data or fails calls now. A warning needs attention, but the cluster does its work.
 ERROR, WARNING = "error", "warning"
-NO_LEADER = "no-leader"
+NO_LEADER, UNREACHED_MASTERS, WITHOUT_ACCESS = "no-leader", "unreached-masters", "workers-without-access"
 
 
 class Problem(NamedTuple):
@@ -27,6 +27,7 @@ class Problem(NamedTuple):
     fix       the next step; "" if the text says it
     subject   the RPC address of the master that it concerns; "" for the cluster as a whole
     link      the path of the leader's page with details, or ""
+    servers   the RPC addresses of the masters or workers that the next step is about; for crashes, their hosts
     """
 
     kind: str
@@ -35,11 +36,13 @@ class Problem(NamedTuple):
     fix: str = ""
     subject: str = ""
     link: str = ""
+    servers: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, data: Mapping[str, Any]) -> Problem:
         """Return the problem that a command has printed as JSON; keys of newer versions are ignored."""
-        return cls(*(str(data.get(name, "")) for name in cls._fields))
+        texts: list[Any] = [str(data.get(name, "")) for name in cls._fields[:-1]]
+        return cls._make((*texts, tuple(map(str, data.get("servers") or ()))))
 
     def line(self) -> str:
         return f"{self.severity.upper()}: {self.text} {self.fix}".rstrip()
@@ -66,6 +69,6 @@ def reported(view: QuorumView) -> tuple[Problem, ...] | None:
     answers = [answer for answer in view.answers.values() if answer.HasField("problems")]
     answers.sort(key=lambda answer: answer is not leader)
     rows = (row for answer in answers for row in answer.problems.problems)
-    problems = (Problem(*(getattr(row, name) for name in Problem._fields)) for row in rows)
+    problems = (Problem.of({name: getattr(row, name) for name in Problem._fields}) for row in rows)
     is_known = bool(answers) and (leader is None or leader is answers[0])
     return merged(problems, has_leader=leader is not None) or (() if is_known else None)

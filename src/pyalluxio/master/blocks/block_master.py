@@ -19,6 +19,7 @@ from pyalluxio.errors import AlluxioError, BlockInfoMissing, NotLeader, SafeMode
 from pyalluxio.ids import WorkerId, file_id_of_block
 from pyalluxio.master.blocks.block_locations import Location
 from pyalluxio.master.blocks.holds import Holds
+from pyalluxio.master.blocks.host_reports import HostReports
 from pyalluxio.master.blocks.removals import Removal, name_of
 from pyalluxio.master.blocks.workers import Worker, WorkerRegistry, WorkerState
 from pyalluxio.wire import pace
@@ -164,6 +165,7 @@ class BlockMaster:
         self.safe_mode = SafeModeTimer(options.worker_connect_wait_ms)
         self.leases = RegisterLeases(options.lease_count_max, options.lease_ttl_ms)
         self.holds = Holds()
+        self.host_reports = HostReports()
         self._lost_checked_ms: int | None = None
         self._last_upkeep_ms: int | None = None
         self._leading_since_ms = 0

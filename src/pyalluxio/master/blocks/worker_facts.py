@@ -53,6 +53,11 @@ class WorkerAddress:
     message: Any = dataclasses.field(default=None, compare=False)
 
     @property
+    def name(self) -> str:
+        """`host:port` of its RPCs, as reports show it."""
+        return f"{self.host}:{self.rpc_port}"
+
+    @property
     def key(self) -> tuple[str, str, int]:
         """The identity of a worker: no two can listen on the same port of a host."""
         return (self.host, self.container_host, self.rpc_port)

@@ -13,6 +13,7 @@ from typing import Any
 from pyalluxio.conf.masked import masked
 from pyalluxio.master.cluster.cluster_reads import ClusterReads, Use
 from pyalluxio.master.cluster.slow_clients import SlowClients
+from pyalluxio.master.cluster.wait_report import BusyMounts
 from pyalluxio.obs.read_counts import COUNTED_BY_WORKER
 from pyalluxio.wire.gen.common_pb2 import MetricType
 
@@ -53,6 +54,7 @@ class ClusterMetrics:
         self.throughputs: dict[str, float] = {name: 0 for names in _THROUGHPUTS.values() for name in names}
         self.reads = ClusterReads(now_ms)
         self.slow_clients = SlowClients()
+        self.busy_mounts = BusyMounts()
         self._minute_began_ms = now_ms
         self._at_minute: dict[str, float] = dict(self.counters)
 

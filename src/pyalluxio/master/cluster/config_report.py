@@ -53,6 +53,8 @@ _OWN_TO_A_HOST = frozenset(
         "alluxio.worker.web.bind.host",
     }
 )
+# The doctor lists these, but they are no problem.
+_MAY_DIFFER = ("alluxio.master.journal.init.from.backup", "alluxio.user.client.cache.dirs", "alluxio.user.hostname")
 
 Reported = tuple[tuple[str, str, str], ...]
 
@@ -97,6 +99,26 @@ def config_report(servers: Sequence[ServerConfiguration]) -> pb.ConfigCheckRepor
             chosen.setdefault(prop.scope, []).append(_inconsistent(prop.name, found))
     status = pb.ConfigStatus.FAILED if errors else pb.ConfigStatus.WARN if warns else pb.ConfigStatus.PASSED
     return pb.ConfigCheckReport(errors=_by_scope(errors), warns=_by_scope(warns), status=status)
+
+
+def differing(servers: Sequence[ServerConfiguration], *, is_shared: bool) -> dict[str, list[str]]:
+    """Return, by property, the servers that differ from the first one in a way that can surprise users.
+
+    These are the properties that must be equal, and the defaults of clients, which would change with the leader.
+
+    is_shared  the hosts are those of `up`, each of which has its own folder as the root
+    """
+    own = {*_MAY_DIFFER, *(["alluxio.master.mount.table.root.ufs"] if is_shared else [])}
+    compared = [
+        prop
+        for prop in _compared(servers)
+        if (prop.consistency == "ENFORCE" or prop.name.startswith("alluxio.user.")) and prop.name not in own
+    ]
+    return {
+        prop.name: [name for names in list(found.values())[1:] for name in names]
+        for prop, found in _by_value(servers, compared)
+        if len(found) > 1
+    }
 
 
 def _compared(servers: Sequence[ServerConfiguration]) -> list[Property]:

@@ -16,6 +16,7 @@ from pyalluxio.errors import NotFound, ResourceExhausted
 from pyalluxio.master.cluster.config_report import Reported, ServerConfiguration, reported_properties
 from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
 from pyalluxio.wire.gen import meta_master_pb2 as pb
+from pyalluxio.wire.gen.problems_pb2 import HostReport
 from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "alluxio.grpc.meta.MetaMasterMasterService"
@@ -24,6 +25,7 @@ MASTERS_MAX = 1_000
 # official ones do.
 SILENT_REPORTS = 5
 SILENCE_MS_MIN = 15_000
+GAP_MS = 10_000
 
 
 class MasterRow(Struct, frozen=True):
@@ -34,6 +36,18 @@ class MasterRow(Struct, frozen=True):
     state: str
     version: str
     start_time_ms: int = 0
+
+
+class StandbyFacts(Struct, frozen=True):
+    """A standby of ours that reports; `report` is None before 0.6.
+
+    steady_ms  for how long it has reported without a gap, so that others have had the time to reach it
+    """
+
+    address: str
+    journal_address: str
+    steady_ms: int
+    report: HostReport | None
 
 
 class _Standby(Struct):
@@ -47,6 +61,9 @@ class _Standby(Struct):
     is_registered: bool = False
     journal_address: str = ""  # official standbys do not report it
     configuration: Reported = ()
+    steady_since_ms: int = 0
+    has_beaten: bool = False
+    report: HostReport | None = None
 
     @property
     def name(self) -> str:
@@ -94,16 +111,27 @@ class Masters:
             raise NotFound(f"No master has the id {master_id}: request an id first.")
         self.version += not standby.is_registered
         standby.version, standby.is_registered, standby.heard_ms = options.version, True, now_ms
-        standby.start_time_ms = options.startTimeMs
+        standby.start_time_ms, standby.steady_since_ms, standby.has_beaten = options.startTimeMs, now_ms, False
         standby.journal_address, standby.configuration = options.journalAddress, reported_properties(options.configs)
 
-    def heartbeat(self, master_id: int, now_ms: int) -> bool:
+    def heartbeat(self, master_id: int, now_ms: int, report: HostReport | None = None) -> bool:
         """Record the heartbeat of a standby; return whether it is known, else it has to register."""
         standby = self._by_id.get(master_id)
         if standby is None or not standby.is_registered:
             return False
+        if now_ms - standby.heard_ms > max(GAP_MS, 2 * standby.interval_ms):
+            standby.steady_since_ms = now_ms
         standby.interval_ms, standby.heard_ms = now_ms - standby.heard_ms, now_ms
+        standby.has_beaten, standby.report = True, report
         return True
+
+    def standbys(self, now_ms: int) -> list[StandbyFacts]:
+        """Return those that report now, except for official ones."""
+        return [
+            StandbyFacts(each.name, each.journal_address, each.heard_ms - each.steady_since_ms, each.report)
+            for _, each in sorted(self._by_address.items())
+            if each.has_beaten and each.journal_address and not self._is_silent(each, now_ms)
+        ]
 
     def rows(self, now_ms: int, others: Mapping[str, str] | None = None) -> list[MasterRow]:
         """Return the standbys, then the silent masters, both sorted by address.
@@ -172,6 +200,8 @@ class MetaMasterMasterService:
             evidence = self._evidence.after(request.evidenceAfter)
             if not request.HasField("masterId"):  # a further batch, which must not shorten the standby's interval
                 return pb.MasterHeartbeatPResponse(evidence=evidence)
-        is_known = self._masters.heartbeat(request.masterId, self._now_ms())
+        is_known = self._masters.heartbeat(
+            request.masterId, self._now_ms(), request.host if request.HasField("host") else None
+        )
         command = pb.MetaCommand.MetaCommand_Nothing if is_known else pb.MetaCommand.MetaCommand_Register
         return pb.MasterHeartbeatPResponse(command=command, evidence=evidence)

@@ -15,6 +15,7 @@ from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import ConfigProperty, NetAddress
+from pyalluxio.wire.gen.problems_pb2 import HostReport
 from pyalluxio.wire.methods import method
 
 log = logging.getLogger(__name__)
@@ -52,6 +53,7 @@ class Identity(Struct, frozen=True):
     version: str
     journal_address: str
     configuration: Callable[[], Sequence[ConfigProperty]]
+    host_report: Callable[[], HostReport | None] = lambda: None
 
 
 class StandbyReport:
@@ -126,7 +128,7 @@ class StandbyReport:
             answer = await self._heartbeat(None)
 
     async def _heartbeat(self, master_id: int | None) -> Any:
-        request = pb.MasterHeartbeatPRequest(masterId=master_id)
+        request = pb.MasterHeartbeatPRequest(masterId=master_id, host=self._identity.host_report())
         if self._evidence is None:
             return await self._call(_HEARTBEAT, request)
         request.evidenceAfter, sent_s = self._evidence_after, self._evidence.now_s()

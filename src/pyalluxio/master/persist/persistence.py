@@ -35,10 +35,12 @@ from pyalluxio.errors import (
     NotLeader,
     ReadOnly,
     UfsRefused,
+    WorkerOutOfUse,
     from_report,
     refusal_in,
 )
 from pyalluxio.journal.entries import TO_BE_PERSISTED, PublicationEntry
+from pyalluxio.master.blocks.host_reports import HostReports
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import append, checks, conflicts, older_version, persist_done, write_through
@@ -171,6 +173,7 @@ class Persistence:
         is_stored: Callable[[int], bool] = lambda block_id: False,
         append_wait_ms: int = 0,
         is_python: Callable[[int], bool] = lambda worker_id: False,
+        hosts: HostReports | None = None,
     ) -> None:
         """
         holders  the live workers that have a block
@@ -179,7 +182,9 @@ class Persistence:
         is_stored  whether a block is stored separately in the under storage, because no worker had space for it
         append_wait_ms  how long appended bytes wait for further ones
         is_python  whether a worker is going to ask for work, if it has not yet
+        hosts      name the workers that are out of use for a storage
         """
+        self._hosts = hosts or HostReports()
         self._is_python = is_python
         self._reading_peers: set[int] = set()
         self._append_wait_ms = append_wait_ms
@@ -469,6 +474,9 @@ class Persistence:
         uploading: Iterable[int] = (),
     ) -> list[Order]:
         """Record the files that a worker has written or failed to write; return those to write next."""
+        for file_id in (left := {file_id for file_id, why in failed.items() if WorkerOutOfUse.is_in(why)}):
+            self._queue.failed(file_id, self._now_ms())  # another worker takes it, so users need not know
+        failed = {file_id: why for file_id, why in failed.items() if file_id not in left}
         for file_id, why in failed.items():
             if refusal := refusal_in(why):  # the worker does not try again by itself
                 is_refused = isinstance(refusal, (UfsRefused, ReadOnly))
@@ -657,13 +665,22 @@ class Persistence:
             return able
         if with_all and all(one not in self._asked_ms and self._is_python(one) for one in with_all):
             return set()  # one of them is about to ask; if they are silent, no peer could read them either
+        readers = self._in_use(self._reading_peers, inode)
         if inode.id in self._reasons:  # its worker may be unable to reach a peer
-            return self._reading_peers - {self._queue.last_worker_of(inode.id)} or self._reading_peers
-        return next(filter(None, map(self._reading_peers.intersection, holders)), self._reading_peers)
+            return readers - {self._queue.last_worker_of(inode.id)} or readers
+        return next(filter(None, map(readers.intersection, holders)), readers)
+
+    def _in_use(self, worker_ids: set[int], inode: Inode) -> set[int]:
+        """Return the workers without those that the file's storage refuses."""
+        if not self._hosts.is_any_out_of_use:
+            return worker_ids
+        with self._master.view() as context:
+            mount_id = context.mounts.mount_of(inode_tree.path_of(context.tx, inode)).mount_id
+        return {one for one in worker_ids if mount_id not in self._hosts.unusable_mounts(one)}
 
     def _is_able(self, worker_id: int, inode: Inode) -> bool:
         may_drop_key = worker_id in self._dropping_keys and append.extended_object(inode) is not None
-        return worker_id in self._asked_ms and not may_drop_key
+        return worker_id in self._asked_ms and not may_drop_key and bool(self._in_use({worker_id}, inode))
 
     def _report_missing(self, inode: Inode, block_id: int) -> None:
         """Log once that a file waits for a block that no worker has, unless a worker may be restarting."""

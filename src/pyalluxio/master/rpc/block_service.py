@@ -371,6 +371,7 @@ class BlockMasterWorkerService:
             response.onlyHere = 1 if worker.only_there is None else worker.only_there
         if worker is not None and worker.reports.counts(report.numbering):
             response.acknowledgedReport = report.numbering.number
+            self._blocks.host_reports.take(worker.id, request.host if request.HasField("host") else None)
             self._metrics.take_report(request, _gained(worker.reports, request.options.metrics))
         return response
 

@@ -26,7 +26,7 @@ from pyalluxio.errors import (
     ReconfigurationInProgress,
 )
 from pyalluxio.journal.status import JournalStatus, PeerStatus
-from pyalluxio.raft.messages import Role
+from pyalluxio.raft.messages import Peer, Role
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
 from pyalluxio.wire.gen.common_pb2 import NetAddress
@@ -67,6 +67,7 @@ class JournalMasterClientService:
         unavailable_after_ms: int,
         web_port: int = 0,
         leader_rpc_address: Callable[[], str] = str,
+        rpc_address: Callable[[str], str] | None = None,
         admit: Callable[[str, str], None] | None = None,
         check_superuser: Callable[[str], None],
         feature_level: Callable[[], int] = int,
@@ -80,6 +81,7 @@ class JournalMasterClientService:
         unavailable_after_ms  a member that was silent for this long is shown as unavailable; the election timeout
         web_port              the port of this master's web pages
         leader_rpc_address    the RPC address of another member that leads; "" if none does
+        rpc_address           gives that of the member with an id
         admit                 lets the journal at `host:port` join for a user; raises AccessDenied unless allowed. None:
                               this master is the only one with a journal
         check_superuser       raises AccessDenied if a user may not change the members or the leader
@@ -95,6 +97,7 @@ class JournalMasterClientService:
         self._unavailable_after_ms = unavailable_after_ms
         self._web_port = web_port
         self._leader_rpc_address = leader_rpc_address
+        self._rpc_address = rpc_address
         self._feature_level = feature_level
         self._feature_level_outlook = feature_level_outlook
         self._problems = problems
@@ -146,6 +149,8 @@ class JournalMasterClientService:
             votes=peer.votes,
             isRecovering=peer.is_recovering,
         )
+        if self._rpc_address is not None:
+            row.rpcAddress = self._rpc_address(Peer.at(peer.address).id)
         is_own = peer.address == self._own_address
         heard_ms = 0 if is_own else peer.last_contact_ms
         if heard_ms is not None:

@@ -48,6 +48,8 @@ class MetricsMasterClientService:
             self._metrics.take_from_client(reported, call.identity.user)
             if reported.unlinkedWorkers and call.caller is not None:
                 self._metrics.slow_clients.add(address_of(call.caller.peer()), reported.unlinkedWorkers, self._now_ms())
+            if reported.busyMountPercent > 0 and call.caller is not None:
+                self._metrics.busy_mounts.add(address_of(call.caller.peer()), reported.busyMountPercent, self._now_ms())
         return pb.MetricsHeartbeatPResponse()
 
     async def get_metrics(self, request: pb.GetMetricsPOptions, call: Call) -> pb.GetMetricsPResponse:

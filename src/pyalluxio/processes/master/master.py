@@ -69,6 +69,7 @@ from pyalluxio.processes.freed_memory import giving_back, use_one_arena
 from pyalluxio.processes.installation import job_port_of
 from pyalluxio.processes.local import proc, ready
 from pyalluxio.processes.master.file_handlers import audit_of_refusals, with_administration_audited
+from pyalluxio.processes.master.host_facts import HostFacts
 from pyalluxio.processes.master.job_port import JobPort
 from pyalluxio.processes.master.leader_seen import LeaderSeen
 from pyalluxio.processes.master.listed_journals import ListedJournals
@@ -252,7 +253,8 @@ class MasterProcess:
             status=lambda: self._status(master, node, rpc_address),
             members=lambda: [rpc_address(peer.id) for peer in node.status().configuration.peers],
             refusal=lambda: node.refusal,
-            journal=self._journal_administration(node, master, web.port, level, pages),
+            journal=self._journal_administration(node, master, web.port, level, pages, rpc_address),
+            waits=pages.hosts.waits,
             checkpoint=lambda: state.checkpoint(self._shorten(node)),
             backups=backups,
             numbers=numbers.read,
@@ -290,7 +292,7 @@ class MasterProcess:
         )
         job_port = JobPort(job_port_of(conf), job_handlers(parts, served, official), job_server_of)
         self._rpc_port, self._web_port = pages.rpc_port, pages.web_port = server.port, web.port
-        report = self._standby_report(master, user)
+        report = self._standby_report(master, user, pages.hosts)
         catch_up = self._catch_up(state, node, master, user, rpc_address)
         try:
             web.start()
@@ -334,6 +336,7 @@ class MasterProcess:
             # The other tasks are essential; this one only fills a row of a report.
             master.look_after(restarted(report.run, "reports of a standby"), "reports of a standby")
             master.look_after(restarted(pages.keep_history, "history for charts"), "history for charts")
+            master.look_after(restarted(pages.hosts.run, "watch of this host"), "watch of this host")
             keeping = functools.partial(seen.keep, lambda: bool(node.status().leader))
             master.look_after(restarted(keeping, "record of leaders"), "record of leaders")
             if self._ratis is not None:
@@ -433,7 +436,7 @@ class MasterProcess:
             "`alluxio journal format` on this host, then `alluxio process start master`."
         )
 
-    def _standby_report(self, master: Master, user: str) -> StandbyReport:
+    def _standby_report(self, master: Master, user: str, hosts: HostFacts) -> StandbyReport:
         conf = self._conf
         key = "alluxio.master.standby.heartbeat.interval"
         options = self._options_to_masters(user)
@@ -444,6 +447,7 @@ class MasterProcess:
             conf.text("alluxio.version"),
             self._own_journal_address,
             lambda: properties_of(master.configuration.conf, *OF_A_MASTER),
+            hosts.of_standby,
         )
         return StandbyReport(
             identity,
@@ -497,7 +501,13 @@ class MasterProcess:
         return CatchUp(state, node, fetch, master.state_replaced)
 
     def _journal_administration(
-        self, node: JournalNode, master: Master, web_port: int, level: LevelRise, pages: MasterPages
+        self,
+        node: JournalNode,
+        master: Master,
+        web_port: int,
+        level: LevelRise,
+        pages: MasterPages,
+        rpc_address: Callable[[str], str],
     ) -> JournalMasterClientService:
         """Return the service that shows the quorum and changes it."""
         return JournalMasterClientService(
@@ -507,6 +517,7 @@ class MasterProcess:
             unavailable_after_ms=self._conf.duration_ms("alluxio.master.embedded.journal.election.timeout.max"),
             web_port=web_port,
             leader_rpc_address=master.other_leader,
+            rpc_address=rpc_address,
             admit=None if self._admission is None else functools.partial(self._admit, master),
             check_superuser=master.file_system.check_superuser,
             feature_level=level.level,

@@ -64,6 +64,7 @@ _ROLE_IDS = {Role.LEADER: 0, Role.CANDIDATE: 1, Role.PRE_CANDIDATE: 1, Role.FOLL
 _NO_LABELS: tuple[str, ...] = ()
 ROOT_MOUNT = "/"
 # The default limits of 2.9. Here a snapshot is taken after some 256 MB of log, long before them.
+ALERTED_SERVERS_MAX = 5  # of one problem; each gets an alert of its own
 SNAPSHOT_AGE_MAX_MS = 3 * 86_400_000
 SNAPSHOT_ENTRIES_MAX = 2_000_000
 
@@ -407,7 +408,11 @@ class MasterNumbers:
 
     async def scrape(self) -> Numbers:
         """Return the same with problems and certificates, which only Prometheus gets."""
-        problems: Samples = {(problem.kind, problem.severity): 1 for problem in await self._problems()}
+        problems: Samples = {
+            (problem.kind, problem.severity, server): 1
+            for problem in await self._problems()
+            for server in sorted(problem.servers)[:ALERTED_SERVERS_MAX] or [""]
+        }
         numbers = await self.read()
         more = {"alluxio_problem": problems, **metrics.of_certificates(self._tls)}
         return replace(numbers, labelled={**numbers.labelled, **more})

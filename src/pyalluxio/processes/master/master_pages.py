@@ -18,12 +18,12 @@ from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.errors import NotLeader
 from pyalluxio.journal.status import JournalStatus
 from pyalluxio.master.blocks.workers import WorkerState
-from pyalluxio.master.cluster.config_report import ServerConfiguration, servers_of
 from pyalluxio.master.jobs.job import JobInfo, JobKind, JobRequest
 from pyalluxio.master.master import BlockPlaces, Master
 from pyalluxio.master.metastore.journal_disk import JournalDiskWatch
 from pyalluxio.master.namespace.calls.owned_files import CachedFiles, OwnedFiles
 from pyalluxio.master.namespace.storage.costly_writes import Pattern
+from pyalluxio.master.ops.checks import may_know
 from pyalluxio.master.ops.conflicts import unresolved
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.mount import is_open_by_default
@@ -34,6 +34,7 @@ from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, INODES, MOUNTS
 from pyalluxio.obs.histogram import together
 from pyalluxio.path import ROOT
 from pyalluxio.processes.master.file_handlers import audit_of_jobs
+from pyalluxio.processes.master.host_facts import HostFacts
 from pyalluxio.processes.master.master_gauges import (
     journal_gauges,
     master_gauges,
@@ -97,6 +98,7 @@ class MasterPages:
         self._recent_problems: Sequence[Problem] = ()
         self._problems_stamp: tuple[object, ...] = ()
         self.own_calls = OwnCalls()
+        self.hosts = HostFacts(master, status, journal_address, lambda: f"{host}:{self.rpc_port}")
         # Known once the ports are open.
         self.rpc_port = self.web_port = 0
 
@@ -112,7 +114,7 @@ class MasterPages:
             calls=master.calls.under_way,
             logs=LogFiles(Path(master.conf.text("alluxio.logs.dir")), "master"),
             own_calls=self.own_calls,
-            servers=self._servers,
+            servers=self.hosts.configurations,
             path_properties=master.path_configuration.path_properties,
             call_times=master.call_times,
             jobs=lambda: master.jobs if master.is_serving else None,
@@ -141,15 +143,9 @@ class MasterPages:
         if wait_s is not None:
             await master.cache_use.refresh(wait_s)
         with self.for_visitors(user) as context:
-            return cache_use.content(master.cache_use.figures(context, shows_paths=master.conf.boolean(FILES)))
-
-    def _servers(self) -> list[ServerConfiguration]:
-        master = self._master
-        if not master.is_serving:
-            return []
-        others = master.masters.configurations(master.clock.now_ms())
-        workers = master.block_master.registry.in_state(WorkerState.LIVE)
-        return servers_of(f"{self._host}:{self.rpc_port}", master.configuration.conf, others, workers)
+            figures = master.cache_use.figures(context, shows_paths=master.conf.boolean(FILES))
+            figures.waits.extend(self.hosts.waits(context))
+        return cache_use.content(figures)
 
     def _loads(self) -> list[JobInfo]:
         return [
@@ -194,7 +190,10 @@ class MasterPages:
 
     async def problems(self, user: str | None) -> Sequence[Problem]:
         """Return the problems that this master sees by itself, for a user or (None) for a visitor."""
-        facts = await self._facts(PeerReports(), VISITOR if user is None else user)
+        user = VISITOR if user is None else user
+        facts = await self._facts(PeerReports(), user)
+        with self.for_visitors(user) as context:
+            facts = replace(facts, mounts=[mount for mount in facts.mounts if may_know(context, mount.path)])
         return problems(facts, quorum_of(facts))
 
     async def recent_problems(self) -> Sequence[Problem]:
@@ -302,6 +301,9 @@ class MasterPages:
             configured_ms=master.configuration.changed_ms,
             system_status=OF_THIS_PROCESS.state,
             counters=self._counters() if is_serving else {},
+            host_reports=self.hosts.reports() if is_serving else {},
+            standbys=master.masters.standbys(now_ms) if is_serving else (),
+            differing_settings=self.hosts.differing_settings() if is_serving else {},
         )
 
     def _counters(self) -> dict[str, float]:

@@ -11,7 +11,7 @@ each other. Our own clients ask who leads, and get an answer from every master t
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -28,6 +28,7 @@ from pyalluxio.master.cluster.masters import MetaMasterMasterService
 from pyalluxio.master.jobs.official_jobs import OfficialJobs
 from pyalluxio.master.master import Master
 from pyalluxio.master.metastore import snapshot_fetch
+from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.credentials import LIFETIME_MAX
 from pyalluxio.master.rpc import (
     configuration_service,
@@ -63,6 +64,8 @@ from pyalluxio.processes.master.master_gauges import clear_counters
 from pyalluxio.processes.master.official_leader import OfficialLeader
 from pyalluxio.processes.share import settings as share
 from pyalluxio.wire.auth import auth_messages
+from pyalluxio.wire.gen.cache_use_pb2 import CacheUse, CacheUseRequest
+from pyalluxio.wire.gen.problems_pb2 import Wait
 from pyalluxio.wire.gen.version_pb2 import GetServiceVersionPResponse
 from pyalluxio.wire.server import version_service
 from pyalluxio.wire.server.handlers import Call, Handler, handlers_of
@@ -96,6 +99,7 @@ class Parts(Struct, frozen=True):
     refusal                           returns why the quorum refuses this master; None once it is a member
     checkpoint                        takes a snapshot of the state
     numbers                           reads all metrics
+    waits                             returns what readers wait for, as a user may see it
     workers_allowed, masters_allowed  decide which callers may act as one; None: there are no other masters
     """
 
@@ -109,6 +113,7 @@ class Parts(Struct, frozen=True):
     numbers: Callable[[], Awaitable[Numbers]]
     snapshots: RaftJournalService
     credentials: Credentials
+    waits: Callable[[ReadContext], Sequence[Wait]]
     workers_allowed: WorkerAdmission
     masters_allowed: Admission | None = None
 
@@ -136,6 +141,12 @@ def handlers(parts: Parts) -> list[Handler]:
         if masters_allowed is not None:
             masters_allowed.revoked |= {serial}
 
+    async def cache_use(request: CacheUseRequest, call: Call) -> CacheUse:
+        figures = await master.cache_use.answer(request, lambda: master.file_system.view(call.user))
+        with master.file_system.view(call.user) as context:
+            figures.waits.extend(parts.waits(context))
+        return figures
+
     conf, blocks, clock = master.conf, master.block_master, master.clock
     proxies = Proxies(
         conf.duration_ms("alluxio.master.proxy.timeout"), conf.duration_ms("alluxio.master.lost.proxy.deletion.timeout")
@@ -161,7 +172,7 @@ def handlers(parts: Parts) -> list[Handler]:
         master.metrics,
         parts.numbers,
         clear=lambda: clear_counters(master),
-        cache_use=lambda request, call: master.cache_use.answer(request, lambda: master.file_system.view(call.user)),
+        cache_use=cache_use,
         now_ms=master.clock.now_ms,
         sees_all=lambda user: not is_secure or files.is_administrator(user),
     )

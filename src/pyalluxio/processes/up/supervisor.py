@@ -15,49 +15,17 @@ import subprocess
 import sys
 import time
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from pathlib import Path
 
 from pyalluxio.processes.local import folder_claim, proc, ready
-from pyalluxio.retry import RetryPolicy
+from pyalluxio.processes.local.crashes import CRASHES_FILE, Crashes
 
 NAME = "supervisor"
 COMMAND = (sys.executable, "-P", "-m", "pyalluxio.processes.up.supervisor")
 _RESTART = (sys.executable, "-P", "-m", "pyalluxio.cli.up.restart")
-CRASHES_FILE = "run/crashes.json"
-PAUSES = RetryPolicy.endless(500, 60_000).without_jitter()
-# A process that has run this long gets the shortest pause again.
-STEADY_S = 600.0
 POLL_S = 0.5
 RESTART_TIMEOUT_S = 60.0
-
-
-@dataclass(slots=True)
-class Crashes:
-    """The crashes of one process since the supervisor began.
-
-    streak   how many of them have followed each other within `STEADY_S`
-    last_ms  the time of the latest one, to which `pause_s` and `reason` belong
-    """
-
-    count: int = 0
-    streak: int = 0
-    last_ms: int = 0
-    pause_s: float = 0.0
-    reason: str = ""
-
-    def add(self, now_ms: int, reason: str) -> None:
-        self.streak = self.streak + 1 if now_ms - self.last_ms < STEADY_S * 1000 else 1
-        self.count += 1
-        self.last_ms, self.pause_s, self.reason = now_ms, PAUSES.pause_s(self.streak), reason
-
-
-def crashes_in(folder: Path) -> dict[str, Crashes]:
-    """Return what the supervisor of a cache has recorded, by the names of the processes."""
-    try:
-        return {name: Crashes(**each) for name, each in json.loads((folder / CRASHES_FILE).read_text()).items()}
-    except (OSError, ValueError, TypeError, AttributeError):
-        return {}
 
 
 def has_crashed(folder: Path, name: str) -> bool:

@@ -44,7 +44,6 @@ from pyalluxio.worker.serving.transfers import TransferHosts
 from pyalluxio.worker.ufs.fetches import Fetches
 from pyalluxio.worker.ufs.known_files import KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
-from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 from pyalluxio.worker.uploads.upload import Uploader
 
 PERSIST_TIMEOUT_S = 60.0
@@ -64,8 +63,7 @@ class DataPath:
     ) -> None:
         self._conf, self._masters, self._metrics = conf, masters, metrics
         link, pins = masters.link, masters.pins
-        self._mounts = UfsMounts(link.mount_info, conf, link.take_allowance)
-        on_exit.push_async_callback(self._mounts.close)
+        self._mounts, self.storage_checks = masters.mounts, masters.storage_checks
         self._ranges = RangeHosts()
         files = KnownFiles(masters.files)
         ufs_blocks = UfsBlocks(self._mounts, files, masters.attributes, self._ranges.open)

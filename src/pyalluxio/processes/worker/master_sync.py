@@ -12,9 +12,12 @@ from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, master_rpc_addresses, split, worker_host
+from pyalluxio.processes.host_watch import HostWatch
 from pyalluxio.processes.worker.disks import Disks
+from pyalluxio.processes.worker.host_report import OtherWorkers, host_report
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import common_pb2
+from pyalluxio.wire.gen.problems_pb2 import HostReport
 from pyalluxio.wire.properties import properties_of
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.masters.block_lengths import LengthCheck
@@ -29,13 +32,14 @@ from pyalluxio.worker.masters.spare_replicas import SpareReplicas
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.objects.own_files import OwnFiles
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 KEEP_TIMEOUT_S = 10.0
 REPORT_TIMEOUT_S = 15.0
 
 
 class MasterSync:
-    """Keeps a worker in step with the masters: reports, pins, quotas, the lengths of blocks, leases and peers."""
+    """Keeps a worker in step with the masters: reports, pins, quotas, lengths of blocks, leases, mounts and peers."""
 
     def __init__(
         self,
@@ -66,10 +70,15 @@ class MasterSync:
             may_grow=conf.is_set(RPC_ADDRESSES_FILE),
             options=options,
             same_master=partial(_same_master, conf),
+            host_report=self._host_report,
         )
         on_exit.push_async_callback(self.reporting.close)
         self.peers = Peers(link, self.worker_id, channel_options(conf, streaming=True))
         on_exit.push_async_callback(self.peers.close)
+        self.mounts = UfsMounts(link.mount_info, conf, link.take_allowance, OtherWorkers(self.peers, self.reporting))
+        on_exit.push_async_callback(self.mounts.close)
+        assert self.mounts.checks is not None, "it has got the other workers"
+        self.storage_checks, self._host = self.mounts.checks, HostWatch()
         self.spares = SpareReplicas(
             disks.blocks.store, self.peers, conf.size_bytes("alluxio.worker.block.hot.read.rate"), files.require_inode
         )
@@ -80,6 +89,9 @@ class MasterSync:
 
     def worker_id(self) -> int:
         return self.reporting.worker_id
+
+    def _host_report(self) -> HostReport | None:
+        return host_report(self._host, self.storage_checks.faults(), self.reporting.unreached_masters())
 
     async def catch_up(self, until_it_works: Callable[[Callable[[], Awaitable[None]], str], Awaitable[None]]) -> None:
         """Learn what must be known before the first call: a new block must not evict one that waits to be persisted."""
@@ -98,7 +110,12 @@ class MasterSync:
 
     def loops(self) -> list[Coroutine[Any, Any, None]]:
         parts = self.reporting, self.pins, self.shares, self.spares, self.attributes, self.lengths, self.files
-        return [*(part.run() for part in parts), self.lengths.run_found(), self.renewals.run(self.worker_id)]
+        return [
+            *(part.run() for part in parts),
+            self.lengths.run_found(),
+            self.renewals.run(self.worker_id),
+            self._host.run(),
+        ]
 
 
 async def _keep_elsewhere(fetches: BlockFetches, place: Any, block_id: int, length_bytes: int) -> None:

@@ -21,6 +21,7 @@ from typing import Any
 
 import uvloop
 
+from pyalluxio.client.admin import storage_checks
 from pyalluxio.client.copy_process import CopyProcess
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.leader import LeaderFinder
@@ -71,6 +72,7 @@ from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc import copy_service
 from pyalluxio.worker.rpc.copy_service import CopyService
+from pyalluxio.worker.rpc.storage_check_service import StorageCheckService
 from pyalluxio.worker.status import WorkerStatus
 
 log = logging.getLogger(__name__)
@@ -146,6 +148,7 @@ async def _serve(conf: Configuration) -> None:
         await renewals.open_saved(table_bytes, disks.index.folder, has_same_blocks=disks.blocks.is_as_saved)
         masters = MasterSync(conf, link, to_masters, disks, metrics, renewals, on_exit)
         await masters.catch_up(partial(_until_it_works, pages=pages))
+        pages.storage_uri = masters.mounts.uri_of
         data = DataPath(conf, disks.blocks, masters, leases, metrics, on_exit)
 
         times, groups = CallTimes(), group_mapping(conf)
@@ -211,6 +214,7 @@ def _handlers(
         *data.handlers,
         *handlers_of(process_service.SERVICE, ProcessService(pages.conf, metrics_text, check_superuser)),
         *handlers_of(copy_service.SERVICE, CopyService(copies, check_superuser)),
+        *handlers_of(storage_checks.SERVICE, StorageCheckService(data.storage_checks, check_superuser)),
     ]
     of_pages = Access(check_superuser).enforced(handlers) if are_pages_guarded else handlers
     pages.own_calls.serve(of_pages, times=times, on_fatal=worker_port.die)

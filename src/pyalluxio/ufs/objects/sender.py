@@ -125,6 +125,7 @@ class Sender:
                     failures.exclude(now_s() - began_s)  # it was sending, so the service was not away
                 if (pause_s := failures.pause_s(verdict)) is None:
                     raise
+                self._limiter().count_retry(is_throttled=verdict.is_throttled)
                 is_reply_lost = is_reply_lost or verdict.may_have_happened
                 log.debug("A %s is repeated in %.1f s after %s", method, pause_s, type(error).__name__)
             else:

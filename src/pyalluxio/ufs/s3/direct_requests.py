@@ -50,6 +50,12 @@ _FINAL = (Cause.ARCHIVED, Cause.DENIED, Cause.DISABLED, Cause.ENCRYPTION_KEY, Ca
 class DirectFailed(Exception):
     """A request has not simply succeeded, so a library has to repeat it."""
 
+    def __init__(self, status: int = 0) -> None:
+        """status  of the reply; 0 if there was none"""
+        super().__init__()
+        self.is_throttled = status in (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE)
+        self.is_failure = self.is_throttled or not 0 < status < HTTPStatus.INTERNAL_SERVER_ERROR
+
 
 class DirectRequests:
     """The connections to the bucket at `url`. `credentials` are botocore's, or None."""
@@ -75,6 +81,7 @@ class DirectRequests:
 
         Raises:   FileNotFoundError.  ErrorReply: a GET is refused for good.  DirectFailed.
         """
+        exchange = None
         try:
             ranged = {"range": f"bytes={span.start}-{span.stop - 1}"} if span else {}
             request = await self._head("GET" if span else "HEAD", key, {}, b"", ranged)
@@ -86,7 +93,7 @@ class DirectRequests:
         except Exception as error:
             log.debug("%s is requested again, without its attributes: %r", key, error)
             self._note_failure()
-            raise DirectFailed from None
+            raise DirectFailed(0 if exchange is None else exchange.status) from None
         self._failure_count = 0
         if is_found is False:
             raise FileNotFoundError(key)

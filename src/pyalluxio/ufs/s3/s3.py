@@ -382,8 +382,9 @@ class S3Objects(ObstoreObjects):
             if isinstance(problem := await self._explained(refusal, key), UfsFileDoesNotExist):
                 return None, None
             raise problem from None
-        except DirectFailed:
-            pass
+        except DirectFailed as failure:
+            if failure.is_failure:
+                self.limiter.count_retry(is_throttled=failure.is_throttled)
         if repeated := await self._open_reader(key, offset, length, 0):
             repeated.paid_until += paid_bytes
         return repeated, None

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from pyalluxio.conf import Configuration
 from pyalluxio.journal.status import JournalStatus
 from pyalluxio.master.blocks.workers import Worker, WorkerState
+from pyalluxio.master.cluster.masters import StandbyFacts
 from pyalluxio.master.cluster.takeovers import Leadership
 from pyalluxio.master.metastore.journal_disk import JournalDisk
 from pyalluxio.master.namespace.storage.costly_writes import Pattern
@@ -22,6 +23,7 @@ from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.raft.messages import Peer
 from pyalluxio.web.sources.history import Step
 from pyalluxio.web.sources.other_masters import PeerReports
+from pyalluxio.wire.gen.problems_pb2 import HostReport
 
 
 class MasterFacts(Struct, frozen=True):
@@ -62,6 +64,9 @@ class MasterFacts(Struct, frozen=True):
     slow_clients     hosts that cannot open links, each with the address of such a worker
     unlinked_peers   the journals of the masters to which this one cannot open a link
     journal_disk     None while it does not respond
+    host_reports     of the leader, its standbys and the live workers, by their addresses
+    standbys         those that report to this leader
+    differing_settings  the servers on which a property is not as on the leader, by its name
     """
 
     now_ms: int
@@ -113,6 +118,9 @@ class MasterFacts(Struct, frozen=True):
     storage_types: Mapping[int, str] = field(default_factory=dict)
     configured_ms: int = 0
     system_status: str = "IDLE"
+    host_reports: Mapping[str, HostReport] = field(default_factory=dict)
+    standbys: Sequence[StandbyFacts] = ()
+    differing_settings: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
     def rpc_addresses_by_id(self) -> Mapping[str, str]:

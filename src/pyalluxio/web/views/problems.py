@@ -1,14 +1,14 @@
 """Decides which problems a cluster has, and what to do about them.
 
-`info doctor`, `process status`, the overview and the metric `alluxio_problem` all show this list
+`status`, `info doctor`, `process status`, the overview and the metric `alluxio_problem` all show this list
 (`client/admin/problems.py`). To add a problem, put what it depends on into `MasterFacts`, and yield it from one of the
-rules below, with a new kind; the alert rules then cover it. Its text appears on other hosts, so it names servers by
-their addresses. `docs/reference/rules/watching.md` lists the kinds.
+rules below or in `host_problems.py`, with a new kind; the alert rules then cover it. Its text appears on other hosts,
+so it names servers by their addresses. `docs/reference/rules/watching.md` lists the kinds.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 
 from pyalluxio.client.admin.problems import ERROR, NO_LEADER, WARNING, Problem, merged
 from pyalluxio.master.blocks.lost_file_watch import silent_workers
@@ -20,17 +20,17 @@ from pyalluxio.master.ops.lost_files import KEPT_DAYS
 from pyalluxio.master.ops.mount import SUPERUSER_REQUIRED
 from pyalluxio.master.rpc.calls_under_way import STUCK_S
 from pyalluxio.master.sessions import leftovers
-from pyalluxio.passwords import without_passwords
 from pyalluxio.path import without_mark
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
 from pyalluxio.web.sources.master_facts import MasterFacts
-from pyalluxio.web.views import words
+from pyalluxio.web.views import host_problems, words
 from pyalluxio.web.views.quorum import QuorumView
+from pyalluxio.web.views.words import named
 
 FREE_PERCENT_MIN = "alluxio.master.journal.space.monitor.percent.free.threshold"
 # A journal needs no more room on a larger disk. With this much free, only a percentage that the user has set warns.
 AMPLE_BYTES = 10 << 30
-NAMED_MAX = 5
+SERVERS_MAX = 100
 # A new leader normally serves within a second.
 NOT_SERVING_MS = 10_000
 # A cache or a disk is full when less than this share of it is left.
@@ -41,8 +41,11 @@ def problems(facts: MasterFacts, members: QuorumView) -> tuple[Problem, ...]:
     """Return the problems that this master sees, and those that the other masters have reported to it; errors first."""
     own = [*_of_this_master(facts, members), *_of_quorum(facts, members)]
     if facts.is_serving:
-        own += [*_of_storages(facts), *_of_namespace(facts), *_of_space(facts), *_of_workers(facts), *_of_work(facts)]
+        own += [*host_problems.of_storages(facts), *_of_namespace(facts), *_of_space(facts), *_of_workers(facts)]
+        own += [*host_problems.of_crashes(facts), *host_problems.of_unreached_masters(facts, members)]
+        own += [*host_problems.of_versions(facts), *host_problems.of_settings(facts), *_of_work(facts)]
         own += [*_of_write_type(facts), *_of_links(facts, members)]
+    own = [each._replace(servers=each.servers[:SERVERS_MAX] or (each.subject,) * bool(each.subject)) for each in own]
     return merged([*own, *facts.peer_reports.problems], has_leader=members.leader is not None)
 
 
@@ -115,8 +118,10 @@ def _of_quorum(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
         yield Problem(
             "silent-masters",
             WARNING,
-            f"{_named(silent)} {'does' if len(silent) == 1 else 'do'} not answer the leader.",
-            f"Check there: alluxio process status. To restart it: {_start(facts, 'master')}.",
+            f"{named(silent)} {'does' if len(silent) == 1 else 'do'} not answer the leader.",
+            f"Check there: alluxio process status. To restart it: {_start(facts, 'master')}. If it runs, see that it "
+            "still has this address, and that the port of its journal is open.",
+            servers=tuple(silent),
         )
 
 
@@ -124,50 +129,53 @@ def _of_workers(facts: MasterFacts) -> Iterator[Problem]:
     if facts.in_safe_mode:
         return
     restart = f"restart it on its host: {_start(facts, 'worker')}."
-    lost = [_address(worker) for worker in facts.in_state(WorkerState.LOST)]
-    if lost:
-        are, they = ("is", "it") if len(lost) == 1 else ("are", "they")
-        text = f"{_named(lost)} {are} lost, with the files that only {they} held."
-        yield Problem("lost-workers", WARNING, text, f"To restore them, {restart}", link="/workers")
+    if lost := facts.in_state(WorkerState.LOST):
+        text = f"{named(_names(lost))} {'is' if len(lost) == 1 else 'are'} lost."
+        fix = f"To get a worker back, {restart} Otherwise it is forgotten in time"
+        if needed := _names(worker for worker in lost if worker.holds_only_copies):
+            text += f" Some files have their only copy on {named(needed)}."
+            fix += ", unless files need it"
+        yield Problem("lost-workers", WARNING, text, f"{fix}.", link="/workers", servers=_names(lost))
     live = facts.in_state(WorkerState.LIVE)
-    silent = [
-        f"{_address(worker)} (for {words.span(facts.now_ms - worker.last_contact_ms)})"
-        for worker in silent_workers(live, facts.now_ms, facts.conf)
-    ]
-    if silent:
-        text = f"No heartbeat comes from {_named(silent)}."
-        yield Problem("silent-workers", WARNING, text, f"If a worker does not run, {restart}", link="/workers")
+    if silent := silent_workers(live, facts.now_ms, facts.conf):
+        names = [f"{each.address.name} (for {words.span(facts.now_ms - each.last_contact_ms)})" for each in silent]
+        text, fix = f"No heartbeat comes from {named(names)}.", f"If a worker does not run, {restart}"
+        yield Problem("silent-workers", WARNING, text, fix, link="/workers", servers=_names(silent))
     broken = [
-        f"{path} of {_address(worker)}" for worker in live for paths in worker.lost_storage.values() for path in paths
+        f"{path} of {worker.address.name}"
+        for worker in live
+        for paths in worker.lost_storage.values()
+        for path in paths
     ]
     if broken:
-        text = f"Workers cannot cache in these directories, so more reads go to the storage: {_named(broken)}."
+        text = f"Workers cannot cache in these directories, so more reads go to the storage: {named(broken)}."
         fix = "Repair or mount the disk; worker.log has the reason. The worker then uses it again by itself."
-        yield Problem("lost-storage", ERROR, text, fix, link="/workers")
+        servers = _names(worker for worker in live if any(worker.lost_storage.values()))
+        yield Problem("lost-storage", ERROR, text, fix, link="/workers", servers=servers)
 
 
 def _of_space(facts: MasterFacts) -> Iterator[Problem]:
     live = facts.in_state(WorkerState.LIVE)
     block_bytes = facts.conf.size_bytes("alluxio.user.block.size.bytes.default")
-    pinned = []
+    pinned: dict[str, str] = {}
     for worker in live:
-        quota_bytes = sum(each.quota_bytes for each in worker.directories)
+        name, quota_bytes = worker.address.name, sum(each.quota_bytes for each in worker.directories)
         pinned_bytes = sum(each.pinned_bytes for each in worker.directories)
         # A small cache is already full when one block does not fit, unless it is only a few blocks large.
         if quota_bytes - pinned_bytes < max(FULL_SHARE * quota_bytes, min(block_bytes, quota_bytes / 4)):
-            pinned.append(f"{_address(worker)} ({words.size(pinned_bytes)} of {words.size(quota_bytes)})")
+            pinned[name] = f"{name} ({words.size(pinned_bytes)} of {words.size(quota_bytes)})"
     if pinned:
-        text = f"Blocks that are pinned or exist nowhere else fill the cache of {_named(pinned)}"
+        text = f"Blocks that are pinned or exist nowhere else fill the cache of {named([*pinned.values()])}"
         fix = "Unpin files (alluxio fs unpin), persist them (alluxio fs persist), delete some, or add a worker."
         if facts.is_persisting and not facts.persists_fail:
             # Writers are faster than the under storage, which ends by itself.
             text = f"{text}, so writers wait for the files that are being persisted."
-            yield Problem("cache-full", WARNING, text, fix, link="/persisting")
+            yield Problem("cache-full", WARNING, text, fix, link="/persisting", servers=tuple(pinned))
         else:
             text = f"{text}, so little or nothing new can be cached there."
-            yield Problem("cache-full", ERROR, text, fix, link="/workers")
+            yield Problem("cache-full", ERROR, text, fix, link="/workers", servers=tuple(pinned))
     full = [
-        f"{each.path} of {_address(worker)} ({words.size(each.disk_free_bytes)} free, {words.size(each.used_bytes)} "
+        f"{each.path} of {worker.address.name} ({words.size(each.disk_free_bytes)} free, {words.size(each.used_bytes)} "
         f"of its quota of {words.size(each.quota_bytes)} used)"
         for worker in live
         for each in worker.directories
@@ -175,8 +183,9 @@ def _of_space(facts: MasterFacts) -> Iterator[Problem]:
     ]
     if full:
         fix = "Free space on the disk, or lower the directory's quota to what the disk can hold."
-        text = f"The disk is full for {_named(full)}, so more reads go to the storage."
-        yield Problem("worker-disk-full", ERROR, text, fix, link="/workers")
+        text = f"The disk is full for {named(full)}, so more reads go to the storage."
+        servers = _names(worker for worker in live if any(map(_is_disk_full, worker.directories)))
+        yield Problem("worker-disk-full", ERROR, text, fix, link="/workers", servers=servers)
 
 
 def _is_disk_full(directory: DirectorySpace) -> bool:
@@ -196,7 +205,7 @@ def _of_work(facts: MasterFacts) -> Iterator[Problem]:
     if facts.age_costs:
         folders = [f"{cost['folder']} ({cost['requestsPerHour']:,} requests an hour)" for cost in facts.age_costs]
         worst = facts.age_costs[0]
-        text = f"Readers wait while files that have reached their maximum age are checked, in {_named(folders)}."
+        text = f"Readers wait while files that have reached their maximum age are checked, in {named(folders)}."
         fix = f"If no file in {worst['folder']} is added, replaced or deleted any more, run: {worst['command']}"
         yield Problem("hits-wait", WARNING, text, fix, link="/hits")
     if facts.persists_fail:
@@ -206,16 +215,16 @@ def _of_work(facts: MasterFacts) -> Iterator[Problem]:
 
 
 def _of_links(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
-    live = set(map(_address, facts.in_state(WorkerState.LIVE)))
+    live = {worker.address.name for worker in facts.in_state(WorkerState.LIVE)}
     if pairs := [pair for pair in facts.slow_clients if pair[1] in live]:
-        hosts, workers = (_named(sorted(set(column))) for column in zip(*pairs, strict=True))
+        hosts, workers = (named(sorted(set(column))) for column in zip(*pairs, strict=True))
         text = f"Programs on {hosts} cannot open links to {workers}, so they read by the slower gRPC."
         fix = "Let plain TCP through to the workers' RPC port, or to alluxio.worker.rpc.direct.port if that is set."
         yield Problem("clients-without-links", WARNING, text, fix)
     if peers := [
         each.address for each in members.members if each.journal in facts.unlinked_peers and not each.is_silent
     ]:
-        text = f"{facts.address} cannot open a link to {_named(peers)}, so commits use the slower gRPC."
+        text = f"{facts.address} cannot open a link to {named(peers)}, so commits use the slower gRPC."
         fix = "Set alluxio.master.embedded.journal.direct.port to a port that is open between the masters."
         yield Problem("masters-without-links", WARNING, text, fix, facts.address)
 
@@ -233,23 +242,10 @@ def _of_write_type(facts: MasterFacts) -> Iterator[Problem]:
         yield Problem("costly-appends", WARNING, text, f"{option}: the uploads of a log are then merged.")
 
 
-def _of_storages(facts: MasterFacts) -> Iterator[Problem]:
-    away = [mount for mount in facts.mounts if mount.mount_id in facts.outages]
-    texts = [
-        f"The under storage {mount.ufs_uri} at {mount.path} is unavailable: {facts.outages[mount.mount_id]}"
-        for mount in away[:NAMED_MAX]
-    ]
-    if len(away) > NAMED_MAX:
-        texts.append(f"So is that at {_named([mount.path for mount in away[NAMED_MAX:]])}.")
-    if texts:
-        fix = "Remove that cause; the leader then continues by itself. alluxio fs updateMount replaces a mount's keys."
-        yield Problem("storage-unavailable", ERROR, without_passwords(" ".join(texts)), fix)
-
-
 def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
     if facts.lost_file_count:
         count = "1 file is" if facts.lost_file_count == 1 else f"{facts.lost_file_count:,} files are"
-        names = f": {_named(facts.lost_paths, facts.lost_file_count)}" if facts.lost_paths else ""
+        names = f": {named(facts.lost_paths, facts.lost_file_count)}" if facts.lost_paths else ""
         yield Problem(
             "lost-files",
             ERROR,
@@ -260,7 +256,7 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
         )
     if facts.damaged_count:
         count = "1 file" if facts.damaged_count == 1 else f"{facts.damaged_count:,} files"
-        names = f": {_named(facts.damaged_paths, facts.damaged_count)}" if facts.damaged_paths else ""
+        names = f": {named(facts.damaged_paths, facts.damaged_count)}" if facts.damaged_paths else ""
         yield Problem(
             "damaged-files",
             ERROR,
@@ -271,7 +267,7 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
     if facts.reverted_count:
         hidden = facts.lost_version_paths
         count = "1 file was" if facts.reverted_count == 1 else f"{facts.reverted_count:,} files were"
-        names = f": {_named([without_mark(path) for path in hidden], facts.reverted_count)}" if hidden else ""
+        names = f": {named([without_mark(path) for path in hidden], facts.reverted_count)}" if hidden else ""
         yield Problem(
             "reverted-files",
             ERROR,
@@ -282,7 +278,7 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
         )
     if facts.leftover_count:
         count = "1 file" if facts.leftover_count == 1 else f"{facts.leftover_count:,} files"
-        names = f": {_named(facts.leftover_paths, facts.leftover_count)}" if facts.leftover_paths else ""
+        names = f": {named(facts.leftover_paths, facts.leftover_count)}" if facts.leftover_paths else ""
         yield Problem(
             "incomplete-files",
             WARNING,
@@ -292,7 +288,7 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
         )
     if facts.conflict_count:
         count = "1 file" if facts.conflict_count == 1 else f"{facts.conflict_count:,} files"
-        names = f": {_named(facts.conflict_paths, facts.conflict_count)}" if facts.conflict_paths else ""
+        names = f": {named(facts.conflict_paths, facts.conflict_count)}" if facts.conflict_paths else ""
         yield Problem(
             "conflicts",
             ERROR,
@@ -303,7 +299,7 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
         )
     if facts.hiding_count:
         count = "1 path hides" if facts.hiding_count == 1 else f"{facts.hiding_count:,} paths hide"
-        names = f": {_named(facts.hiding_paths, facts.hiding_count)}" if facts.hiding_paths else ""
+        names = f": {named(facts.hiding_paths, facts.hiding_count)}" if facts.hiding_paths else ""
         yield Problem(
             "hidden-names",
             WARNING,
@@ -319,13 +315,5 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
         )
 
 
-def _address(worker: Worker) -> str:
-    return f"{worker.address.host}:{worker.address.rpc_port}"
-
-
-def _named(names: Sequence[str], count: int = 0) -> str:
-    """Return `a`, `a and b`, `a, b, c and 4 others`; `count` is how many there are, if `names` are only some."""
-    shown = [*names[:NAMED_MAX]]
-    if other_count := max(count, len(names)) - len(shown):
-        shown.append("1 other" if other_count == 1 else f"{other_count:,} others")
-    return " and ".join(filter(None, (", ".join(shown[:-1]), shown[-1])))
+def _names(workers: Iterable[Worker]) -> tuple[str, ...]:
+    return tuple(worker.address.name for worker in workers)

@@ -1,10 +1,12 @@
-"""Numbers and times in a readable format for pages."""
+"""Numbers, times and lists in a readable format for pages."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 
 UNKNOWN = "–"
+NAMED_MAX = 5
 _UNITS = ("KB", "MB", "GB", "TB", "PB")
 
 
@@ -54,3 +56,11 @@ def milliseconds(duration_ms: float) -> str:
 def percent(part: int, whole: int) -> int:
     """Return a share as a whole number from 0 to 100."""
     return min(100, max(0, round(100 * part / whole))) if whole > 0 else 0
+
+
+def named(names: Sequence[str], count: int = 0) -> str:
+    """Return `a`, `a and b`, `a, b, c and 4 others`; `count` is how many there are, if `names` are only some."""
+    shown = [*names[:NAMED_MAX]]
+    if other_count := max(count, len(names)) - len(shown):
+        shown.append("1 other" if other_count == 1 else f"{other_count:,} others")
+    return " and ".join(filter(None, (", ".join(shown[:-1]), shown[-1])))

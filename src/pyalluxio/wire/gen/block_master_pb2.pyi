@@ -336,7 +336,7 @@ class LocationBlockIdListEntry(_message.Message):
     def __init__(self, key: _Optional[_Union[_common_pb2.BlockStoreLocationProto, _Mapping]] = ..., value: _Optional[_Union[BlockIdList, _Mapping]] = ...) -> None: ...
 
 class BlockHeartbeatPRequest(_message.Message):
-    __slots__ = ("workerId", "usedBytesOnTiers", "removedBlockIds", "addedBlocksOnTiers", "options", "lostStorage", "addedBlocks", "reportSession", "reportNumber", "acknowledgedReport", "digestTiers", "blockCounts", "blockMarks", "leaving", "activeStreams", "directories", "partialBlockIds", "partialBytes", "partialTiers", "reads", "owned")
+    __slots__ = ("workerId", "usedBytesOnTiers", "removedBlockIds", "addedBlocksOnTiers", "options", "lostStorage", "addedBlocks", "reportSession", "reportNumber", "acknowledgedReport", "digestTiers", "blockCounts", "blockMarks", "leaving", "activeStreams", "directories", "partialBlockIds", "partialBytes", "partialTiers", "reads", "owned", "host")
     class UsedBytesOnTiersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -379,6 +379,7 @@ class BlockHeartbeatPRequest(_message.Message):
     PARTIALTIERS_FIELD_NUMBER: _ClassVar[int]
     READS_FIELD_NUMBER: _ClassVar[int]
     OWNED_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
     workerId: int
     usedBytesOnTiers: _containers.ScalarMap[str, int]
     removedBlockIds: _containers.RepeatedScalarFieldContainer[int]
@@ -400,7 +401,8 @@ class BlockHeartbeatPRequest(_message.Message):
     partialTiers: _containers.RepeatedScalarFieldContainer[str]
     reads: _cache_use_pb2.ReadBatch
     owned: _cache_use_pb2.OwnedBlocks
-    def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., removedBlockIds: _Optional[_Iterable[int]] = ..., addedBlocksOnTiers: _Optional[_Mapping[str, TierList]] = ..., options: _Optional[_Union[BlockHeartbeatPOptions, _Mapping]] = ..., lostStorage: _Optional[_Mapping[str, StorageList]] = ..., addedBlocks: _Optional[_Iterable[_Union[LocationBlockIdListEntry, _Mapping]]] = ..., reportSession: _Optional[int] = ..., reportNumber: _Optional[int] = ..., acknowledgedReport: _Optional[int] = ..., digestTiers: _Optional[_Iterable[str]] = ..., blockCounts: _Optional[_Iterable[int]] = ..., blockMarks: _Optional[_Iterable[int]] = ..., leaving: _Optional[bool] = ..., activeStreams: _Optional[int] = ..., directories: _Optional[_Iterable[_Union[_problems_pb2.DirectorySpace, _Mapping]]] = ..., partialBlockIds: _Optional[_Iterable[int]] = ..., partialBytes: _Optional[_Iterable[int]] = ..., partialTiers: _Optional[_Iterable[str]] = ..., reads: _Optional[_Union[_cache_use_pb2.ReadBatch, _Mapping]] = ..., owned: _Optional[_Union[_cache_use_pb2.OwnedBlocks, _Mapping]] = ...) -> None: ...
+    host: _problems_pb2.HostReport
+    def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., removedBlockIds: _Optional[_Iterable[int]] = ..., addedBlocksOnTiers: _Optional[_Mapping[str, TierList]] = ..., options: _Optional[_Union[BlockHeartbeatPOptions, _Mapping]] = ..., lostStorage: _Optional[_Mapping[str, StorageList]] = ..., addedBlocks: _Optional[_Iterable[_Union[LocationBlockIdListEntry, _Mapping]]] = ..., reportSession: _Optional[int] = ..., reportNumber: _Optional[int] = ..., acknowledgedReport: _Optional[int] = ..., digestTiers: _Optional[_Iterable[str]] = ..., blockCounts: _Optional[_Iterable[int]] = ..., blockMarks: _Optional[_Iterable[int]] = ..., leaving: _Optional[bool] = ..., activeStreams: _Optional[int] = ..., directories: _Optional[_Iterable[_Union[_problems_pb2.DirectorySpace, _Mapping]]] = ..., partialBlockIds: _Optional[_Iterable[int]] = ..., partialBytes: _Optional[_Iterable[int]] = ..., partialTiers: _Optional[_Iterable[str]] = ..., reads: _Optional[_Union[_cache_use_pb2.ReadBatch, _Mapping]] = ..., owned: _Optional[_Union[_cache_use_pb2.OwnedBlocks, _Mapping]] = ..., host: _Optional[_Union[_problems_pb2.HostReport, _Mapping]] = ...) -> None: ...
 
 class BlockHeartbeatPResponse(_message.Message):
     __slots__ = ("command", "acknowledgedReport", "leads", "term", "onlyHere", "mastersVersion", "workerCount", "paceMs")

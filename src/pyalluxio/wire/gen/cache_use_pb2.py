@@ -13,10 +13,11 @@ from google.protobuf.internal import builder as _builder
 _sym_db = _symbol_database.Default()
 
 
+from pyalluxio.wire.gen import problems_pb2 as pyalluxio_dot_wire_dot_gen_dot_problems__pb2
 from pyalluxio.wire.gen import quota_pb2 as pyalluxio_dot_wire_dot_gen_dot_quota__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"pyalluxio/wire/gen/cache_use.proto\x12\x0fpyalluxio.cache\x1a\x1epyalluxio/wire/gen/quota.proto\"a\n\tFileBytes\x12\x0c\n\x04user\x18\x01 \x01(\t\x12\x0c\n\x04kind\x18\x02 \x01(\x05\x12\x13\n\x07\x66ileIds\x18\x03 \x03(\x03\x42\x02\x10\x01\x12\x12\n\x06\x63ounts\x18\x04 \x03(\x03\x42\x02\x10\x01\x12\x0f\n\x07\x66olders\x18\x05 \x03(\t\"K\n\x0bOwnedBlocks\x12\x12\n\nblockCount\x18\x01 \x01(\x03\x12\x13\n\x0b\x63\x61\x63hedBytes\x18\x02 \x01(\x03\x12\x13\n\x0b\x63hangeCount\x18\x03 \x01(\x03\"\xe5\x01\n\tReadBatch\x12\x0e\n\x06number\x18\x01 \x01(\x03\x12)\n\x05\x66iles\x18\x02 \x03(\x0b\x32\x1a.pyalluxio.cache.FileBytes\x12\x16\n\x0esimulatedBytes\x18\x03 \x01(\x01\x12\x1b\n\x0fsimulatedMisses\x18\x04 \x03(\x01\x42\x02\x10\x01\x12\x38\n\x07traffic\x18\x05 \x03(\x0b\x32\'.pyalluxio.cache.ReadBatch.TrafficEntry\x1a.\n\x0cTrafficEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01\"X\n\rPageCacheHits\x12\r\n\x05opens\x18\x01 \x01(\x03\x12\x13\n\x07\x66ileIds\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x12\n\x06\x63ounts\x18\x03 \x03(\x03\x42\x02\x10\x01\x12\x0f\n\x07\x66olders\x18\x04 \x03(\t\"?\n\x0f\x43\x61\x63heUseRequest\x12\x16\n\x0ewaitsForCensus\x18\x01 \x01(\x08\x12\x14\n\x0comitsRetired\x18\x02 \x01(\x08\"f\n\x06UseRow\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x10\n\x08hitBytes\x18\x02 \x01(\x03\x12\x11\n\tmissBytes\x18\x03 \x01(\x03\x12\x14\n\x0c\x66\x65tchedBytes\x18\x04 \x01(\x03\x12\x13\n\x0b\x63\x61\x63hedBytes\x18\x05 \x01(\x03\"1\n\nCurvePoint\x12\x12\n\nsizeFactor\x18\x01 \x01(\x01\x12\x0f\n\x07hitRate\x18\x02 \x01(\x01\"H\n\x07\x41geCost\x12\x0e\n\x06\x66older\x18\x01 \x01(\t\x12\x17\n\x0frequestsPerHour\x18\x02 \x01(\x03\x12\x14\n\x0cwaitsPerHour\x18\x03 \x01(\x03\"\xbf\x04\n\x08\x43\x61\x63heUse\x12\x0f\n\x07sinceMs\x18\x01 \x01(\x03\x12\r\n\x05nowMs\x18\x02 \x01(\x03\x12\x10\n\x08\x63\x65nsusMs\x18\x03 \x01(\x03\x12\x15\n\rcapacityBytes\x18\x04 \x01(\x03\x12&\n\x05total\x18\x05 \x01(\x0b\x32\x17.pyalluxio.cache.UseRow\x12\'\n\x06mounts\x18\x06 \x03(\x0b\x32\x17.pyalluxio.cache.UseRow\x12(\n\x07\x66olders\x18\x07 \x03(\x0b\x32\x17.pyalluxio.cache.UseRow\x12&\n\x05users\x18\x08 \x03(\x0b\x32\x17.pyalluxio.cache.UseRow\x12(\n\x07workers\x18\t \x03(\x0b\x32\x17.pyalluxio.cache.UseRow\x12*\n\x05\x63urve\x18\n \x03(\x0b\x32\x1b.pyalluxio.cache.CurvePoint\x12,\n\x06shares\x18\x0b \x01(\x0b\x32\x1c.pyalluxio.quota.QuotaReport\x12\x16\n\x0epageCacheOpens\x18\x0c \x01(\x03\x12\x16\n\x0epageCacheBytes\x18\r \x01(\x03\x12\x37\n\x07traffic\x18\x0e \x03(\x0b\x32&.pyalluxio.cache.CacheUse.TrafficEntry\x12*\n\x08\x61geCosts\x18\x0f \x03(\x0b\x32\x18.pyalluxio.cache.AgeCost\x1a.\n\x0cTrafficEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"pyalluxio/wire/gen/cache_use.proto\x12\x0fpyalluxio.cache\x1a!pyalluxio/wire/gen/problems.proto\x1a\x1epyalluxio/wire/gen/quota.proto\"a\n\tFileBytes\x12\x0c\n\x04user\x18\x01 \x01(\t\x12\x0c\n\x04kind\x18\x02 \x01(\x05\x12\x13\n\x07\x66ileIds\x18\x03 \x03(\x03\x42\x02\x10\x01\x12\x12\n\x06\x63ounts\x18\x04 \x03(\x03\x42\x02\x10\x01\x12\x0f\n\x07\x66olders\x18\x05 \x03(\t\"K\n\x0bOwnedBlocks\x12\x12\n\nblockCount\x18\x01 \x01(\x03\x12\x13\n\x0b\x63\x61\x63hedBytes\x18\x02 \x01(\x03\x12\x13\n\x0b\x63hangeCount\x18\x03 \x01(\x03\"\xe5\x01\n\tReadBatch\x12\x0e\n\x06number\x18\x01 \x01(\x03\x12)\n\x05\x66iles\x18\x02 \x03(\x0b\x32\x1a.pyalluxio.cache.FileBytes\x12\x16\n\x0esimulatedBytes\x18\x03 \x01(\x01\x12\x1b\n\x0fsimulatedMisses\x18\x04 \x03(\x01\x42\x02\x10\x01\x12\x38\n\x07traffic\x18\x05 \x03(\x0b\x32\'.pyalluxio.cache.ReadBatch.TrafficEntry\x1a.\n\x0cTrafficEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01\"X\n\rPageCacheHits\x12\r\n\x05opens\x18\x01 \x01(\x03\x12\x13\n\x07\x66ileIds\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x12\n\x06\x63ounts\x18\x03 \x03(\x03\x42\x02\x10\x01\x12\x0f\n\x07\x66olders\x18\x04 \x03(\t\"?\n\x0f\x43\x61\x63heUseRequest\x12\x16\n\x0ewaitsForCensus\x18\x01 \x01(\x08\x12\x14\n\x0comitsRetired\x18\x02 \x01(\x08\"f\n\x06UseRow\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x10\n\x08hitBytes\x18\x02 \x01(\x03\x12\x11\n\tmissBytes\x18\x03 \x01(\x03\x12\x14\n\x0c\x66\x65tchedBytes\x18\x04 \x01(\x03\x12\x13\n\x0b\x63\x61\x63hedBytes\x18\x05 \x01(\x03\"1\n\nCurvePoint\x12\x12\n\nsizeFactor\x18\x01 \x01(\x01\x12\x0f\n\x07hitRate\x18\x02 \x01(\x01\"H\n\x07\x41geCost\x12\x0e\n\x06\x66older\x18\x01 \x01(\t\x12\x17\n\x0frequestsPerHour\x18\x02 \x01(\x03\x12\x14\n\x0cwaitsPerHour\x18\x03 \x01(\x03\"\xe8\x04\n\x08\x43\x61\x63heUse\x12\x0f\n\x07sinceMs\x18\x01 \x01(\x03\x12\r\n\x05nowMs\x18\x02 \x01(\x03\x12\x10\n\x08\x63\x65nsusMs\x18\x03 \x01(\x03\x12\x15\n\rcapacityBytes\x18\x04 \x01(\x03\x12&\n\x05total\x18\x05 \x01(\x0b\x32\x17.pyalluxio.cache.UseRow\x12\'\n\x06mounts\x18\x06 \x03(\x0b\x32\x17.pyalluxio.cache.UseRow\x12(\n\x07\x66olders\x18\x07 \x03(\x0b\x32\x17.pyalluxio.cache.UseRow\x12&\n\x05users\x18\x08 \x03(\x0b\x32\x17.pyalluxio.cache.UseRow\x12(\n\x07workers\x18\t \x03(\x0b\x32\x17.pyalluxio.cache.UseRow\x12*\n\x05\x63urve\x18\n \x03(\x0b\x32\x1b.pyalluxio.cache.CurvePoint\x12,\n\x06shares\x18\x0b \x01(\x0b\x32\x1c.pyalluxio.quota.QuotaReport\x12\x16\n\x0epageCacheOpens\x18\x0c \x01(\x03\x12\x16\n\x0epageCacheBytes\x18\r \x01(\x03\x12\x37\n\x07traffic\x18\x0e \x03(\x0b\x32&.pyalluxio.cache.CacheUse.TrafficEntry\x12*\n\x08\x61geCosts\x18\x0f \x03(\x0b\x32\x18.pyalluxio.cache.AgeCost\x12\'\n\x05waits\x18\x10 \x03(\x0b\x32\x18.pyalluxio.problems.Wait\x1a.\n\x0cTrafficEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -37,26 +38,26 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PAGECACHEHITS'].fields_by_name['counts']._serialized_options = b'\020\001'
   _globals['_CACHEUSE_TRAFFICENTRY']._loaded_options = None
   _globals['_CACHEUSE_TRAFFICENTRY']._serialized_options = b'8\001'
-  _globals['_FILEBYTES']._serialized_start=87
-  _globals['_FILEBYTES']._serialized_end=184
-  _globals['_OWNEDBLOCKS']._serialized_start=186
-  _globals['_OWNEDBLOCKS']._serialized_end=261
-  _globals['_READBATCH']._serialized_start=264
-  _globals['_READBATCH']._serialized_end=493
-  _globals['_READBATCH_TRAFFICENTRY']._serialized_start=447
-  _globals['_READBATCH_TRAFFICENTRY']._serialized_end=493
-  _globals['_PAGECACHEHITS']._serialized_start=495
-  _globals['_PAGECACHEHITS']._serialized_end=583
-  _globals['_CACHEUSEREQUEST']._serialized_start=585
-  _globals['_CACHEUSEREQUEST']._serialized_end=648
-  _globals['_USEROW']._serialized_start=650
-  _globals['_USEROW']._serialized_end=752
-  _globals['_CURVEPOINT']._serialized_start=754
-  _globals['_CURVEPOINT']._serialized_end=803
-  _globals['_AGECOST']._serialized_start=805
-  _globals['_AGECOST']._serialized_end=877
-  _globals['_CACHEUSE']._serialized_start=880
-  _globals['_CACHEUSE']._serialized_end=1455
-  _globals['_CACHEUSE_TRAFFICENTRY']._serialized_start=447
-  _globals['_CACHEUSE_TRAFFICENTRY']._serialized_end=493
+  _globals['_FILEBYTES']._serialized_start=122
+  _globals['_FILEBYTES']._serialized_end=219
+  _globals['_OWNEDBLOCKS']._serialized_start=221
+  _globals['_OWNEDBLOCKS']._serialized_end=296
+  _globals['_READBATCH']._serialized_start=299
+  _globals['_READBATCH']._serialized_end=528
+  _globals['_READBATCH_TRAFFICENTRY']._serialized_start=482
+  _globals['_READBATCH_TRAFFICENTRY']._serialized_end=528
+  _globals['_PAGECACHEHITS']._serialized_start=530
+  _globals['_PAGECACHEHITS']._serialized_end=618
+  _globals['_CACHEUSEREQUEST']._serialized_start=620
+  _globals['_CACHEUSEREQUEST']._serialized_end=683
+  _globals['_USEROW']._serialized_start=685
+  _globals['_USEROW']._serialized_end=787
+  _globals['_CURVEPOINT']._serialized_start=789
+  _globals['_CURVEPOINT']._serialized_end=838
+  _globals['_AGECOST']._serialized_start=840
+  _globals['_AGECOST']._serialized_end=912
+  _globals['_CACHEUSE']._serialized_start=915
+  _globals['_CACHEUSE']._serialized_end=1531
+  _globals['_CACHEUSE_TRAFFICENTRY']._serialized_start=482
+  _globals['_CACHEUSE_TRAFFICENTRY']._serialized_end=528
 # @@protoc_insertion_point(module_scope)

@@ -1,3 +1,4 @@
+from pyalluxio.wire.gen import problems_pb2 as _problems_pb2
 from pyalluxio.wire.gen import quota_pb2 as _quota_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -105,7 +106,7 @@ class AgeCost(_message.Message):
     def __init__(self, folder: _Optional[str] = ..., requestsPerHour: _Optional[int] = ..., waitsPerHour: _Optional[int] = ...) -> None: ...
 
 class CacheUse(_message.Message):
-    __slots__ = ("sinceMs", "nowMs", "censusMs", "capacityBytes", "total", "mounts", "folders", "users", "workers", "curve", "shares", "pageCacheOpens", "pageCacheBytes", "traffic", "ageCosts")
+    __slots__ = ("sinceMs", "nowMs", "censusMs", "capacityBytes", "total", "mounts", "folders", "users", "workers", "curve", "shares", "pageCacheOpens", "pageCacheBytes", "traffic", "ageCosts", "waits")
     class TrafficEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -128,6 +129,7 @@ class CacheUse(_message.Message):
     PAGECACHEBYTES_FIELD_NUMBER: _ClassVar[int]
     TRAFFIC_FIELD_NUMBER: _ClassVar[int]
     AGECOSTS_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FIELD_NUMBER: _ClassVar[int]
     sinceMs: int
     nowMs: int
     censusMs: int
@@ -143,4 +145,5 @@ class CacheUse(_message.Message):
     pageCacheBytes: int
     traffic: _containers.ScalarMap[str, int]
     ageCosts: _containers.RepeatedCompositeFieldContainer[AgeCost]
-    def __init__(self, sinceMs: _Optional[int] = ..., nowMs: _Optional[int] = ..., censusMs: _Optional[int] = ..., capacityBytes: _Optional[int] = ..., total: _Optional[_Union[UseRow, _Mapping]] = ..., mounts: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., folders: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., users: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., workers: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., curve: _Optional[_Iterable[_Union[CurvePoint, _Mapping]]] = ..., shares: _Optional[_Union[_quota_pb2.QuotaReport, _Mapping]] = ..., pageCacheOpens: _Optional[int] = ..., pageCacheBytes: _Optional[int] = ..., traffic: _Optional[_Mapping[str, int]] = ..., ageCosts: _Optional[_Iterable[_Union[AgeCost, _Mapping]]] = ...) -> None: ...
+    waits: _containers.RepeatedCompositeFieldContainer[_problems_pb2.Wait]
+    def __init__(self, sinceMs: _Optional[int] = ..., nowMs: _Optional[int] = ..., censusMs: _Optional[int] = ..., capacityBytes: _Optional[int] = ..., total: _Optional[_Union[UseRow, _Mapping]] = ..., mounts: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., folders: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., users: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., workers: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., curve: _Optional[_Iterable[_Union[CurvePoint, _Mapping]]] = ..., shares: _Optional[_Union[_quota_pb2.QuotaReport, _Mapping]] = ..., pageCacheOpens: _Optional[int] = ..., pageCacheBytes: _Optional[int] = ..., traffic: _Optional[_Mapping[str, int]] = ..., ageCosts: _Optional[_Iterable[_Union[AgeCost, _Mapping]]] = ..., waits: _Optional[_Iterable[_Union[_problems_pb2.Wait, _Mapping]]] = ...) -> None: ...

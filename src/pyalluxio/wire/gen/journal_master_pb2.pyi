@@ -31,7 +31,7 @@ STANDBY: NodeState
 PRIMARY: NodeState
 
 class QuorumServerInfo(_message.Message):
-    __slots__ = ("serverAddress", "serverState", "isLeader", "priority", "matchIndex", "lagEntries", "lastContactMs", "votes", "isRecovering")
+    __slots__ = ("serverAddress", "serverState", "isLeader", "priority", "matchIndex", "lagEntries", "lastContactMs", "votes", "isRecovering", "rpcAddress")
     SERVERADDRESS_FIELD_NUMBER: _ClassVar[int]
     SERVERSTATE_FIELD_NUMBER: _ClassVar[int]
     ISLEADER_FIELD_NUMBER: _ClassVar[int]
@@ -41,6 +41,7 @@ class QuorumServerInfo(_message.Message):
     LASTCONTACTMS_FIELD_NUMBER: _ClassVar[int]
     VOTES_FIELD_NUMBER: _ClassVar[int]
     ISRECOVERING_FIELD_NUMBER: _ClassVar[int]
+    RPCADDRESS_FIELD_NUMBER: _ClassVar[int]
     serverAddress: _common_pb2.NetAddress
     serverState: QuorumServerState
     isLeader: bool
@@ -50,7 +51,8 @@ class QuorumServerInfo(_message.Message):
     lastContactMs: int
     votes: bool
     isRecovering: bool
-    def __init__(self, serverAddress: _Optional[_Union[_common_pb2.NetAddress, _Mapping]] = ..., serverState: _Optional[_Union[QuorumServerState, str]] = ..., isLeader: _Optional[bool] = ..., priority: _Optional[int] = ..., matchIndex: _Optional[int] = ..., lagEntries: _Optional[int] = ..., lastContactMs: _Optional[int] = ..., votes: _Optional[bool] = ..., isRecovering: _Optional[bool] = ...) -> None: ...
+    rpcAddress: str
+    def __init__(self, serverAddress: _Optional[_Union[_common_pb2.NetAddress, _Mapping]] = ..., serverState: _Optional[_Union[QuorumServerState, str]] = ..., isLeader: _Optional[bool] = ..., priority: _Optional[int] = ..., matchIndex: _Optional[int] = ..., lagEntries: _Optional[int] = ..., lastContactMs: _Optional[int] = ..., votes: _Optional[bool] = ..., isRecovering: _Optional[bool] = ..., rpcAddress: _Optional[str] = ...) -> None: ...
 
 class GetQuorumInfoPOptions(_message.Message):
     __slots__ = ("anyMember", "admits", "problemsFor")

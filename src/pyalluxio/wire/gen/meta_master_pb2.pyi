@@ -1,5 +1,6 @@
 from pyalluxio.wire.gen import common_pb2 as _common_pb2
 from pyalluxio.wire.gen import evidence_pb2 as _evidence_pb2
+from pyalluxio.wire.gen import problems_pb2 as _problems_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -448,14 +449,16 @@ class MasterHeartbeatPOptions(_message.Message):
     def __init__(self, lastCheckpointTime: _Optional[int] = ..., journalEntriesSinceCheckpoint: _Optional[int] = ...) -> None: ...
 
 class MasterHeartbeatPRequest(_message.Message):
-    __slots__ = ("masterId", "options", "evidenceAfter")
+    __slots__ = ("masterId", "options", "evidenceAfter", "host")
     MASTERID_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     EVIDENCEAFTER_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
     masterId: int
     options: MasterHeartbeatPOptions
     evidenceAfter: int
-    def __init__(self, masterId: _Optional[int] = ..., options: _Optional[_Union[MasterHeartbeatPOptions, _Mapping]] = ..., evidenceAfter: _Optional[int] = ...) -> None: ...
+    host: _problems_pb2.HostReport
+    def __init__(self, masterId: _Optional[int] = ..., options: _Optional[_Union[MasterHeartbeatPOptions, _Mapping]] = ..., evidenceAfter: _Optional[int] = ..., host: _Optional[_Union[_problems_pb2.HostReport, _Mapping]] = ...) -> None: ...
 
 class MasterHeartbeatPResponse(_message.Message):
     __slots__ = ("command", "evidence")

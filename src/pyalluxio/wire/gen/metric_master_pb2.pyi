@@ -23,16 +23,18 @@ class MetricsHeartbeatPOptions(_message.Message):
     def __init__(self, clientMetrics: _Optional[_Iterable[_Union[ClientMetrics, _Mapping]]] = ...) -> None: ...
 
 class ClientMetrics(_message.Message):
-    __slots__ = ("source", "metrics", "pageCache", "unlinkedWorkers")
+    __slots__ = ("source", "metrics", "pageCache", "unlinkedWorkers", "busyMountPercent")
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     METRICS_FIELD_NUMBER: _ClassVar[int]
     PAGECACHE_FIELD_NUMBER: _ClassVar[int]
     UNLINKEDWORKERS_FIELD_NUMBER: _ClassVar[int]
+    BUSYMOUNTPERCENT_FIELD_NUMBER: _ClassVar[int]
     source: str
     metrics: _containers.RepeatedCompositeFieldContainer[_common_pb2.Metric]
     pageCache: _cache_use_pb2.PageCacheHits
     unlinkedWorkers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, source: _Optional[str] = ..., metrics: _Optional[_Iterable[_Union[_common_pb2.Metric, _Mapping]]] = ..., pageCache: _Optional[_Union[_cache_use_pb2.PageCacheHits, _Mapping]] = ..., unlinkedWorkers: _Optional[_Iterable[str]] = ...) -> None: ...
+    busyMountPercent: int
+    def __init__(self, source: _Optional[str] = ..., metrics: _Optional[_Iterable[_Union[_common_pb2.Metric, _Mapping]]] = ..., pageCache: _Optional[_Union[_cache_use_pb2.PageCacheHits, _Mapping]] = ..., unlinkedWorkers: _Optional[_Iterable[str]] = ..., busyMountPercent: _Optional[int] = ...) -> None: ...
 
 class MetricsHeartbeatPRequest(_message.Message):
     __slots__ = ("options",)

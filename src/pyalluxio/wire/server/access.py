@@ -120,6 +120,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.block.FirstReadService": {READER: "AwaitCached"},
     "pyalluxio.block.SmallBlockService": {READER: "GetBlock FetchAhead", WRITER: "PutBlock PutFile"},
     "pyalluxio.copy.CopyService": {NODE: "Copy"},
+    "pyalluxio.problems.StorageCheckService": {WRITER: "CheckStorage"},  # its handler admits nodes and superusers
 }
 
 

@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -25,6 +26,7 @@ from typing import Any, Generic, TypeVar
 from pyalluxio.errors import Unavailable
 from pyalluxio.fairness.threads import Backlog
 from pyalluxio.fairness.turns import current_name
+from pyalluxio.obs import waits
 from pyalluxio.shielding import shield
 
 log = logging.getLogger(__name__)
@@ -37,6 +39,11 @@ _T = TypeVar("_T")
 
 def _drop(result: object) -> None:
     """Ignore a result that no caller receives."""
+
+
+def _count_wait(began_s: float) -> None:
+    waits.TOTALS[waits.DISK, 0] += time.perf_counter() - began_s
+    waits.TOTALS[waits.DISK_REQUESTS, 0] += 1
 
 
 class Disk:
@@ -101,14 +108,18 @@ class Disk:
         if self.is_in_memory:
             self._require_usable()
             return function(*args)
-        return await self._claimed(self._begin(self._transfers, function, args, unclaimed))
+        began_s = time.perf_counter()
+        try:
+            return await self._claimed(self._begin(self._transfers, function, args, unclaimed))
+        finally:
+            _count_wait(began_s)
 
     def transfer_then(self, function: Callable[[], None], then: Callable[[], None], user: str) -> None:
         """Like `transfer`, without a task: `then` runs on the event loop once `function` has ended or failed.
 
         That may be never, so the caller needs a deadline of its own.
         """
-        loop = asyncio.get_running_loop()
+        loop, began_s = asyncio.get_running_loop(), time.perf_counter()
 
         def run() -> None:
             try:
@@ -120,6 +131,7 @@ class Disk:
 
         def end() -> None:
             self.unawaited_count -= 1
+            _count_wait(began_s)
             then()
 
         self.unawaited_count += 1

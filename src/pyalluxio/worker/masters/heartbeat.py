@@ -60,6 +60,7 @@ _REFUSALS = frozenset({Status.UNIMPLEMENTED, Status.UNAUTHENTICATED, Status.PERM
 Digests = dict[str, tuple[int, int]]  # see `BlockStore.digests`
 Identify = Callable[[ReportCalls], Awaitable[tuple[int, str]]]
 OnRole = Callable[[int, bool], bool]
+HostReporter = Callable[[], problems_pb2.HostReport | None]
 
 
 class ReportSettings(Struct, frozen=True):
@@ -96,6 +97,7 @@ class MasterReporter:
         name: str = "the leading master",
         identify: Identify | None = None,
         on_role: OnRole | None = None,
+        host_report: HostReporter = lambda: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """identify  introduces this worker to the master; returns its id and the cluster's; default: the master's
@@ -110,6 +112,7 @@ class MasterReporter:
         self._configuration = configuration
         self._identify = identify or self._ask_for_id
         self._on_role = on_role
+        self._host_report = host_report
         self._identity = identity or Identity(())
         self._clock = clock
         self._changes = blocks.store.open_change_log()
@@ -463,6 +466,7 @@ class MasterReporter:
             activeStreams=self._metrics.active_reads + self._metrics.active_writes,
             reads=self._reported.read_batch(),
             owned=self._owned(),
+            host=self._host_report(),
             directories=[
                 problems_pb2.DirectorySpace(
                     path=self._blocks.files.directory(directory.location),

@@ -34,6 +34,7 @@ from pyalluxio.errors import (
     UfsError,
     UfsFileDoesNotExist,
     Unavailable,
+    WorkerOutOfUse,
 )
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for
@@ -200,7 +201,10 @@ class Persister:
         file_id = order.file_id
         self._reasons[file_id] = str(error)
         failures = self._failures.get(file_id, 0) + 1
-        if isinstance(error, (BlockDoesNotExist, DataLoss, *REFUSALS)) or failures >= RETRY.attempts_max:
+        if (
+            isinstance(error, (BlockDoesNotExist, DataLoss, WorkerOutOfUse, *REFUSALS))
+            or failures >= RETRY.attempts_max
+        ):
             log.error("File %d was not persisted; the master chooses the worker that tries next: %s", file_id, error)
             self._leave(file_id)
             return
@@ -228,7 +232,8 @@ class Persister:
             return None
         count_for(info.owner)  # whose part of the storage's limits it uses
         try:
-            return await self._write(order, info)
+            async with self._uploader.mounts.using(info.mountId):
+                return await self._write(order, info)
         except BlockDoesNotExist:
             if is_known and await self._file(order.file_id) is None:
                 return None

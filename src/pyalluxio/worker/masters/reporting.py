@@ -18,14 +18,14 @@ from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, Unavailable
+from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, Status, Unavailable
 from pyalluxio.shielding import end_tasks
 from pyalluxio.wire import pace
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.free_orders import FreeOrders
-from pyalluxio.worker.masters.heartbeat import SOON_S, MasterReporter, ReportSettings
+from pyalluxio.worker.masters.heartbeat import SOON_S, HostReporter, MasterReporter, ReportSettings
 from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.masters.report_calls import OneMaster, ReportCalls
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -33,6 +33,7 @@ from pyalluxio.worker.store import CommittedBlock
 
 log = logging.getLogger(__name__)
 
+UNREACHED_AFTER_S = 10.0
 REPORT_WAIT_S = 3.0
 REREGISTER_WAIT_S = 30.0
 # Together less than the time that a stopping worker gives its writers.
@@ -64,6 +65,7 @@ class Reporting:
         may_grow: bool = False,
         options: ChannelOptions | None = None,
         same_master: Callable[[str, str], bool] = str.__eq__,
+        host_report: HostReporter = lambda: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """identity     what the disks store about this worker
@@ -97,6 +99,7 @@ class Reporting:
             configuration=configuration,
             identity=self._identity,
             orders=self._orders,
+            host_report=host_report,
             clock=clock,
         )
         self._reporters: dict[str, MasterReporter] = {}
@@ -129,6 +132,18 @@ class Reporting:
     def _left_to_copy(self) -> int | None:
         leader = self._reporters.get(self._known.address or "") if self._to_all else self._reporters[""]
         return None if leader is None else leader.only_here
+
+    def unreached_masters(self) -> list[str]:
+        """Return the masters to which no report has got through for a while."""
+        now_s = self._clock()
+        return [
+            address
+            for address, reporter in self._reporters.items()
+            if address
+            and reporter.last_error is not None
+            and reporter.last_error.status in (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED)
+            and now_s - (reporter.last_contact_s or self._started_s or now_s) >= UNREACHED_AFTER_S
+        ]
 
     def masters(self) -> list[dict[str, Any]]:
         """Return the state of the reports to each master, for this worker's web page."""

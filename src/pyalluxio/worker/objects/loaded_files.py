@@ -60,7 +60,8 @@ class LoadedFiles:
         )
         try:
             with self._fetches.loading(block.block_id, is_patient=True):
-                version = await get(request)
+                async with self._mounts.reading(info.mountId):
+                    version = await get(request)
         except AlluxioError as error:
             if wish.ends_with(error):
                 raise

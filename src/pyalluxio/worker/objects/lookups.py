@@ -381,7 +381,11 @@ class Lookups:
             self._failed_s.pop(get.mount_id, None)
 
     async def _reply_to(self, lookup: _Lookup, request: _Request, get: Get) -> Version | None:
-        reply = quiet_task(lookup.get(get) if request.is_get else self._head(get, self._catalog.get(lookup.path)))
+        async def ask(known: Row | None) -> Version | None:
+            async with self._mounts.reading(get.mount_id):
+                return await (lookup.get(get) if request.is_get else self._head(get, known))
+
+        reply = quiet_task(ask(None if request.is_get else self._catalog.get(lookup.path)))
         reply.add_done_callback(lambda _: request.has_news.set())
         try:
             await request.has_news.wait()

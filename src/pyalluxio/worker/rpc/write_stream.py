@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any
 
@@ -88,12 +88,14 @@ class WriteStreams:
         """Like `opened`; `transfer` as in `UfsFile`."""
         self._metrics.active_writes += 1
         end_stream = self.paused.begin_stream(has_block=command.type != pb.UFS_FILE)
+        options = command.create_ufs_file_options
         try:
-            target = await self._open(command, transfer)
-            try:
-                yield target
-            finally:
-                await target.discard()
+            async with self._mounts.using(options.mount_id) if options.HasField("mount_id") else nullcontext():
+                target = await self._open(command, transfer)
+                try:
+                    yield target
+                finally:
+                    await target.discard()
         finally:
             self._metrics.active_writes -= 1
             end_stream()

@@ -40,7 +40,7 @@ async def lend_mount(mounts: UfsMounts, payload: bytes) -> bytes:
     """Return the record of a mount, or wait for a part of one of its limits."""
     question: _Question = pickle.loads(payload)
     if not question.amount:
-        return pickle.dumps(await mounts.ask_master(question.mount_id))
+        return pickle.dumps(await mounts.record_of(question.mount_id))
     count_for(question.user)
     limiter = (await mounts.get(question.mount_id)).limiter
     take = partial(limiter.transfer, question.amount) if question.is_bytes else partial(limiter.request)
@@ -79,6 +79,7 @@ class BorrowedMounts(UfsMounts):
         return Limiter(
             [_BorrowedAllowance(self._link, mount_id, False)] if requests_per_s else [],
             [_BorrowedAllowance(self._link, mount_id, True)] if bytes_per_s else [],
+            mount_id,
         )
 
 

@@ -12,11 +12,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
+from pyalluxio.obs import waits
 from pyalluxio.obs.request_id import Named, current_id, current_request
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.server.call_times import CallTimes
@@ -68,6 +70,7 @@ class Keeper:
                 continue
             self.is_serving = True
             self.silence.broken()
+            waits.add_totals(values.pop())
             add_request_counts(values.pop())
             self._times.add(*values)
             exchange.post(packed((_levels(), dict(self._given_up()))))
@@ -82,6 +85,7 @@ class Reporter(logging.Handler):
         self.times = CallTimes()
         self.silence = Silence()
         self._link = link
+        self._loop_time = waits.LoopTime()
         self._exchange = link.begin(messages.opening(messages.UPKEEP, Call(ANONYMOUS)))
         self._loop = asyncio.get_running_loop()
         self._thread = threading.get_ident()
@@ -113,8 +117,9 @@ class Reporter(logging.Handler):
             await asyncio.sleep(REPORT_INTERVAL_S)
 
     def report(self) -> None:
-        """Send the times of the calls and the counts of requests since the last report."""
-        self._exchange.post(packed((_REPORT, *self.times.take(), take_request_counts())))
+        """Send the times of the calls, the counts of requests and the waits since the last report."""
+        waits.TOTALS[waits.PROCESSOR, os.getpid()] += self._loop_time.take()
+        self._exchange.post(packed((_REPORT, *self.times.take(), take_request_counts(), waits.take_totals())))
         self._link.flush()
 
     def emit(self, record: logging.LogRecord) -> None:

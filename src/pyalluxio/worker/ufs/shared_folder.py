@@ -54,6 +54,10 @@ class SharedFolder(LocalUfs):
         self._watch = FolderWatch(self.root)
         self._inside = NestedMounts(self.root, folder.mounts or ())
 
+    async def check(self) -> None:
+        """Raise Unavailable unless this host has the master's folder."""
+        await self._require_shared(self.root)
+
     async def create(self, path: str, options: CreateOptions = DEFAULT_FILE) -> UfsWriter:
         await self._require_writable(path)
         return await super().create(path, options)

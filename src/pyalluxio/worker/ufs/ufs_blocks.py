@@ -32,7 +32,7 @@ from pyalluxio.worker.ufs.range_copy import (
     StoredRange,
     too_short,
 )
-from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts, waiting_for
 
 _T = TypeVar("_T")
 
@@ -60,7 +60,10 @@ class UfsBlocks:
     async def status(self, mount_id: int, ufs_path: str) -> Stored | None:
         """Return the object at a path, by one HEAD."""
         mount = await self._mounts.get(mount_id)
-        return await mount.ufs.object_at(mount.path_below(ufs_path)) if isinstance(mount.ufs, ObjectUfs) else None
+        if not isinstance(mount.ufs, ObjectUfs):
+            return None
+        async with self._mounts.reading(mount_id):
+            return await mount.ufs.object_at(mount.path_below(ufs_path))
 
     async def open(
         self,
@@ -90,17 +93,19 @@ class UfsBlocks:
         if ufs_path and mount.ufs.is_object_store and not content_hash:
             self._files.ask_ahead(file_id, path)
         try:
-            if ufs_path:
-                source = await self._open_late(mount.ufs, file_id, (mount_id, path), offset_in_file, length)
-            else:
-                source = await open_verified(mount.ufs, path, offset_in_file, length)
-            if source is None:
-                describes = bool(describes and ufs_path and reports and reports.wants(file_id))
-                wanted = StoredRange(mount_id, path, offset_in_file, length, describes)
-                open_hosted = self._open_hosted if may_host and length >= HOSTED_BYTES_MIN else None
-                source, described = (await open_hosted(wanted) if open_hosted else None) or await wanted.open(mount.ufs)
-                if described is not None and described.attributes is not None and reports:
-                    reports.add(file_id, mount_id, path, described.found, as_xattr(described.attributes), opened_at_s)
+            async with self._mounts.reading(mount_id):
+                described = None
+                if ufs_path:
+                    source = await self._open_late(mount.ufs, file_id, (mount_id, path), offset_in_file, length)
+                else:
+                    source = await open_verified(mount.ufs, path, offset_in_file, length)
+                if source is None:
+                    describes = bool(describes and ufs_path and reports and reports.wants(file_id))
+                    wanted = StoredRange(mount_id, path, offset_in_file, length, describes)
+                    host = self._open_hosted if may_host and length >= HOSTED_BYTES_MIN else None
+                    source, described = (await host(wanted) if host else None) or await wanted.open(mount.ufs)
+            if described is not None and described.attributes is not None and reports:
+                reports.add(file_id, mount_id, path, described.found, as_xattr(described.attributes), opened_at_s)
         except UfsFileDoesNotExist as error:
             if ufs_path:
                 # Otherwise it would always fail: a file whose metadata the master has is not checked elsewhere.
@@ -115,7 +120,7 @@ class UfsBlocks:
         try:
             is_certain = not ufs_path or (source.content_hash and written_hash(source.content_hash) == content_hash)
             checked = None if is_certain else await self._files.check(file_id, path, source)
-            reader = UfsBlockReader(self._files, checked, source, path, mount.uri, opened_at_s)
+            reader = UfsBlockReader(self._files, checked, source, path, mount_id, mount.uri, opened_at_s)
             if source.file_bytes < offset_in_file + length:
                 raise too_short(path, f"{source.file_bytes} bytes, and {length} at {offset_in_file} are wanted")
         except BaseException:
@@ -139,9 +144,11 @@ class UfsBlockReader:
         checked: Checked | None,
         source: UfsReader,
         path: str,
+        mount_id: int,
         mount_uri: str,
         opened_at_s: float,
     ) -> None:
+        self._mount_id = mount_id
         self.mount_uri = mount_uri
         self.version = (source.file_bytes, source.content_hash)
         self._files = files
@@ -187,7 +194,8 @@ class UfsBlockReader:
 
     async def _reporting_change(self, reading: Awaitable[_T]) -> _T:
         try:
-            return await reading
+            with waiting_for(self._mount_id):
+                return await reading
         except UfsFileChanged:
             if self._checked is not None:
                 await self._files.report(self._checked)

@@ -56,6 +56,7 @@ class Uploader:
 
     async def open(self, destination: Destination, transfer: Transfer | None = None) -> Upload:
         """Begin an upload; `discard` it in any case. Without a transfer, one is chosen for a file made of blocks."""
+        self.mounts.require_in_use(destination.mount_id)
         length_bytes = destination.options.length_bytes
         if transfer is None and (length_bytes is None or length_bytes > SMALL_BYTES_MAX):
             transfer = self._elsewhere()

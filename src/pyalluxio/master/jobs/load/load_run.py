@@ -15,6 +15,7 @@ from pyalluxio.errors import FileDoesNotExist, InvalidArgument, NotLeader
 from pyalluxio.ids import container_id
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry
 from pyalluxio.master.blocks.block_master import BlockMaster
+from pyalluxio.master.blocks.workers import Worker
 from pyalluxio.master.jobs import cursor as cursors
 from pyalluxio.master.jobs.cursor import Cursor
 from pyalluxio.master.jobs.file_feed import feed, total
@@ -39,6 +40,7 @@ from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import READ
 from pyalluxio.master.state.tx import BLOCKS
+from pyalluxio.path import has_prefix
 
 FREED_WITHIN_S = 5.0
 BEING_FREED = Refusal("it was freed, and its worker has not removed the old copy yet", is_retryable=True)
@@ -175,7 +177,7 @@ class LoadRun:
     def waits_for(self) -> str:
         if self._request.metadata_only:
             return self._walk.waits_for
-        if not self._parts.dispatcher.has_worker(self._choice.suits):
+        if not self._parts.dispatcher.has_worker(self._suits):
             return f"No worker {self._choice.text}is registered; the load waits for one."
         return self._walk.waits_for
 
@@ -233,7 +235,7 @@ class LoadRun:
 
     async def _load(self) -> None:
         work, dispatcher = self.work, self._parts.dispatcher
-        dispatcher.add(work, self._send, self._has_changes, self._choice.suits)
+        dispatcher.add(work, self._send, self._has_changes, self._suits)
         counting = None
         try:
             if not self._request.skips_the_count and self._total is None:
@@ -381,9 +383,18 @@ class LoadRun:
         holders: set[int] = set(self._parts.blocks.registry.keepers_of(block_id))
         return holders - self._parts.dispatcher.unreachable
 
+    def _suits(self, worker: Worker) -> bool:
+        """Return whether the user has chosen a worker, and no storage of this load has put it out of use."""
+        if unusable := self._parts.blocks.host_reports.unusable_mounts(worker.id):
+            with suppress(NotLeader), self._parts.master.view() as context:
+                below = (each for each in context.mounts.mounts.values() if has_prefix(each.path, self._path))
+                if any(each.mount_id in unusable for each in (context.mounts.mount_of(self._path), *below)):
+                    return False
+        return self._choice.suits(worker)
+
     def _able(self) -> set[int]:
         """Return the workers that answer and that the job may use."""
-        return self._parts.dispatcher.reachable(self._choice.suits)
+        return self._parts.dispatcher.reachable(self._suits)
 
     def _has_copy(self, relied_on: set[int]) -> Callable[[int], bool]:
         """Return the question whether a block needs no further copy; the workers that have it are added to `relied_on`.

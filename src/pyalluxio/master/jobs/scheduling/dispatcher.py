@@ -125,8 +125,8 @@ class Dispatcher:
 
     def _notify_of_workers(self, live: Iterable[Worker]) -> None:
         """Give each job its workers, if it is new or they have changed."""
-        unreachable = self.unreachable
-        candidates = [_candidate(worker, answers=worker.id not in unreachable) for worker in live]
+        unreachable, unusable = self.unreachable, self._blocks.host_reports.unusable_mounts
+        candidates = [_candidate(one, unusable(one.id), answers=one.id not in unreachable) for one in live]
         if candidates != self._candidates:
             self._candidates = candidates
         for client in self._clients.values():
@@ -186,9 +186,9 @@ class Dispatcher:
         return any(map(suits, self._blocks.registry.in_state(WorkerState.LIVE)))
 
 
-def _candidate(worker: Worker, *, answers: bool) -> Candidate:
+def _candidate(worker: Worker, unusable_mounts: frozenset[int], *, answers: bool) -> Candidate:
     address = worker.address.message
-    return Candidate(worker.id, address.host, address.rpcPort, worker.capacity_bytes, answers)
+    return Candidate(worker.id, address.host, address.rpcPort, worker.capacity_bytes, answers, unusable_mounts)
 
 
 def address_of(worker: Worker) -> str:

@@ -60,13 +60,17 @@ class Task(Struct, Generic[P], eq=False):
 
 
 class Candidate(Struct, frozen=True):
-    """A live worker that a job may use; `answers` is False if its last call got no answer."""
+    """A live worker that a job may use; `answers` is False if its last call got no answer.
+
+    unusable_mounts  whose storages refuse it; jobs place their pieces anew when these change
+    """
 
     id: int
     host: str
     rpc_port: int
     capacity_bytes: int
     answers: bool = True
+    unusable_mounts: frozenset[int] = frozenset()
 
 
 class Refusal(Struct, frozen=True):

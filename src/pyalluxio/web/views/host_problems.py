@@ -1,0 +1,132 @@
+"""The problems that follow from what hosts report: storages, crashes, unreached masters, versions and settings.
+
+Users stop reading a list that raises false alarms. So hosts report only what has lasted, and a master counts as
+unreached only after it has run for so long that all would have reached it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+
+from pyalluxio import __version__
+from pyalluxio.client.admin.problems import ERROR, UNREACHED_MASTERS, WARNING, WITHOUT_ACCESS, Problem
+from pyalluxio.master.blocks.workers import WorkerState
+from pyalluxio.master.state.mount_table import MountInfo
+from pyalluxio.passwords import without_passwords
+from pyalluxio.web.sources.master_facts import MasterFacts
+from pyalluxio.web.views.quorum import QuorumView
+from pyalluxio.web.views.words import NAMED_MAX, named
+from pyalluxio.wire.gen.problems_pb2 import StorageFault
+
+STEADY_MS = 15_000
+OLDER = "0.5 or older"
+
+
+def of_storages(facts: MasterFacts) -> Iterator[Problem]:
+    """A storage is unavailable if calls fail for it, and else a matter of some workers, which others stand in for."""
+    by_mount: defaultdict[int, dict[str, StorageFault]] = defaultdict(dict)
+    for server, report in facts.host_reports.items():
+        for fault in report.storageFaults:
+            by_mount[fault.mountId][server] = fault
+    worker_count = len(facts.in_state(WorkerState.LIVE))
+    failing: list[tuple[MountInfo, list[str], str]] = []
+    avoided: list[tuple[MountInfo, list[str], str]] = []
+    for mount in facts.mounts:
+        faults, outage = by_mount.get(mount.mount_id, {}), facts.outages.get(mount.mount_id)
+        in_use = {server: fault for server, fault in faults.items() if not fault.isOutOfUse}
+        if outage is not None:
+            failing.append((mount, [facts.address], outage))
+        elif in_use and (len(faults) >= worker_count or any(fault.isRefusal for fault in in_use.values())):
+            failing.append((mount, [*in_use], next(iter(in_use.values())).reason))
+        if outage is not None or (failing and failing[-1][0] is mount):
+            faults = {server: fault for server, fault in faults.items() if fault.isOutOfUse}
+        if faults:
+            avoided.append((mount, [*faults], next(iter(faults.values())).reason))
+    if failing:
+        texts = [
+            f"The under storage {mount.ufs_uri} at {mount.path} is unavailable: {reason} Seen by {named(servers)}."
+            for mount, servers, reason in failing[:NAMED_MAX]
+        ]
+        fix = "Remove that cause; the cluster then continues by itself. alluxio fs updateMount replaces a mount's keys."
+        yield _of_mounts("storage-unavailable", ERROR, texts, fix, failing)
+    if avoided:
+        texts = [
+            f"{named(servers)} cannot use {mount.ufs_uri} at {mount.path}, so other workers stand in: {reason}"
+            for mount, servers, reason in avoided[:NAMED_MAX]
+        ]
+        fix = "Give that host the credentials and the network of the others; new variables need a restart there."
+        yield _of_mounts(WITHOUT_ACCESS, WARNING, texts, fix, avoided)
+
+
+def _of_mounts(
+    kind: str, severity: str, texts: list[str], fix: str, rows: list[tuple[MountInfo, list[str], str]]
+) -> Problem:
+    if rest := [mount.path for mount, _, _ in rows[NAMED_MAX:]]:
+        texts = [*texts, f"The same goes for {named(rest)}."]
+    servers = sorted({server for _, servers, _ in rows for server in servers})
+    return Problem(kind, severity, without_passwords(" ".join(texts)), fix, servers=tuple(servers))
+
+
+def of_crashes(facts: MasterFacts) -> Iterator[Problem]:
+    """The master and the worker of a host both report all its processes."""
+    loops = {
+        (server.rpartition(":")[0], loop.role): loop
+        for server, report in facts.host_reports.items()
+        for loop in report.crashLoops
+    }
+    if loops:
+        texts = [
+            f"The {loop.role} on {host} keeps crashing, {loop.count:,} times so far. {loop.reason}".rstrip()
+            for (host, _), loop in sorted(loops.items())[:NAMED_MAX]
+        ]
+        hosts = sorted({host for host, _ in loops})
+        if len(loops) > NAMED_MAX:
+            texts.append(f"So do {len(loops) - NAMED_MAX:,} more.")
+        fix = "Its log has the reason; `alluxio status` on that host names the file."
+        yield Problem("crash-loop", WARNING, " ".join(texts), fix, servers=tuple(hosts))
+
+
+def of_unreached_masters(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
+    """These masters follow the leader, but could not replace it. Those that it misses itself are `silent-masters`."""
+    steady = {standby.journal_address for standby in facts.standbys if standby.steady_ms >= STEADY_MS}
+    if facts.now_ms - (facts.journal.leader_since_ms or facts.now_ms) >= STEADY_MS:
+        steady.add(facts.journal_address)
+    texts, servers = [], []
+    for member in members.members:
+        for port in (member.journal, member.address) if member.journal in steady and not member.is_silent else ():
+            if hosts := {
+                server.rpartition(":")[0] for server, one in facts.host_reports.items() if port in one.unreachedMasters
+            }:
+                texts.append(f"{named(sorted(hosts))} cannot reach the master at {port}.")
+                servers.append(member.address)
+    if texts:
+        fix = "A fail-over may not work until that port is open, and that name leads to this master from every host."
+        yield Problem(UNREACHED_MASTERS, WARNING, " ".join(texts[:NAMED_MAX]), fix, servers=tuple(sorted({*servers})))
+
+
+def of_versions(facts: MasterFacts) -> Iterator[Problem]:
+    """Official servers do not count: a worker of theirs has the id of a commit in place of a version."""
+    by_version: defaultdict[str, list[str]] = defaultdict(list, {__version__: [facts.address]})
+    for standby in facts.standbys:
+        by_version[standby.report.version if standby.report else OLDER].append(standby.address)
+    for worker in facts.in_state(WorkerState.LIVE):
+        if re.fullmatch(r"\d+\.\d+[\w.+]{0,40}", worker.revision):
+            by_version[worker.revision].append(worker.address.name)
+    if len(by_version) > 1:
+        parts = [f"{version} on {named(servers)}" for version, servers in sorted(by_version.items())[:NAMED_MAX]]
+        others = sorted(
+            server for version, servers in by_version.items() if version != __version__ for server in servers
+        )
+        text = f"The servers run different versions: {'; '.join(parts)}."
+        yield Problem("mixed-versions", WARNING, text, "Finish the upgrade, host by host.", servers=tuple(others))
+
+
+def of_settings(facts: MasterFacts) -> Iterator[Problem]:
+    if differing := facts.differing_settings:
+        parts = [f"{name} on {named(servers)}" for name, servers in differing.items()]
+        text = f"Settings differ from those of the other servers: {named(parts)}."
+        fix = "`alluxio info doctor configuration` shows the values. Set one everywhere, and restart those servers."
+        servers = sorted({server for servers in differing.values() for server in servers})
+        yield Problem("settings-differ", WARNING, text, fix, servers=tuple(servers))
