@@ -17,6 +17,8 @@ from pyalluxio.conf.sources import Setting, Source, Written, layer
 HOSTNAME, RPC_PORT = "alluxio.master.hostname", "alluxio.master.rpc.port"
 FOLDER = "folder"  # not a property: where the cluster has its files
 PROBE_TIMEOUT_S = 0.2
+# In the folder of a shared cache; see `processes/up/cache_settings.py`.
+CACHE_SETTINGS, ADOPTED_SETTINGS = "conf/cache-settings", "conf/adopted-settings"
 
 
 class Announcement(NamedTuple):
@@ -59,11 +61,29 @@ def settings(variables: Mapping[str, str], home: str) -> dict[str, Setting]:
     if found is None:
         return {}
     # A shared cache names no master here, and runs without this host.
-    if "alluxio.master.rpc.addresses.file" not in found.properties and not _is_open(
-        found.properties.get(HOSTNAME, ""), found.properties.get(RPC_PORT, "")
-    ):
+    properties = found.properties
+    if "alluxio.master.rpc.addresses.file" in properties:
+        pending = pending_settings(found.folder).items()
+        properties = properties | {key: value for key, value in pending if key.startswith("alluxio.user.")}
+    elif not _is_open(properties.get(HOSTNAME, ""), properties.get(RPC_PORT, "")):
         return {}
-    return layer((Written(*each, file, file) for each in found.properties.items()), Source.SITE_PROPERTY)[0]
+    return layer((Written(*each, file, file) for each in properties.items()), Source.SITE_PROPERTY)[0]
+
+
+def read_settings(folder: str, file: str) -> dict[str, str]:
+    """Return the properties in one of a shared cache's two files of settings. Raises ConfigurationError."""
+    found = read(f"{folder}/{file}")
+    return {} if found is None else found.properties
+
+
+def pending_settings(folder: str) -> dict[str, str]:
+    """Return the settings of a shared cache that this host's next `up` will adopt, as far as it has heard."""
+    return not_adopted(folder, read_settings(folder, CACHE_SETTINGS))
+
+
+def not_adopted(folder: str, of_cache: Mapping[str, str]) -> dict[str, str]:
+    adopted = read_settings(folder, ADOPTED_SETTINGS) if of_cache else {}
+    return {key: value for key, value in of_cache.items() if adopted.get(key) != value}
 
 
 def _is_open(host: str, port: str) -> bool:

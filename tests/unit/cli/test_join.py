@@ -16,9 +16,9 @@ from pyalluxio.cli.up import join
 from pyalluxio.errors import FailedPrecondition, InvalidArgument
 from pyalluxio.journal.transport.admission import Admission
 from pyalluxio.passwords import MASK, without_passwords
-from pyalluxio.processes.master.join_service import passed_on
 from pyalluxio.processes.share import host_certificate
 from pyalluxio.processes.share.join_token import JoinToken
+from pyalluxio.processes.share.settings import passed_on
 from pyalluxio.processes.up import enrollment, environment, shared_cluster, systemd
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.shared_cluster import MasterState

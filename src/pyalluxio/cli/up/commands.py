@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 
-from pyalluxio import conf
+from pyalluxio import __version__, conf
 from pyalluxio.cli.cluster import slow_storage
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.forms import printable
@@ -34,7 +34,16 @@ from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import starting
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
-from pyalluxio.processes.up import environment, host_cache, orphans, settings, shared_cluster, sizes, systemd
+from pyalluxio.processes.up import (
+    cache_settings,
+    environment,
+    host_cache,
+    orphans,
+    settings,
+    shared_cluster,
+    sizes,
+    systemd,
+)
 from pyalluxio.processes.up import storage as storages
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.storage import Storage
@@ -43,6 +52,7 @@ from pyalluxio.ufs.local.host_mounts import file_system_type
 from pyalluxio.wire.server import own_user
 
 DEMO = "demo"
+IS_JOINING = "is_joining"  # in the context: the options of `join` are only for its host
 WRITE_TYPES = {
     "CACHE_THROUGH": "are in the storage when the file is closed",
     "ASYNC_THROUGH": "return once the cache has them, and are stored in the background",
@@ -169,10 +179,11 @@ def up(
             )
     local_cluster.split_ports(invocation.overrides)  # refuses invalid ones
     port = port or (installation.integer(PROXY_PORT) if PROXY_PORT in invocation.overrides else before.port)
-    wanted = environment.hadoop_files(installation.text(environment.HADOOP_FILES)) | invocation.overrides
+    given = _for_write_type(before, write_type, installation) | invocation.overrides
     if fallback is not None:
-        wanted[fallback_rules.ENABLED] = str(fallback).lower()
-    wanted = _for_write_type(before, write_type, installation) | wanted
+        given[fallback_rules.ENABLED] = str(fallback).lower()
+    update = cache_settings.fetch(before)
+    wanted = update.pending | environment.hadoop_files(installation.text(environment.HADOOP_FILES)) | given
     wanted = _for_machine(before, cache_size) | _for_own_user(before) | wanted | {PROXY_PORT: str(port)}
     for_checks = installation.with_overrides(wanted)
 
@@ -197,11 +208,14 @@ def up(
         _require_ready(cache, port, mount_at, storage)
         was_running = bool(cache.running())
         are_keys_proven = _start(cache, invocation, wanted, storage, for_checks)
+        cache_settings.record(cache, update)
         if cache.no_leader:
             cache.is_up = True
             cache.save()
             cache.announce()
             raise shared_cluster.Leaderless(cache.no_leader)
+        if not click.get_current_context().meta.get(IS_JOINING):
+            cache_settings.publish(cache, given)
         if demo:
             slow_storage.write_sample(folder / DEMO)
         cache.call(cache.read_storages)
@@ -350,7 +364,8 @@ def _start(
                 if has_servers and cache.reaches(each):
                     endangered.append((each, error))
     _, others = local_cluster.split_ports(local_cluster.worth_keeping(wanted))
-    is_changed = any(cache.properties.get(key) != value for key, value in others.items())
+    is_upgraded = cache.runs_other_version()
+    is_changed = is_upgraded or any(cache.properties.get(key) != value for key, value in others.items())
     needs_shell = new is not None and new.uses_shell
     if endangered and (is_changed or needs_shell):
         working, reason = endangered[0]
@@ -361,7 +376,7 @@ def _start(
         )
     is_endpoint_outdated = False
     if running and is_changed:
-        report("Restarting the cache with the new settings ...")
+        report(f"Restarting the cache with {f'version {__version__}' if is_upgraded else 'the new settings'} ...")
         cache.stop()
     elif endangered or (failures and not (needs_shell or is_proven) and {"master", "worker"} <= running):
         # A shell without these credentials must not take them from the servers.

@@ -84,6 +84,7 @@ def join(
     """
     context, token = click.get_current_context(), read_token(source)
     context.with_resource(starting.interrupted_by_signals())
+    context.meta[commands.IS_JOINING] = True
     if is_master != (token.role == MASTER):
         advice = (
             "leave out --master, or run `alluxio invite master`"

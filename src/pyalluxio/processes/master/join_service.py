@@ -16,18 +16,17 @@ import asyncio
 import ipaddress
 import logging
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
 from pyalluxio import __version__
 from pyalluxio import path as paths
 from pyalluxio.conf.addresses import JOURNAL_PORT, split
-from pyalluxio.conf.masked import shown
 from pyalluxio.errors import AccessDenied, ConfigurationError, FailedPrecondition, InvalidArgument, PermissionDenied
 from pyalluxio.journal.entries import TokenEntry
 from pyalluxio.master.master import Master
-from pyalluxio.master.ops import credentials
+from pyalluxio.master.ops import cache_settings, credentials
 from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.rpc.security.auth_service import write_credentials
 from pyalluxio.master.state.tx import TOKENS
@@ -49,8 +48,6 @@ PARENT: Final = credentials.INVITATION
 PORTS_MAX: Final = 4
 KEY_LENGTH_MAX: Final = 1024
 CALL_BACK_TIMEOUT_S: Final = 5.0
-_FOR_CLIENTS: Final = ("alluxio.user.", "alluxio.proxy.s3.")
-_OF_ONE_HOST: Final = re.compile(r"tieredstore|ramdisk|locality|hostname|\.host$|\.port$|\.processes$|\.memory\.max$")
 
 
 class JoinService:
@@ -130,7 +127,7 @@ class JoinService:
             user=token.user if is_client else share.user,
             masters=self._members(),
             journal_port=self._master.conf.integer(JOURNAL_PORT),
-            properties=passed_on(overrides, request.role),
+            properties=settings.passed_on(overrides, request.role),
             storages=[
                 pb.SharedStorage(
                     uri=each.ufs_uri, path=each.path, options=dict(each.properties), is_read_only=each.read_only
@@ -177,6 +174,18 @@ class JoinService:
             raise AccessDenied("a host may renew only the certificate with which it has logged in.")
         return pb.HostCertificate(certificate=host_certificate.renewed(self._signer, old))
 
+    # --- settings
+
+    def get_settings(self, request: pb.Done, call: Call) -> pb.Settings:
+        with self._master.file_system.view() as context:
+            properties = cache_settings.read(context.tx)
+        return pb.Settings(properties=settings.passed_on(properties, WORKER if call.identity.is_node else CLIENT))
+
+    async def change_settings(self, request: pb.Settings, call: Call) -> pb.Done:
+        changed = settings.passed_on(request.properties, MASTER)
+        await self._master.file_system.write(call.user, lambda context: cache_settings.change(context, changed))
+        return pb.Done()
+
     # --- leaving
 
     async def drain_host(self, request: pb.DrainHostRequest, call: Call) -> pb.Done:
@@ -217,17 +226,6 @@ class JoinService:
             return (WORKER,)
         self._master.file_system.check_superuser(call.user)
         return MASTER, WORKER
-
-
-def passed_on(properties: Mapping[str, str], role: str) -> dict[str, str]:
-    """Return the owner's properties that a new host adopts: no credentials, and no paths, sizes or addresses."""
-    return {
-        key: value
-        for key, value in properties.items()
-        if key.startswith(_FOR_CLIENTS if role == CLIENT else "alluxio.")
-        and not (_OF_ONE_HOST.search(key) or value.startswith(("/", "~")) or "${" in value)
-        and shown(key, value) == value
-    }
 
 
 async def _sends(host: str, port: int, expected: bytes) -> bool:

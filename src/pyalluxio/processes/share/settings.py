@@ -2,6 +2,7 @@
 
     DIR/conf/master-addresses   the masters as last seen, one on each line; running processes read it again
     DIR/conf/tls/               the files of `secure_files`; a client has only the authority's certificate
+    DIR/conf/*-settings         those of the whole cache, as last heard and as adopted (`up/cache_settings.py`)
     DIR/conf/token              what a client logs in with
 
 All masters have the same ports, since they derive each other's RPC addresses from those of their journals.
@@ -9,13 +10,15 @@ All masters have the same ports, since they derive each other's RPC addresses fr
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from pyalluxio.client.masters import tokens
-from pyalluxio.conf import addresses
+from pyalluxio.conf import addresses, properties_file, up_cluster
+from pyalluxio.conf.masked import shown
 from pyalluxio.processes.proxy_address import PERSONAL
 from pyalluxio.processes.setup import secure_files
 from pyalluxio.ufs.registry import OPENS_FOLDERS
@@ -29,6 +32,8 @@ MASTER, WORKER, CLIENT = ROLES = ("master", "worker", "client")
 ALL_ADDRESSES: Final = "0.0.0.0"
 STILL_RUNS: Final = "{host} still runs: run `alluxio leave` there, which saves its data, or shut it out with --force."
 TLS_FOLDER, TOKEN_FILE, MASTERS_FILE = "conf/tls", "conf/token", "conf/master-addresses"
+_FOR_CLIENTS: Final = ("alluxio.user.", "alluxio.proxy.s3.")
+_OF_ONE_HOST: Final = re.compile(r"tieredstore|ramdisk|locality|hostname|\.host$|\.port$|\.processes$|\.memory\.max$")
 
 
 @dataclass(slots=True)
@@ -89,6 +94,23 @@ def link_port(journal_port: int) -> int:
 def uploads_of(user: str) -> str:
     """Return the folder for the multipart uploads of a client, which must not see those of other users."""
     return f"/{BOOKKEEPING}/multipart-{user}"
+
+
+def passed_on(properties: Mapping[str, str], role: str) -> dict[str, str]:
+    """Return the owner's properties that other hosts adopt: no credentials, and no paths, sizes or addresses."""
+    return {
+        key: value
+        for key, value in properties.items()
+        if key.startswith(_FOR_CLIENTS if role == CLIENT else "alluxio.")
+        and not (_OF_ONE_HOST.search(key) or value.startswith(("/", "~")) or "${" in value)
+        and shown(key, value) == value
+    }
+
+
+def write_settings(folder: Path, file: str, properties: Mapping[str, str]) -> None:
+    """Replace a host's copy of the cache's settings, if they have changed."""
+    if properties != up_cluster.read_settings(str(folder), file):
+        secure_files.write_file(folder / file, properties_file.write(sorted(properties.items())).encode())
 
 
 def write_masters(file: Path, masters: Iterable[str]) -> None:

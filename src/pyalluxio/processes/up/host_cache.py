@@ -29,7 +29,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
-from pyalluxio import conf
+from pyalluxio import __version__, conf
 from pyalluxio import path as paths
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
@@ -314,6 +314,11 @@ class HostCache:
 
     def running(self) -> list[LocalProcess]:
         return [process for process in self.processes() if process.running() is not None]
+
+    def runs_other_version(self) -> bool:
+        """Return whether a server was started before this version of the program was installed."""
+        facts = (each.facts(identity) for each in self.processes() if (identity := each.running()) is not None)
+        return any(each.get("version", __version__) != __version__ for each in facts if each)
 
     @property
     def supervisor(self) -> LocalProcess:

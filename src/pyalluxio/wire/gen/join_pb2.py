@@ -15,13 +15,15 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dpyalluxio/wire/gen/join.proto\x12\x0epyalluxio.join\"z\n\rInviteRequest\x12\x0c\n\x04role\x18\x01 \x01(\t\x12\x13\n\x0bsecret_hash\x18\x02 \x01(\t\x12\x13\n\x0blifetime_ms\x18\x03 \x01(\x03\x12\x0c\n\x04user\x18\x04 \x01(\t\x12\x14\n\x0cis_read_only\x18\x05 \x01(\x08\x12\r\n\x05paths\x18\x06 \x03(\t\"A\n\x0eInviteResponse\x12\n\n\x02id\x18\x01 \x01(\t\x12\x12\n\nexpires_ms\x18\x02 \x01(\x03\x12\x0f\n\x07masters\x18\x03 \x03(\t\"*\n\nInvitation\x12\x0c\n\x04role\x18\x01 \x01(\t\x12\x0e\n\x06secret\x18\x02 \x01(\t\"\xab\x02\n\x12\x43lusterDescription\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x0e\n\x06now_ms\x18\x02 \x01(\x03\x12\x0c\n\x04user\x18\x03 \x01(\t\x12\x0f\n\x07masters\x18\x04 \x03(\t\x12\x14\n\x0cjournal_port\x18\x05 \x01(\x05\x12\x46\n\nproperties\x18\x06 \x03(\x0b\x32\x32.pyalluxio.join.ClusterDescription.PropertiesEntry\x12/\n\x08storages\x18\x07 \x03(\x0b\x32\x1d.pyalluxio.join.SharedStorage\x12\x13\n\x0bshares_keys\x18\x08 \x01(\x08\x1a\x31\n\x0fPropertiesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xad\x01\n\rSharedStorage\x12\x0b\n\x03uri\x18\x01 \x01(\t\x12\x0c\n\x04path\x18\x02 \x01(\t\x12;\n\x07options\x18\x03 \x03(\x0b\x32*.pyalluxio.join.SharedStorage.OptionsEntry\x12\x14\n\x0cis_read_only\x18\x04 \x01(\x08\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"p\n\rEnrollRequest\x12.\n\ninvitation\x18\x01 \x01(\x0b\x32\x1a.pyalluxio.join.Invitation\x12\x0c\n\x04host\x18\x02 \x01(\t\x12\x12\n\npublic_key\x18\x03 \x01(\t\x12\r\n\x05ports\x18\x04 \x03(\x05\"=\n\x0fHostCertificate\x12\x13\n\x0b\x63\x65rtificate\x18\x01 \x01(\t\x12\x15\n\rauthority_key\x18\x02 \x01(\t\"K\n\x10\x44rainHostRequest\x12\x0c\n\x04host\x18\x01 \x01(\t\x12\x14\n\x0cis_cancelled\x18\x02 \x01(\x08\x12\x13\n\x0bonly_checks\x18\x03 \x01(\x08\"!\n\x11RevokeHostRequest\x12\x0c\n\x04host\x18\x01 \x01(\t\"\x06\n\x04\x44one2\xd5\x03\n\x0bJoinService\x12G\n\x06Invite\x12\x1d.pyalluxio.join.InviteRequest\x1a\x1e.pyalluxio.join.InviteResponse\x12Q\n\x0f\x44\x65scribeCluster\x12\x1a.pyalluxio.join.Invitation\x1a\".pyalluxio.join.ClusterDescription\x12H\n\x06\x45nroll\x12\x1d.pyalluxio.join.EnrollRequest\x1a\x1f.pyalluxio.join.HostCertificate\x12T\n\x10RenewCertificate\x12\x1f.pyalluxio.join.HostCertificate\x1a\x1f.pyalluxio.join.HostCertificate\x12\x43\n\tDrainHost\x12 .pyalluxio.join.DrainHostRequest\x1a\x14.pyalluxio.join.Done\x12\x45\n\nRevokeHost\x12!.pyalluxio.join.RevokeHostRequest\x1a\x14.pyalluxio.join.Done')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dpyalluxio/wire/gen/join.proto\x12\x0epyalluxio.join\"z\n\rInviteRequest\x12\x0c\n\x04role\x18\x01 \x01(\t\x12\x13\n\x0bsecret_hash\x18\x02 \x01(\t\x12\x13\n\x0blifetime_ms\x18\x03 \x01(\x03\x12\x0c\n\x04user\x18\x04 \x01(\t\x12\x14\n\x0cis_read_only\x18\x05 \x01(\x08\x12\r\n\x05paths\x18\x06 \x03(\t\"A\n\x0eInviteResponse\x12\n\n\x02id\x18\x01 \x01(\t\x12\x12\n\nexpires_ms\x18\x02 \x01(\x03\x12\x0f\n\x07masters\x18\x03 \x03(\t\"{\n\x08Settings\x12<\n\nproperties\x18\x01 \x03(\x0b\x32(.pyalluxio.join.Settings.PropertiesEntry\x1a\x31\n\x0fPropertiesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"*\n\nInvitation\x12\x0c\n\x04role\x18\x01 \x01(\t\x12\x0e\n\x06secret\x18\x02 \x01(\t\"\xab\x02\n\x12\x43lusterDescription\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x0e\n\x06now_ms\x18\x02 \x01(\x03\x12\x0c\n\x04user\x18\x03 \x01(\t\x12\x0f\n\x07masters\x18\x04 \x03(\t\x12\x14\n\x0cjournal_port\x18\x05 \x01(\x05\x12\x46\n\nproperties\x18\x06 \x03(\x0b\x32\x32.pyalluxio.join.ClusterDescription.PropertiesEntry\x12/\n\x08storages\x18\x07 \x03(\x0b\x32\x1d.pyalluxio.join.SharedStorage\x12\x13\n\x0bshares_keys\x18\x08 \x01(\x08\x1a\x31\n\x0fPropertiesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xad\x01\n\rSharedStorage\x12\x0b\n\x03uri\x18\x01 \x01(\t\x12\x0c\n\x04path\x18\x02 \x01(\t\x12;\n\x07options\x18\x03 \x03(\x0b\x32*.pyalluxio.join.SharedStorage.OptionsEntry\x12\x14\n\x0cis_read_only\x18\x04 \x01(\x08\x1a.\n\x0cOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"p\n\rEnrollRequest\x12.\n\ninvitation\x18\x01 \x01(\x0b\x32\x1a.pyalluxio.join.Invitation\x12\x0c\n\x04host\x18\x02 \x01(\t\x12\x12\n\npublic_key\x18\x03 \x01(\t\x12\r\n\x05ports\x18\x04 \x03(\x05\"=\n\x0fHostCertificate\x12\x13\n\x0b\x63\x65rtificate\x18\x01 \x01(\t\x12\x15\n\rauthority_key\x18\x02 \x01(\t\"K\n\x10\x44rainHostRequest\x12\x0c\n\x04host\x18\x01 \x01(\t\x12\x14\n\x0cis_cancelled\x18\x02 \x01(\x08\x12\x13\n\x0bonly_checks\x18\x03 \x01(\x08\"!\n\x11RevokeHostRequest\x12\x0c\n\x04host\x18\x01 \x01(\t\"\x06\n\x04\x44one2\xd6\x04\n\x0bJoinService\x12G\n\x06Invite\x12\x1d.pyalluxio.join.InviteRequest\x1a\x1e.pyalluxio.join.InviteResponse\x12Q\n\x0f\x44\x65scribeCluster\x12\x1a.pyalluxio.join.Invitation\x1a\".pyalluxio.join.ClusterDescription\x12H\n\x06\x45nroll\x12\x1d.pyalluxio.join.EnrollRequest\x1a\x1f.pyalluxio.join.HostCertificate\x12T\n\x10RenewCertificate\x12\x1f.pyalluxio.join.HostCertificate\x1a\x1f.pyalluxio.join.HostCertificate\x12=\n\x0bGetSettings\x12\x14.pyalluxio.join.Done\x1a\x18.pyalluxio.join.Settings\x12@\n\x0e\x43hangeSettings\x12\x18.pyalluxio.join.Settings\x1a\x14.pyalluxio.join.Done\x12\x43\n\tDrainHost\x12 .pyalluxio.join.DrainHostRequest\x1a\x14.pyalluxio.join.Done\x12\x45\n\nRevokeHost\x12!.pyalluxio.join.RevokeHostRequest\x1a\x14.pyalluxio.join.Done')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.join_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
+  _globals['_SETTINGS_PROPERTIESENTRY']._loaded_options = None
+  _globals['_SETTINGS_PROPERTIESENTRY']._serialized_options = b'8\001'
   _globals['_CLUSTERDESCRIPTION_PROPERTIESENTRY']._loaded_options = None
   _globals['_CLUSTERDESCRIPTION_PROPERTIESENTRY']._serialized_options = b'8\001'
   _globals['_SHAREDSTORAGE_OPTIONSENTRY']._loaded_options = None
@@ -30,26 +32,30 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_INVITEREQUEST']._serialized_end=171
   _globals['_INVITERESPONSE']._serialized_start=173
   _globals['_INVITERESPONSE']._serialized_end=238
-  _globals['_INVITATION']._serialized_start=240
-  _globals['_INVITATION']._serialized_end=282
-  _globals['_CLUSTERDESCRIPTION']._serialized_start=285
-  _globals['_CLUSTERDESCRIPTION']._serialized_end=584
-  _globals['_CLUSTERDESCRIPTION_PROPERTIESENTRY']._serialized_start=535
-  _globals['_CLUSTERDESCRIPTION_PROPERTIESENTRY']._serialized_end=584
-  _globals['_SHAREDSTORAGE']._serialized_start=587
-  _globals['_SHAREDSTORAGE']._serialized_end=760
-  _globals['_SHAREDSTORAGE_OPTIONSENTRY']._serialized_start=714
-  _globals['_SHAREDSTORAGE_OPTIONSENTRY']._serialized_end=760
-  _globals['_ENROLLREQUEST']._serialized_start=762
-  _globals['_ENROLLREQUEST']._serialized_end=874
-  _globals['_HOSTCERTIFICATE']._serialized_start=876
-  _globals['_HOSTCERTIFICATE']._serialized_end=937
-  _globals['_DRAINHOSTREQUEST']._serialized_start=939
-  _globals['_DRAINHOSTREQUEST']._serialized_end=1014
-  _globals['_REVOKEHOSTREQUEST']._serialized_start=1016
-  _globals['_REVOKEHOSTREQUEST']._serialized_end=1049
-  _globals['_DONE']._serialized_start=1051
-  _globals['_DONE']._serialized_end=1057
-  _globals['_JOINSERVICE']._serialized_start=1060
-  _globals['_JOINSERVICE']._serialized_end=1529
+  _globals['_SETTINGS']._serialized_start=240
+  _globals['_SETTINGS']._serialized_end=363
+  _globals['_SETTINGS_PROPERTIESENTRY']._serialized_start=314
+  _globals['_SETTINGS_PROPERTIESENTRY']._serialized_end=363
+  _globals['_INVITATION']._serialized_start=365
+  _globals['_INVITATION']._serialized_end=407
+  _globals['_CLUSTERDESCRIPTION']._serialized_start=410
+  _globals['_CLUSTERDESCRIPTION']._serialized_end=709
+  _globals['_CLUSTERDESCRIPTION_PROPERTIESENTRY']._serialized_start=314
+  _globals['_CLUSTERDESCRIPTION_PROPERTIESENTRY']._serialized_end=363
+  _globals['_SHAREDSTORAGE']._serialized_start=712
+  _globals['_SHAREDSTORAGE']._serialized_end=885
+  _globals['_SHAREDSTORAGE_OPTIONSENTRY']._serialized_start=839
+  _globals['_SHAREDSTORAGE_OPTIONSENTRY']._serialized_end=885
+  _globals['_ENROLLREQUEST']._serialized_start=887
+  _globals['_ENROLLREQUEST']._serialized_end=999
+  _globals['_HOSTCERTIFICATE']._serialized_start=1001
+  _globals['_HOSTCERTIFICATE']._serialized_end=1062
+  _globals['_DRAINHOSTREQUEST']._serialized_start=1064
+  _globals['_DRAINHOSTREQUEST']._serialized_end=1139
+  _globals['_REVOKEHOSTREQUEST']._serialized_start=1141
+  _globals['_REVOKEHOSTREQUEST']._serialized_end=1174
+  _globals['_DONE']._serialized_start=1176
+  _globals['_DONE']._serialized_end=1182
+  _globals['_JOINSERVICE']._serialized_start=1185
+  _globals['_JOINSERVICE']._serialized_end=1783
 # @@protoc_insertion_point(module_scope)

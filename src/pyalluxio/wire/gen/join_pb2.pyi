@@ -32,6 +32,19 @@ class InviteResponse(_message.Message):
     masters: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, id: _Optional[str] = ..., expires_ms: _Optional[int] = ..., masters: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class Settings(_message.Message):
+    __slots__ = ("properties",)
+    class PropertiesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    PROPERTIES_FIELD_NUMBER: _ClassVar[int]
+    properties: _containers.ScalarMap[str, str]
+    def __init__(self, properties: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
 class Invitation(_message.Message):
     __slots__ = ("role", "secret")
     ROLE_FIELD_NUMBER: _ClassVar[int]

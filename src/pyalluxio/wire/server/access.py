@@ -96,6 +96,8 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     },
     "pyalluxio.join.JoinService": {
         OPEN: "DescribeCluster Enroll",  # they check the secret in their request
+        READER: "GetSettings",
+        SUPERUSER: "ChangeSettings",
         NODE: "Invite RenewCertificate DrainHost RevokeHost",
     },
     "pyalluxio.storage.FetchedObjectService": {NODE: "ReportAttributes"},

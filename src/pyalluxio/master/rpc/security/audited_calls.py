@@ -67,6 +67,7 @@ IN_SECURE_MODE = ADMINISTRATION | {
     "Backup": "backup",
     "Cancel": "cancelJob",
     "CancelSyncMetadata": "cancelSyncMetadata",
+    "ChangeSettings": "changeSettings",
     "Checkpoint": "checkpoint",
     "ClearMetrics": "clearMetrics",
     "Collect": "collect",
