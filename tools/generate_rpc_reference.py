@@ -27,6 +27,7 @@ from pyalluxio.master.rpc.files import file_service, file_worker_service, hold_s
 from pyalluxio.master.rpc.jobs import job_service
 from pyalluxio.master.rpc.security import auth_service, grant_service
 from pyalluxio.processes import process_service
+from pyalluxio.processes.master import recovery_service
 from pyalluxio.processes.master.join_service import JoinService
 from pyalluxio.processes.share import settings as share
 from pyalluxio.wire import holds, leases, sessions
@@ -60,6 +61,7 @@ SERVED: dict[str, tuple[str, type]] = {
     job_service.SERVICE: ("the leading master", job_service.JobMasterClientService),
     auth_messages.SERVICE: ("the leading master", auth_service.AuthService),
     share.SERVICE: ("the leading master of a shared cache", JoinService),
+    recovery_service.SERVICE: ("every master of a shared cache, for masters", recovery_service.RecoveryService),
     grants.SERVICE: ("the leading master, in secure mode", grant_service.GrantService),
     leases.SERVICE: ("the leading master", lease_service.LeaseService),
     sessions.SERVICE: ("the leading master", session_service.SessionService),

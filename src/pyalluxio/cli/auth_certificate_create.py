@@ -70,7 +70,12 @@ def create(
         raise InvalidArgument(f"{user!r} cannot be part of a property's name: use letters, digits and . _ -.")
     if NODE_NAME in hosts:
         raise InvalidArgument(f"{NODE_NAME} marks masters and workers: name the host of the proxy.")
-    conf = invocation.configuration()
+    conf, meant = invocation.configuration(), invocation.meant()
+    if (cache := None if meant.named else meant.cache) is not None:
+        if acts_for or not (authority_folder or (cache.share and cache.existing.masters)):
+            instead = "admits users by `alluxio invite client NAME`, on a master and after `alluxio up --share`"
+            raise cluster_folder.refusal(invocation, cache, instead)
+        conf = cache.client_configuration().with_overrides(invocation.overrides)
     source = authority_folder or secure_files.folder_of(conf) / secure_files.AUTHORITY
     signer = Authority.read(source)
     if signer is None:
@@ -138,7 +143,7 @@ def _proxy_properties(conf: Configuration, user: str, host: str) -> dict[str, st
 
 
 def _set_on_servers(invocation: Invocation, properties: Mapping[str, str]) -> None:
-    if (cluster := cluster_folder.in_force()) is None:
+    if (cluster := invocation.meant().named) is None:
         init_secure.set_everywhere(invocation, properties)
         return
     with local_cluster.locked(cluster.folder):

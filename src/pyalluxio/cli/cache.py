@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
-
 import click
 
-from pyalluxio.cli.cluster.formatting import check_option, content_of, format_roles, yes_option
+from pyalluxio.cli.cluster.formatting import check_option, format_here, yes_option
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 
@@ -32,11 +30,7 @@ def format_command(invocation: Invocation, yes: bool, check: bool) -> None:
     Example:
       alluxio cache format
     """
-    if check:
-        click.echo(json.dumps(content_of(invocation, "worker")))
-        return
-    format_roles(invocation, ["worker"], yes)
-    click.echo("Format successful on workers.")
+    format_here(invocation, "worker", yes=yes, check=check)
 
 
 @click.command(context_settings=HELP_NAMES)

@@ -16,6 +16,7 @@ from pyalluxio.errors import InvalidArgument, NotFound
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
+    from pyalluxio.processes.local_cluster import LocalCluster
 
 group = LazyGroup(
     "conf",
@@ -69,6 +70,9 @@ def get(
     conf = invocation.configuration()
     if key is not None:
         invocation.warn_of(conf, key)
+    if (meant := invocation.meant()).named is None and meant.cache is not None and meant.cache.is_up:
+        conf = _of_cache(meant.cache.existing, conf)
+    if key is not None:
         key = _known(conf, key)
     if all_nodes:
         if key is None:
@@ -95,6 +99,14 @@ def get(
         raise NotFound(f"{node} does not use {key} and does not report it; --master shows the value that clients get.")
     shown = shown or Shown(key, "", "DEFAULT")
     show(form, _as_data(shown, unit), lambda: [shown.source if with_source else _value(shown, unit)])
+
+
+def _of_cache(cluster: LocalCluster, client: Configuration) -> Configuration:
+    """Return a client's configuration with the properties that `up` gives the servers of this host."""
+    of_servers = {
+        key: value for each in reversed(cluster.members) for key, value in cluster.properties_of(each).items()
+    }
+    return client.with_overrides({key: value for key, value in of_servers.items() if not client.is_set_by_user(key)})
 
 
 def _as_data(shown: Shown, unit: str | None) -> dict[str, str]:

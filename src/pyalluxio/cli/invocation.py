@@ -11,6 +11,7 @@ import click
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration, Problem
+    from pyalluxio.processes.meant import Meant
 
 # A file with more of them is something else than a configuration; the log of a process holds all.
 WARNINGS_MAX = 100
@@ -43,6 +44,12 @@ class Invocation:
             # Only options of this call; warnings about files are for commands that start or validate processes.
             self._print(problem for problem in loaded.warnings if problem.where.startswith("-D"))
         return self._configurations[role]
+
+    def meant(self) -> Meant:
+        """Return the installation, the local cluster or the cache of `up` whose servers the user means."""
+        from pyalluxio.processes.meant import meant
+
+        return meant(self.overrides)
 
     def unchecked_configuration(self, role: str) -> Configuration:
         """Return the configuration of `role` with values that may not parse, for a command that lists them all."""

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from typing import TYPE_CHECKING
 
 import click
 
 from pyalluxio.cli.cluster import cluster_folder
-from pyalluxio.cli.cluster.formatting import check_option, content_of, format_roles, yes_option
-from pyalluxio.cli.confirmation import confirm
+from pyalluxio.cli.cluster.formatting import check_option, format_here, yes_option
+from pyalluxio.cli.confirmation import require_consent
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import FailedPrecondition
@@ -25,6 +24,7 @@ group = LazyGroup(
         "backup": Place("pyalluxio.cli.journal_backup:backup", "Write the whole namespace to one file"),
         "quorum": Place("pyalluxio.cli.quorum:group", "Show and change the masters that replicate the journal"),
         "read": Place("pyalluxio.cli.journal_read:read", "Write the entries of a journal to a text file"),
+        "restore": Place("pyalluxio.cli.journal_recovery:restore", "Start a shared cache from a backup"),
         "verify": Place("pyalluxio.cli.journal_verify:verify", "Check a journal or a backup for damage"),
     },
 )
@@ -41,11 +41,7 @@ def format_command(invocation: Invocation, yes: bool, check: bool) -> None:
     Example:
       alluxio journal format
     """
-    if check:
-        click.echo(json.dumps(content_of(invocation, "master")))
-        return
-    format_roles(invocation, ["master"], yes)
-    click.echo("Format successful on master.")
+    format_here(invocation, "master", yes=yes, check=check)
 
 
 @group.command(context_settings=HELP_NAMES)
@@ -85,10 +81,10 @@ async def _checkpoint(invocation: Invocation, address: str | None) -> str:
 def force_quorum(invocation: Invocation, yes: bool) -> None:
     """Make this host's master the only member of its quorum, after losing the majority for good.
 
-    Only if the other masters are lost for good: the command refuses while any other member answers. Stop this host's
-    master first. Run the command on the member with the most recent log, start that master, and then add the other
-    masters with empty journals. It also works with a damaged log, and reports how much of the log and the metadata
-    store is kept.
+    Only if the other masters are lost for good: the command refuses while any other member answers. Run it on the
+    member with the most recent log, and then add the other masters with empty journals. In an installation by hand,
+    stop the master before, and start it afterwards; for the cache of `up`, the command does both. It also works with a
+    damaged log, and reports how much of the log and the metadata store is kept.
 
     \b
     Example:
@@ -98,7 +94,19 @@ def force_quorum(invocation: Invocation, yes: bool) -> None:
     from pyalluxio.processes import installation
     from pyalluxio.processes.setup import force_quorum as forcing
 
-    cluster_folder.require_none("has all its masters on this host: `process start local` starts those that are missing")
+    def agree(plan: Plan) -> None:
+        click.echo(forced_recovery.explanation(plan), err=True)
+        if not yes:
+            require_consent(f"Make {plan.own_address} the only member?")
+
+    if (cache := invocation.meant().cache) is not None:
+        from pyalluxio.cli import journal_recovery
+
+        journal_recovery.force_quorum(cache.folder, agree)
+        return
+    cluster_folder.require_by_hand(
+        invocation, None, "has all its masters on this host: `process start local` starts those that are missing"
+    )
     conf = invocation.configuration("master")
     process = installation.process_of("master", conf, invocation.overrides)
     identity = process.running()
@@ -107,22 +115,8 @@ def force_quorum(invocation: Invocation, yes: bool) -> None:
             f"The master of this host runs (pid {identity.pid}). If it has no leader, `quorum info` says why; to force "
             f"the quorum stop it with `{process.stopping}`."
         )
-    plan = forcing.plan(conf)
-    click.echo(forced_recovery.explanation(plan), err=True)
-    if not yes:
-        _ask(plan)
+    agree(plan := forcing.plan(conf))
     forcing.force(conf, plan)
     click.echo(
         f"{plan.own_address} is now the only member of its quorum. Start this master, then add the other masters."
     )
-
-
-def _ask(plan: Plan) -> None:
-    try:
-        agreed = confirm(f"Make {plan.own_address} the only member?")
-    except click.Abort:
-        # Without a terminal or piped input, a script has to confirm with --yes.
-        click.echo("", err=True)
-        agreed = False
-    if not agreed:
-        raise FailedPrecondition("Nothing was changed. Answer y, or give --yes to force it without confirmation.")

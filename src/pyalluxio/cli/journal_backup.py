@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from pathlib import Path
 from typing import Any
 
 import click
@@ -11,7 +12,7 @@ import click
 from pyalluxio.cli.forms import form_options, show
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
-from pyalluxio.errors import Unavailable
+from pyalluxio.errors import FailedPrecondition, InvalidArgument, Unavailable
 from pyalluxio.passwords import without_passwords
 
 POLL_INTERVAL_S = 0.2
@@ -23,6 +24,12 @@ SERVICE = "alluxio.grpc.meta.MetaMasterClientService"
 @click.option("--path", metavar="DIRECTORY", help="The same as the argument.")
 @click.option("--local", "-local", "local", is_flag=True, help="A directory of that master's host.")
 @click.option("--address", metavar="HOST:PORT", help="The RPC address of one master, which need not lead (port 19998).")
+@click.option(
+    "--authority",
+    "authority_file",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="On a master of a shared cache: also save its authority in this local file, for `journal restore`.",
+)
 @click.option("--allow-leader", is_flag=True, hidden=True, help="Accepted for scripts: the leader keeps serving.")
 @click.option("--bypass-delegation", is_flag=True, hidden=True, help="Accepted for scripts.")
 @form_options()
@@ -33,6 +40,7 @@ def backup(
     path: str | None,
     local: bool,
     address: str | None,
+    authority_file: Path | None,
     allow_leader: bool,
     bypass_delegation: bool,
     form: str,
@@ -46,8 +54,11 @@ def backup(
     Examples:
       alluxio journal backup
       alluxio journal backup s3://bucket/backups
+      alluxio journal backup s3://bucket/backups --authority ~/lake.authority
       alluxio journal backup --local /var/backups --address master2:19998
     """
+    if authority_file is not None:
+        _save_authority(invocation, authority_file)
     status = asyncio.run(_backup(invocation, path or directory, local, address))
     show(
         form,
@@ -58,6 +69,22 @@ def backup(
             f"Backup Entry Count : {status.entryCount}",
         ],
     )
+
+
+def _save_authority(invocation: Invocation, file: Path) -> None:
+    from pyalluxio.processes.up import recovery
+
+    cache = invocation.meant().cache
+    if cache is None or cache.share is None or not cache.existing.masters:
+        raise FailedPrecondition(
+            "--authority is for a master of a cache of `up --share`: run it there, or leave it out."
+        )
+    file = file.resolve()
+    for folder in (str(cache.folder), *cache.folders):
+        if file.is_relative_to(folder):  # it would be lost with the cache, or be readable through it
+            raise InvalidArgument(f"{file} is in {folder}, which belongs to the cache: name a file outside it.")
+    recovery.save_authority(cache, file)
+    click.echo(f"Saved the authority in {file}. Keep it secret, on another host, and apart from the backups.", err=True)
 
 
 async def _backup(invocation: Invocation, directory: str, local: bool, address: str | None) -> Any:

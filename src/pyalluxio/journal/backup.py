@@ -14,17 +14,19 @@ import zlib
 from collections.abc import Callable, Iterator
 from typing import BinaryIO
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from pyalluxio.errors import DataLoss, JournalCorrupt
 from pyalluxio.journal import codec
 from pyalluxio.journal.entries import (
     AddMountPointEntry,
     BlockInfoEntry,
+    CertificateRevokedEntry,
     ClusterInfoEntry,
     Entry,
     InodeDirectoryEntry,
     InodeFileEntry,
+    TokenEntry,
 )
 from pyalluxio.wire.blocks.frames import read_varint, varint
 
@@ -128,6 +130,9 @@ class Summary(Struct):
     mount_count: int = 0
     cluster_id: str = ""
     root_owner: str = ""
+    mount_uris: list[str] = field(default_factory=list)
+    tokens: list[TokenEntry] = field(default_factory=list)
+    revoked_serials: set[str] = field(default_factory=set)
 
 
 def inspect(file: BinaryIO, name: object) -> Summary:
@@ -151,6 +156,11 @@ def inspect(file: BinaryIO, name: object) -> Summary:
                 found.block_count += 1
             case AddMountPointEntry():
                 found.mount_count += 1
+                found.mount_uris.append(entry.ufs_path)
+            case TokenEntry():
+                found.tokens.append(entry)
+            case CertificateRevokedEntry():
+                found.revoked_serials.add(entry.serial)
             case ClusterInfoEntry():
                 found.cluster_id = entry.cluster_id
     if not has_root:

@@ -48,6 +48,7 @@ SERVICES: dict[str, str] = {
     "pyalluxio.lease.OwnerService": "lease",
     "pyalluxio.problems.StorageCheckService": "problems",
     "pyalluxio.process.ProcessService": "process",
+    "pyalluxio.recovery.RecoveryService": "recovery",
     "pyalluxio.storage.FetchedObjectService": "fetched_object",
     "pyalluxio.storage.StorageLimitService": "storage_limit",
     "pyalluxio.quota.QuotaService": "quota",

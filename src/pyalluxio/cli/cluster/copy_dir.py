@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from pyalluxio.cli.cluster import process_hosts
+from pyalluxio.cli.cluster import cluster_folder, process_hosts
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.conf import site_file, text_file
@@ -38,6 +38,9 @@ def copy_dir(invocation: Invocation, path: Path) -> None:
       alluxio init copy-dir /opt/alluxio
       alluxio init copy-dir conf
     """
+    cluster_folder.require_by_hand(
+        invocation, "copies no files: hosts get its settings by `alluxio join`", prepares=True
+    )
     path = path.absolute()
     if not path.is_dir():
         raise InvalidArgument(f"{path} is not a folder on this host.")

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import sys
 from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
 
 import click
 
@@ -14,16 +17,57 @@ from pyalluxio.errors import FailedPrecondition
 from pyalluxio.processes import installation
 from pyalluxio.processes.setup import format as formatting
 
+if TYPE_CHECKING:
+    from pyalluxio.processes.up.host_cache import HostCache
+
 yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 check_option = click.option(
     "--check", is_flag=True, hidden=True, help="Change nothing; print what would be lost as JSON."
 )
+STARTS_OVER = "is not formatted: to start over, run `alluxio down` and remove that folder, or `alluxio leave`"
 
 
 class NeedsConfirmation(FailedPrecondition):
     """Data would be lost and there is no terminal for the confirmation."""
 
     exit_code = 2
+
+
+def format_here(invocation: Invocation, role: str, *, yes: bool, check: bool) -> None:
+    """Format this host's master or worker, in whichever installation is meant.
+
+    check  only print what would be lost, for `init format` on another host
+    """
+    if check:
+        cluster_folder.require_by_hand(invocation, STARTS_OVER)
+        click.echo(json.dumps(content_of(invocation, role)))
+    elif (cache := invocation.meant().cache) is not None:
+        _format_in_cache(invocation, cache, role, yes)
+    else:
+        format_roles(invocation, [role], yes)
+        click.echo(f"Format successful on {'master' if role == 'master' else 'workers'}.")
+
+
+def _format_in_cache(invocation: Invocation, found: HostCache, role: str, yes: bool) -> None:
+    from pyalluxio.processes.up import recovery
+
+    with found.locked(found.folder, partial(click.echo, err=True)) as cache:
+        member = cluster_folder.member_of(cache.existing, role)
+        if role == "master" and not recovery.other_masters(cache):
+            raise cluster_folder.refusal(invocation, cache, f"has no other master to copy from, and {STARTS_OVER}")
+        conf, process = cache.existing.configuration_of(member), cache.existing.process_of(member)
+        process.stopping = "alluxio down"
+        formatting.refuse_while_running(process)
+        content = formatting.master_content(conf) if role == "master" else formatting.worker_content(conf)
+        if not yes:
+            ask({"": list(map(str, content))})
+        process.stop()  # if it has crashed, the supervisor is to leave it alone
+        if role == "master":
+            aside = recovery.prepare_to_rejoin(cache)
+            click.echo(f"Moved the journal to {aside}. `alluxio up` copies a new one from the other masters.")
+        else:
+            folders = ", ".join(map(str, formatting.format_worker(conf, process)))
+            click.echo(f"Formatted {folders}. `alluxio up` starts the empty worker.")
 
 
 def format_roles(invocation: Invocation, roles: Sequence[str], yes: bool) -> None:
@@ -47,7 +91,9 @@ def content_of(invocation: Invocation, role: str) -> list[str]:
 
     Raises:  the errors of formatting: the process runs, a folder cannot be emptied.
     """
-    cluster_folder.require_none("is formatted when it is created: to start over, stop it and remove its folder")
+    cluster_folder.require_by_hand(
+        invocation, None, "is formatted when it is created: to start over, stop it and remove its folder"
+    )
     conf = invocation.configuration(role)
     process = installation.process_of(role, conf, invocation.overrides)
     if role == "master":

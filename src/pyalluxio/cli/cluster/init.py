@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from pyalluxio.cli.cluster import formatting, process_hosts
+from pyalluxio.cli.cluster import cluster_folder, formatting, process_hosts
 from pyalluxio.cli.cluster.formatting import format_roles, yes_option
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
@@ -63,6 +63,7 @@ def format_command(
       alluxio init format
       alluxio init format --skip-worker --yes
     """
+    cluster_folder.require_by_hand(invocation, formatting.STARTS_OVER, prepares=True)
     if only_if_absent and not root_is_absent(invocation):
         click.echo("The root under storage exists or is not local: nothing to format (-s).", err=True)
         return

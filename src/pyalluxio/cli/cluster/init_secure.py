@@ -61,7 +61,12 @@ def secure(invocation: Invocation, renew: bool, days: int, aliases: tuple[str, .
       alluxio init secure
       alluxio init secure --renew --name alluxio.example.com
     """
-    cluster_folder.require_none("becomes secure with `process start local --secure`")
+    cluster_folder.require_by_hand(
+        invocation,
+        "gets and renews its certificates with `alluxio up --share`",
+        "becomes secure with `process start local --secure`",
+        prepares=True,
+    )
     conf = invocation.configuration()
     masters = host_files.read(conf, "masters")
     process_hosts.warn_of_unlisted(invocation, masters)

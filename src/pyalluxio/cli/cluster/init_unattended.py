@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from pyalluxio.cli.cluster import cluster_folder
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
@@ -37,6 +38,7 @@ def first_start(invocation: Invocation, name: str | None, wait: str) -> None:
     from pyalluxio.processes.setup.first_start import FirstStart
     from pyalluxio.processes.validation import folders
 
+    cluster_folder.require_by_hand(invocation, "is prepared and started by `alluxio up`", prepares=True)
     timeout_s = parse_duration_ms(wait) / 1000
     conf = invocation.configuration("master")
     installation.require_home(conf)
@@ -60,6 +62,7 @@ def check_members(invocation: Invocation) -> None:
     from pyalluxio.client.admin.quorum import address_of
     from pyalluxio.conf.addresses import journal_addresses
 
+    cluster_folder.require_by_hand(invocation, "has no list of masters to check: `alluxio quorum info` shows them")
     try:
         conf = invocation.configuration()
         listed = {address.lower() for address in journal_addresses(conf)}

@@ -14,9 +14,11 @@ from pyalluxio.cli.forms import TEXT, form_options, show
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import AlluxioError, InvalidArgument
+from pyalluxio.processes.meant import is_put_away
 
 if TYPE_CHECKING:
     from pyalluxio.processes.hosts.host_files import Host
+    from pyalluxio.processes.up.host_cache import HostCache
     from pyalluxio.processes.validation.all_hosts import HostReport
     from pyalluxio.processes.validation.plan import Finding
 
@@ -48,13 +50,34 @@ def validate(invocation: Invocation, kind: str | None, form: str, target: str, c
     if target == "list":
         show(form, CHECKS, lambda: [f"{name:<14} {summary}" for name, summary in CHECKS.items()])
         return 0
-    cluster_folder.require_none("is checked when it is started")
+    if (cache := invocation.meant().cache) is not None and not is_put_away(cache):
+        return _cache(invocation, cache, kind, form)
+    cluster_folder.require_by_hand(
+        invocation, "is checked by `alluxio up`", "is checked when it is started", prepares=True
+    )
     if kind == "conf":
         return _configuration(invocation, form)
     checks = [name for name in CHECKS if name.startswith(check or "") and (kind is None or name != "configuration")]
     if not checks:
         raise InvalidArgument(f'Unknown check "{check}"; choose from {", ".join(CHECKS)}.')
     return _hosts(invocation, target, checks, form)
+
+
+def _cache(invocation: Invocation, cache: HostCache, kind: str | None, form: str) -> int:
+    """Check the cache of `up`, which has been started: its hosts can report on themselves."""
+    from pyalluxio.cli.main import run_words
+    from pyalluxio.conf import load
+    from pyalluxio.conf.validate import problems
+
+    if kind != "conf":
+        click.echo(f"The cache of `up` in {cache.folder} is checked by `alluxio status`:", err=True)
+        return run_words(["status", "--dir", str(cache.folder), "--format", form], invocation)
+    errors: list[str] = []
+    for process in cache.processes():
+        conf = load(process.role, process.overrides | invocation.overrides, process.environ, check=False)
+        invocation.warn(conf)
+        errors += [str(problem) for problem in problems(conf) if problem.is_error]
+    return _verdict(errors, form)
 
 
 def _configuration(invocation: Invocation, form: str) -> int:
@@ -73,6 +96,10 @@ def _configuration(invocation: Invocation, form: str) -> int:
             Tls.of(invocation.configuration())
     except AlluxioError as error:
         errors.append(str(error))
+    return _verdict(errors, form)
+
+
+def _verdict(errors: list[str], form: str) -> int:
     errors = list(dict.fromkeys(errors))
     is_valid = not errors
     if form != TEXT:

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import click
 
+from pyalluxio.cli.cluster import cluster_folder
 from pyalluxio.cli.cluster.formatting import yes_option
 from pyalluxio.cli.cluster.process import installed_process, report
 from pyalluxio.cli.confirmation import confirm
@@ -171,6 +172,7 @@ def command(
     Example:
       alluxio exec testJournalCrash --total-time 60 --yes
     """
+    cluster_folder.require_by_hand(invocation, "restarts its master itself: `alluxio exec basicIOTest` tests it")
     process = installed_process(invocation, "master")
     if process.running() is None:
         raise FailedPrecondition("No master is running on this host. Start it with `alluxio process start master`.")

@@ -28,6 +28,7 @@ from pyalluxio.processes.local.local_process import START_TIMEOUT_S, STOP_TIMEOU
 from pyalluxio.processes.local.starting import Outcome
 from pyalluxio.processes.local_cluster import LocalCluster
 from pyalluxio.processes.master import backup_source
+from pyalluxio.processes.meant import meant
 from pyalluxio.proxy.access_keys import KEYS_FILE
 from pyalluxio.wire.auth.tls import CA
 
@@ -111,7 +112,8 @@ def start(
         raise click.UsageError("--masters, --workers, --dir, --json and --yaml belong to `process start local`.")
     if secure and target != "local":
         raise click.UsageError("--secure belongs to `process start local`; for other targets run `init secure` first.")
-    if folder is None and (in_force := cluster_folder.selected(target, None)) is not None:
+    of_up = None if target == "local" else "is started by `alluxio up`"  # `local` makes a cluster of its own
+    if folder is None and (in_force := cluster_folder.selected(invocation, target, None, of_up)) is not None:
         whole, folder = True, in_force.folder
     elif target in GROUP_TARGETS:
         from pyalluxio.cli.cluster import process_hosts
@@ -287,7 +289,7 @@ def stop(invocation: Invocation, target: str, soft: bool, folder: Path | None, t
     """
     if folder is not None and target != "local":
         raise click.UsageError("--dir belongs to `process stop local`.")
-    cluster = cluster_folder.selected(target, folder)
+    cluster = cluster_folder.selected(invocation, target, folder, "is stopped by `alluxio down`")
     if cluster is None and target in GROUP_TARGETS:
         from pyalluxio.cli.cluster import process_hosts
 
@@ -336,12 +338,10 @@ def status(invocation: Invocation, target: str, folder: Path | None, form: str) 
     """
     if folder is not None and target != "local":
         raise click.UsageError("--dir belongs to `process status local`.")
-    cluster = cluster_folder.selected(target, folder)
-    if cluster is None and target == "local":
-        from pyalluxio.processes.up import host_cache
-
-        if (cache := host_cache.used_by(invocation.configuration())) is not None and cache.is_up:
-            cluster = cache.cluster
+    cache = None if folder is not None or (found := invocation.meant()).named else found.cache
+    cluster = cache.existing if cache else cluster_folder.selected(invocation, target, folder, None)
+    if cache is not None and cache.share is not None and target in GROUP_TARGETS:
+        raise cluster_folder.refusal(invocation, cache, "is shared: `alluxio status` shows all its hosts")
     if cluster is None and target in GROUP_TARGETS:
         from pyalluxio.cli.cluster import process_hosts
 
@@ -354,6 +354,11 @@ def status(invocation: Invocation, target: str, folder: Path | None, form: str) 
             processes = [installed_process(invocation, role) for role in roles]
         if (cluster is not None or target == "local") and (proxy := running_proxy(invocation, cluster)) is not None:
             processes.append(proxy)
+        if cache is not None and target not in cluster_folder.WHOLE_TARGETS:
+            role = "proxy" if target == "proxies" else target.removesuffix("s")
+            if role != "proxy":
+                cluster_folder.member_of(cache.existing, role)
+            processes = [each for each in cache.processes() if each.role == role]
         rows = [process_status.row_of(process, invocation.configuration()) for process in processes]
         conf = (
             cluster.configuration_of(cluster.masters[0]) if cluster and cluster.masters else invocation.configuration()
@@ -381,7 +386,7 @@ def installed_process(invocation: Invocation, role: str) -> LocalProcess:
 
 def process_of(role: str, conf: Configuration, overrides: dict[str, str]) -> LocalProcess:
     """Return a process of this installation; a proxy belongs to the local cluster that is in force, if any."""
-    cluster = cluster_folder.in_force() if role == "proxy" else None
+    cluster = meant(overrides).named if role == "proxy" else None
     if cluster is None:
         return installation.process_of(role, conf, overrides)
     return cluster.proxy(overrides, installation.address_of(role, conf))

@@ -48,8 +48,12 @@ def restart(invocation: Invocation, target: str, rolling: bool, wait: str, timeo
     """
     if rolling and target not in ("masters", "workers"):
         raise click.UsageError("--rolling belongs to `process restart masters` and `process restart workers`.")
-    if target != "proxy":
-        cluster_folder.require_none("is restarted by `process stop local` and `process start local`")
+    if target != "proxy" or invocation.meant().named is None:
+        cluster_folder.require_by_hand(
+            invocation,
+            "is restarted by `alluxio down && alluxio up`, on one host after the other",
+            "is restarted by `process stop local` and `process start local`",
+        )
     if rolling and target == "masters":
         restart_masters_one_by_one(invocation, timeout)
     elif rolling:

@@ -175,10 +175,16 @@ class Archive:
 
 
 async def _local(invocation: Invocation, archive: Archive, wanted: Wanted) -> None:
+    from pyalluxio.conf import load
     from pyalluxio.processes import troubleshooting_data
 
-    conf = invocation.configuration("master")
-    await archive.add_all("this-host", troubleshooting_data.collect(conf, wanted, None))
+    if (cache := invocation.meant().cache) is None:
+        conf = invocation.configuration("master")
+        await archive.add_all("this-host", troubleshooting_data.collect(conf, wanted, None))
+        return
+    for process in cache.processes():
+        conf = load(process.role, overrides=process.overrides, environ=process.environ)
+        await archive.add_all(f"this-host/{process.role}", troubleshooting_data.collect(conf, wanted, None))
 
 
 async def _remote(

@@ -275,10 +275,11 @@ def _measure_on_workers(
 ) -> int:
     import json
 
-    from pyalluxio.cli.cluster import process_hosts
+    from pyalluxio.cli.cluster import cluster_folder, process_hosts
     from pyalluxio.processes.hosts import host_files
     from pyalluxio.processes.hosts.many_hosts import ManyHosts
 
+    cluster_folder.require_by_hand(invocation, "uses no ssh: run `alluxio exec ufsIOTest` on each host")
     if properties:
         raise InvalidArgument(
             "--option applies only to this host. For --cluster, set the properties in conf/ on all hosts."

@@ -15,7 +15,7 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import uvloop
 from msgspec.structs import replace
@@ -93,6 +93,9 @@ from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.options import authenticator, direct_port, group_mapping, server_options
 from pyalluxio.wire.server.server import Server
 
+if TYPE_CHECKING:
+    from pyalluxio.processes.master.recovery_service import OwnRecovery
+
 log = logging.getLogger(__name__)
 
 # A worker on the same disk evicts copies within a second, and the metastore notices that within another.
@@ -133,6 +136,7 @@ class MasterProcess:
         self._stop = asyncio.Event()
         self._knows_leader = asyncio.Event()
         self._ratis: RatisServices | None = None
+        self._recovery: OwnRecovery | None = None
         self._failure: BaseException | None = None
 
     async def run(self) -> int:
@@ -148,6 +152,11 @@ class MasterProcess:
         )
         members = journal_addresses(conf)
         self._tls = Tls.of_server(conf, self._host, split(own)[0])
+        if conf.is_set(share.FOLDER):
+            from pyalluxio.processes.master.recovery_service import OwnRecovery  # late: its libraries slow every start
+
+            self._recovery = OwnRecovery(conf, self._tls)
+            await self._recovery.check_before_start()
         state = DurableState(
             Path(conf.text("alluxio.master.metastore.dir")),
             conf.size_bytes("alluxio.master.embedded.journal.snapshot.bandwidth"),
@@ -264,6 +273,11 @@ class MasterProcess:
             masters_allowed=self._admission,
         )
         served = [*handlers(parts), *handlers_of(process_service.SERVICE, process)]
+        if self._recovery is not None:
+            from pyalluxio.processes.master.recovery_service import SERVICE, RecoveryService
+
+            recoveries = RecoveryService(self._recovery, master, parts.members, credentials.is_revoked, self._fail)
+            served += handlers_of(SERVICE, recoveries, authenticated=False)
         access = Access(master.file_system.check_superuser, audit_of_refusals(master))
         of_pages = with_administration_audited(master, served)
         if conf.boolean(SECURE):
@@ -330,6 +344,8 @@ class MasterProcess:
                 if self._admission is not None:
                     following = functools.partial(_follow_revocations, self._admission, credentials, conf)
                     master.look_after(restarted(following, "revoked masters"), "revoked masters")
+            if self._recovery is not None:
+                master.look_after(restarted(recoveries.watch, "later recoveries"), "later recoveries")
             daily = DailyBackup(conf, backups, lambda: master.is_serving, master.clock.now_ms)
             if daily.is_wanted:
                 master.look_after(restarted(daily.run, "daily backups"), "daily backups")
@@ -431,9 +447,10 @@ class MasterProcess:
         )
 
     def _removed_text(self) -> str:
+        start = "process start master" if self._recovery is None else "up"
         return (
             f"This master, {self._own_journal_address}, was removed from the quorum and exits. To add it again, run "
-            "`alluxio journal format` on this host, then `alluxio process start master`."
+            f"`alluxio journal format` on this host, then `alluxio {start}`."
         )
 
     def _standby_report(self, master: Master, user: str, hosts: HostFacts) -> StandbyReport:

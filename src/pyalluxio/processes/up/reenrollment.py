@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import shutil
 import socket
 import time
 from collections.abc import Sequence
@@ -32,10 +31,9 @@ from pyalluxio.processes.setup.secure_files import AUTHORITY, CA_FILE
 from pyalluxio.processes.share import host_certificate, settings
 from pyalluxio.processes.share.join_token import JoinToken
 from pyalluxio.processes.share.settings import CLIENT, MASTER, WORKER
-from pyalluxio.processes.up import enrollment, host_cache, shared_cluster
+from pyalluxio.processes.up import enrollment, host_cache, recovery, shared_cluster
 from pyalluxio.processes.up.host_cache import HostCache
 
-FORMER_JOURNAL = "former"
 _AS_NEW_HOST = "If this folder is a copy, delete it, and run `alluxio join TOKEN` to make this machine a new host."
 
 
@@ -147,7 +145,8 @@ def enroll_again(cache: HostCache, token: JoinToken, host: str, masters: Sequenc
         shared_cluster.end_vote(cluster, former)
         masters = [each for each in masters if split(each)[0] != former]
     if is_master and host not in members:
-        _put_journal_aside(cache)
+        aside = recovery.put_journal_aside(cache)  # it knows this master as a removed or another one
+        cache.report(f"This master gets its journal from the leader. You may then delete {aside}.")
     _adopt(cache, host, reply.certificate, masters)
 
 
@@ -166,19 +165,6 @@ def _require_replaceable(cache: HostCache, former: str) -> None:
         raise FailedPrecondition(
             f"The other masters have no majority while {former} changes its address: first start or join another one."
         )
-
-
-def _put_journal_aside(cache: HostCache) -> None:
-    """Make this master a new member, which the leader fills. The old journal knows it as a removed or another one."""
-    home = cache.folder / cache.existing.masters[0].name
-    if (home / "journal").exists():  # the last to be moved
-        if (home / FORMER_JOURNAL / "journal").exists():
-            shutil.rmtree(home / FORMER_JOURNAL)
-        (home / FORMER_JOURNAL).mkdir(exist_ok=True)
-        for name in ("metastore", "journal"):
-            with contextlib.suppress(FileNotFoundError):
-                (home / name).rename(home / FORMER_JOURNAL / name)
-        cache.report(f"This master gets its journal from the leader. You may then delete {home / FORMER_JOURNAL}.")
 
 
 def _stop(cache: HostCache) -> None:

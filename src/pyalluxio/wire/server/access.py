@@ -100,6 +100,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
         SUPERUSER: "ChangeSettings",
         NODE: "Invite RenewCertificate DrainHost RevokeHost",
     },
+    "pyalluxio.recovery.RecoveryService": {OPEN: "CompareQuorums"},  # it checks for a master's certificate
     "pyalluxio.storage.FetchedObjectService": {NODE: "ReportAttributes"},
     "pyalluxio.storage.StorageLimitService": {NODE: "TakeAllowance"},
     "pyalluxio.block.GrantService": {NODE: "Authorize"},
