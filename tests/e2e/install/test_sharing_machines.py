@@ -138,6 +138,30 @@ def test_a_clone_that_resolves_its_name_to_itself_is_refused(site: Site) -> None
     site.run("g1", "alluxio fs cat /lake/private/plan")
 
 
+def test_vanished_workers_are_forgotten_unless_a_file_needs_them(site: Site) -> None:
+    """Spot workers come and go all day, and one lost file must not make each of them a case for the owner."""
+    times = {"worker.timeout": "15s", "lost.worker.deletion.timeout": "30s", "lost.worker.detection.interval": "1s"}
+    _, join = share(site, " ".join(f"-Dalluxio.master.{key}={value}" for key, value in times.items()))
+    for name in ("g1", "g2", "g3"):
+        site.run(name, join)
+    write_only_copy(site, "g1")
+    needed, removed, _ = (site.host(name).address for name in ("g1", "g2", "g3"))
+    for name in ("g1", "g2", "g3"):
+        site.host(name).power_off()
+
+    def leave(address: str) -> str:
+        line = f"alluxio leave {address} 2>&1"
+        return site.run("h1", f'while said=$({line}); [[ $said == *"still runs"* ]]; do :; done; echo "$said"')
+
+    assert "is removed" in leave(removed)
+    assert "only copy of /lake/g1" in leave(needed)
+    wait_until(lambda: workers(site) == {site.host("h1").address, needed}, 120, "the end of two workers", 3.0)
+    site.reboot("g1", 50)
+    site.run("g1", join)
+    check_only_copies(site, "h1", "g1")
+    assert needed not in workers(site)
+
+
 def test_hosts_share_a_home_folder(site: Site) -> None:
     """As under Slurm, where they also start at the same time."""
     for name in ("h1", "g1", "g2"):
