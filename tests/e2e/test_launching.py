@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from tests.support.e2e import cluster
+from tests.support.e2e import cluster, local_cluster, released
 from tests.support.e2e.launching import LAUNCHER, Forked
 
 pytestmark = pytest.mark.e2e
@@ -40,3 +41,13 @@ def test_a_forked_server_uses_the_usual_grpc_and_reports_its_end(tmp_path: Path)
             process.wait(0)
         servers.worker.kill()
         assert (process.returncode, servers.master.stop()) == (-signal.SIGKILL, 0)
+
+
+def test_the_servers_of_a_forked_command_look_like_real_ones(tmp_path: Path) -> None:
+    """Tests look for secrets in command lines, and the program finds its servers by their variables."""
+    with LAUNCHER.forking(True), local_cluster.stopped_at_the_end(tmp_path):
+        released.run("start", tmp_path, *released.own_ports())
+        pids = local_cluster.processes_of(tmp_path)
+        lines = [Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1] for pid in pids]
+        assert lines == [local_cluster.command("process", "run", role) for role in ("master", "worker")]
+        assert [os.getsid(pid) for pid in pids] == pids

@@ -2,7 +2,7 @@
 
 A server of a test spends most of its processor time on imports. A child of `fork_server.py` has them already. It is a
 process like any other, which a test can pause, kill and limit. But it has the modules of all roles in its memory, and
-/proc shows the command line and environment of its parent. Tests that look at these have the marker `unforked`.
+on some kernels /proc shows the command line of its parent. Tests that look at these have the marker `unforked`.
 
 Programs outside pytest, such as benchmarks, always get the real command.
 """
@@ -22,12 +22,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from tests.support.e2e.fork_server import PROGRAM, read_at_start
 from tests.support.waiting import wait_until
 
-PROGRAM = (sys.executable, "-P", "-m", "pyalluxio")
 PATIENT = Path(__file__).with_name("patient")
-# Variables with these prefixes take effect when a process starts, so a child cannot have other values than its parent.
-READ_AT_START = ("PYTHON", "LD_", "MALLOC_", "LC_", "LANG", "TZ", "TMPDIR")
 # Children share their parent's hash seed. Parents take turns, so that a cluster cannot rely on equal orders of sets.
 PARENT_COUNT = 2
 WAIT_MAX_S = 300.0
@@ -121,16 +119,22 @@ class Launcher:
             )
 
     def run(
-        self, words: Sequence[str], variables: Mapping[str, str], timeout_s: float
+        self,
+        words: Sequence[str],
+        variables: Mapping[str, str],
+        timeout_s: float,
+        folder: Path = Path("/"),
+        mounts_of: int | None = None,
     ) -> subprocess.CompletedProcess[str]:
-        """Run a command without input to its end, in the root folder."""
-        command = [*PROGRAM, *words]
+        """Run a command without input to its end; `mounts_of` is a process whose mount namespace it enters."""
+        entering = ["nsenter", "-m", "-t", str(mounts_of), "env", "-C", str(folder)] if mounts_of else []
+        command = [*entering, *PROGRAM, *words]
         if not self._can_fork(variables):
             options = {"stdin": subprocess.DEVNULL, "capture_output": True, "text": True}
-            return subprocess.run(command, env=variables, cwd="/", timeout=timeout_s, check=False, **options)
+            return subprocess.run(command, env=variables, cwd=folder, timeout=timeout_s, check=False, **options)
         with tempfile.TemporaryDirectory() as scratch:
             stdout, stderr = Path(scratch, "stdout"), Path(scratch, "stderr")
-            child = self._fork(words, variables, Path("/"), stdout, stderr)
+            child = self._fork(words, variables, folder, stdout, stderr, mounts_of)
             try:
                 code = child.wait(timeout_s)
             finally:
@@ -142,26 +146,28 @@ class Launcher:
             self._parents.popitem()[1].close()
 
     def _can_fork(self, variables: Mapping[str, str]) -> bool:
-        usual = _read_at_start(self._variables)
+        usual = read_at_start(self._variables)
         patient = usual | {"PYTHONPATH": os.pathsep.join(filter(None, [str(PATIENT), usual.get("PYTHONPATH")]))}
-        return self._may_fork and _read_at_start(variables) in (usual, patient)
+        return self._may_fork and read_at_start(variables) in (usual, patient)
 
     def _fork(
-        self, words: Sequence[str], variables: Mapping[str, str], folder: Path, stdout: Path, stderr: Path
+        self,
+        words: Sequence[str],
+        variables: Mapping[str, str],
+        folder: Path,
+        stdout: Path,
+        stderr: Path,
+        mounts_of: int | None = None,
     ) -> Forked:
         with self._lock:
             key = variables.get("PYTHONPATH"), next(self._turns)
             if key not in self._parents:
-                self._parents[key] = ForkServer(self._variables | _read_at_start(variables))
+                self._parents[key] = ForkServer(self._variables | read_at_start(variables))
             parent = self._parents[key]
         stdout.touch()
         stderr.touch()
         paths = {"folder": str(folder.absolute()), "stdout": str(stdout.absolute()), "stderr": str(stderr.absolute())}
-        return Forked(parent, parent.ask(words=list(words), variables=dict(variables), **paths))
-
-
-def _read_at_start(variables: Mapping[str, str]) -> dict[str, str]:
-    return {name: value for name, value in variables.items() if name.startswith(READ_AT_START)}
+        return Forked(parent, parent.ask(words=list(words), variables=dict(variables), mounts_of=mounts_of, **paths))
 
 
 LAUNCHER = Launcher()

@@ -25,6 +25,7 @@ from pyalluxio.fuse.kernel import mount_table
 from pyalluxio.processes import mount_launch
 from pyalluxio.processes.local import proc
 from tests.support.e2e.cluster import COMMAND_TIMEOUT_S, environment
+from tests.support.e2e.launching import LAUNCHER
 
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = shlex.join([sys.executable, "-P", "-m", "pyalluxio"])
@@ -103,7 +104,12 @@ class Host:
     def mount(self, options: str = "rw", path: str = "/") -> Mounted:
         """Mount at a new folder, as a user does."""
         folder = self.new_folder()
-        self.run(f"alluxio fuse mount -o {options} {path} {folder}")
+        words = shlex.split(f"fuse mount -o {options} {path} {folder}")
+        # Only scripts need their own locale, with which the command could not be forked.
+        variables = {name: value for name, value in self.environment.items() if name != "LC_ALL"}
+        variables |= {name: value for name, value in os.environ.items() if name == "LC_ALL"}
+        done = LAUNCHER.run(words, variables, COMMAND_TIMEOUT_S, self.folder, self._holder_pid)
+        assert done.returncode == 0, done.stdout + done.stderr
         return self.at(folder)
 
     def at(self, folder: Path) -> Mounted:

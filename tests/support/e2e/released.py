@@ -17,12 +17,13 @@ from typing import Any
 from pyalluxio import FileSystem
 from pyalluxio.client.file_info import FileInfo
 from tests.support import archives
-from tests.support.e2e.cluster import alluxio
+from tests.support.e2e.cluster import PROCESSES, WORKER_PROCESSES, alluxio
 from tests.support.ports import free_port
 
 NEW_CONTENT = b"written by the new program"
 # A sample's jobs ended when it was written, and by default a master forgets them a day later.
 KEEP_JOBS = "-Dalluxio.job.retention.time=36500d"
+AT_START = (KEEP_JOBS, f"-D{PROCESSES}={WORKER_PROCESSES}")
 PORTS = ("master.rpc.port", "master.web.port", "worker.rpc.port", "worker.web.port")
 # Begins the names of an archive's headers that hold extended attributes, such as the checksums of blocks.
 XATTR = "PYALLUXIO.xattr."
@@ -101,7 +102,7 @@ def compare(found: dict[str, Any], expected: dict[str, Any]) -> None:
 
 
 def run(word: str, folder: Path, *options: str) -> None:
-    done = alluxio("process", word, "local", "--dir", folder, *options, *([KEEP_JOBS] if word == "start" else []))
+    done = alluxio("process", word, "local", "--dir", folder, *options, *(AT_START if word == "start" else []))
     assert done.returncode == 0, done.stdout + done.stderr
 
 

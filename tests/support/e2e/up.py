@@ -13,6 +13,7 @@ from pathlib import Path
 from pyalluxio.processes.local_cluster import PORT_KEYS
 from pyalluxio.processes.up.host_cache import HostCache
 from tests.support.e2e.cluster import environment
+from tests.support.e2e.launching import LAUNCHER
 from tests.support.ports import free_port
 from tests.support.storage.s3_server import KEY_ID, SECRET
 
@@ -44,9 +45,11 @@ class User:
         ports = [f"-D{key}={free_port()}" for keys in PORT_KEYS.values() for key in keys.values()]
         self.up_words = ["up", "--port", str(self.port), *ports]
 
+    def _environment(self, changes: Mapping[str, str | None]) -> dict[str, str]:
+        return {name: value for name, value in {**self.variables, **changes}.items() if value is not None}
+
     def start(self, command: list[str], **variables: str | None) -> subprocess.Popen[str]:
-        environ = {name: value for name, value in {**self.variables, **variables}.items() if value is not None}
-        pipe = subprocess.PIPE
+        environ, pipe = self._environment(variables), subprocess.PIPE
         return subprocess.Popen(
             command, env=environ, cwd=self.home, stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, text=True
         )
@@ -62,7 +65,11 @@ class User:
         return err + out
 
     def alluxio(self, *words: str | Path, code: int = 0, **variables: str | None) -> str:
-        return self.run([*self.program, *map(str, words)], code=code, **variables)
+        if self.program != PROGRAM:
+            return self.run([*self.program, *map(str, words)], code=code, **variables)
+        done = LAUNCHER.run([*map(str, words)], self._environment(variables), TIMEOUT_S, self.home)
+        assert done.returncode == code, done.stderr + done.stdout
+        return done.stderr + done.stdout
 
     def up(self, *words: str | Path, code: int = 0, **variables: str | None) -> str:
         return self.alluxio(*self.up_words, *words, code=code, **variables)
