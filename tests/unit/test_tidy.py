@@ -23,7 +23,7 @@ BINARY = {".binpb", ".png", ".webp", ".ico", ".woff2", ".gz", ".bin"}
 # Folders of the machines this was written on, and words that mark unfinished work. Written in two halves, or this file
 # would break its own rule.
 FORBIDDEN = {
-    "an absolute path of a developer's machine": re.compile(r"(?<![\w.])/(?:wo" + r"rk|Us" + r"ers)/"),
+    "an absolute path of a developer's machine": re.compile(r"/(?<![\w.]/)(?:wo" + r"rk|Us" + r"ers)/"),
     "a mark of unfinished work": re.compile(r"\b(?:TO" + r"DO|FIX" + r"ME|XX" + r"X)\b"),
 }
 NAMES_FORBIDDEN = re.compile(r"^(utils|helpers?|managers?|base|impl|misc|common)\.py$")
@@ -41,6 +41,7 @@ OTHER_WAYS = {
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
+@cache
 def source_files() -> list[Path]:
     """Return the Python files that people write."""
     folders = [ROOT / name for name in ("src", "tests", "tools", "bench")]
@@ -48,10 +49,12 @@ def source_files() -> list[Path]:
     return [file for file in files if GENERATED not in file.parents and "__pycache__" not in file.parts]
 
 
+@cache
 def program_files() -> list[Path]:
     return [file for file in source_files() if ROOT / "src" in file.parents]
 
 
+@cache
 def written_files() -> list[Path]:
     """Return every text file of the project: what git tracks, else what lies in its folders."""
     listed = subprocess.run(["git", "-C", str(ROOT), "ls-files"], capture_output=True, text=True, check=False)
@@ -64,13 +67,21 @@ def written_files() -> list[Path]:
     return [file for file in files if file.is_file() and file.suffix not in BINARY and GENERATED not in file.parents]
 
 
+@cache
+def files_of_tests() -> list[Path]:
+    return [file for file in source_files() if ROOT / "tests" in file.parents]
+
+
+@cache
 def label(file: Path) -> str:
     return str(file.relative_to(ROOT))
 
 
-def trees(files: list[Path]) -> Iterator[tuple[str, ast.Module]]:
+def trees(files: list[Path], containing: str = "") -> Iterator[tuple[str, ast.Module]]:
+    """Walking all trees takes seconds, so a rule names a pattern that every file which breaks it must contain."""
     for file in files:
-        yield label(file), tree_of(file)
+        if re.search(containing, file.read_text()):
+            yield label(file), tree_of(file)
 
 
 @cache
@@ -165,6 +176,8 @@ class Claims:
 
     def has_claim(self, module: str, function: Function, seen: set[Function]) -> bool:
         seen.add(function)
+        if not is_decorated(function, "contextmanager") and any(map(is_claim, function.body)):
+            return True  # most tests need no walk
         nodes = [node for statement in function.body for node in ast.walk(statement)]
         if is_decorated(function, "contextmanager"):
             return any(isinstance(node, ast.With) and expects_exception(node) for node in nodes)
@@ -215,8 +228,7 @@ def is_decorated(function: Function, word: str) -> bool:
 
 def test_every_test_has_a_claim() -> None:
     """A test that only calls the program passes whatever the program does, unless it raises."""
-    files = [file for file in source_files() if ROOT / "tests" in file.parents]
-    claims = Claims({name.removesuffix(".py").replace("/", "."): tree for name, tree in trees(files)})
+    claims = Claims({name.removesuffix(".py").replace("/", "."): tree for name, tree in trees(files_of_tests())})
     assert len(claims.tests) > 1000
     assert claims.claimless_tests() == [], "Assert the result, or call a helper that does; see `Claims`."
 
@@ -274,7 +286,7 @@ def test_no_test_file_is_imported() -> None:
     """It could not be changed or deleted by itself. What tests share belongs in tests/support."""
     found = [
         f"{name}:{node.lineno}"
-        for name, tree in trees([file for file in source_files() if ROOT / "src" not in file.parents])
+        for name, tree in trees(sorted({*source_files()} - {*program_files()}), r"test_\w*+(?!\()")
         for node in ast.walk(tree)
         if isinstance(node, ast.Import | ast.ImportFrom) and re.search(r" tests\b.*\btest_", ast.unparse(node))
     ]
@@ -285,7 +297,7 @@ def test_no_error_is_swallowed() -> None:
     """`except Exception: pass` turns a bug into `it is slow`."""
     broad = {"Exception", "BaseException"}
     found = []
-    for name, tree in trees(source_files()):
+    for name, tree in trees(source_files(), r"Exception\b|except *:"):
         for node in ast.walk(tree):
             if isinstance(node, ast.ExceptHandler):
                 caught = {part.id for part in ast.walk(node.type) if isinstance(part, ast.Name)} if node.type else broad
@@ -305,7 +317,7 @@ def test_no_error_is_swallowed() -> None:
 def test_tests_do_not_sleep() -> None:
     """A sleep is too short on a slow machine and too long on every other; waiting.py waits for conditions."""
     found = []
-    for name, tree in trees([file for file in source_files() if ROOT / "tests" in file.parents]):
+    for name, tree in trees(files_of_tests(), r"\.sleep\("):
         # In the simulation a sleep moves the virtual clock.
         if name == "tests/support/waiting.py" or name.startswith("tests/sim/"):
             continue
@@ -323,7 +335,7 @@ def test_the_program_prints_only_in_its_command_line() -> None:
     """A print in a server goes to a file without readers; the log has levels and rotation."""
     found = [
         f"{name}:{node.lineno}"
-        for name, tree in trees(program_files())
+        for name, tree in trees(program_files(), r"print\(")
         if "/cli/" not in name
         for node in ast.walk(tree)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "print"
@@ -334,7 +346,7 @@ def test_the_program_prints_only_in_its_command_line() -> None:
 def test_every_connection_knows_of_tls() -> None:
     """One that was opened without a thought of it works in every test but those with certificates."""
     found = []
-    for name, tree in trees(program_files()):
+    for name, tree in trees(program_files(), r"(Channel|ChannelOptions|insecure_channel)\("):
         for node in ast.walk(tree):
             if not isinstance(node, ast.Call) or name == "src/pyalluxio/wire/auth/tls.py":
                 continue
