@@ -13,8 +13,9 @@ import itertools
 import random
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any
+from weakref import ref
 
-from tests.sim.loop import VirtualLoop
+from tests.sim.loop import Step, VirtualLoop
 
 if TYPE_CHECKING:
     from tests.sim.cluster.cluster import Cluster
@@ -34,7 +35,7 @@ class Process:
         self.rng = random.Random(cluster.rng.getrandbits(64))
         self.tasks: dict[asyncio.Future[Any], None] = {}
         self.files: dict[int, tuple[int, str]] = {}  # by simulated descriptor: the real one, and the path
-        self.postponed: list[asyncio.Handle] | None = None  # while it is paused
+        self.postponed: list[Step] | None = None  # while it is paused
         self.has_free_descriptors = True
         self._context = contextvars.Context()
         self._context.run(CURRENT.set, self)
@@ -64,7 +65,7 @@ class Process:
 
     def _continue(self) -> None:
         postponed, self.postponed = self.postponed or [], None
-        self.cluster.loop._ready.extend(postponed)  # type: ignore[attr-defined]
+        self.cluster.loop.ready.extend(postponed)
 
     def kill(self) -> None:
         """End the process; the kernel closes its files and connections."""
@@ -112,6 +113,7 @@ class ClusterLoop(VirtualLoop):
         self.is_over = False
         self._after_step = after_step
         self._skipped: list[tuple[Callable[..., object], tuple[Any, ...], contextvars.Context]] = []
+        self._tasks: list[ref[_Task]] = []  # `asyncio.all_tasks` would also visit those of earlier runs
         self.set_task_factory(self._new_task)
 
     def create_future(self) -> asyncio.Future[Any]:
@@ -121,38 +123,28 @@ class ClusterLoop(VirtualLoop):
         if (context := options.get("context")) is not None and CURRENT not in context:
             context.run(CURRENT.set, CURRENT.get())  # a task with an empty context still belongs to its process
         task = _Task(self, work, **options)
+        self._tasks.append(ref(task))
         if (process := CURRENT.get()) is not None:
             # This reference also keeps the garbage collector from running the `finally` blocks of a killed process.
             process.tasks[task] = None
             task.add_done_callback(process.tasks.pop)
         return task
 
-    def call_soon(self, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:
-        own: list[Any] = []
-        own.append(super().call_soon(self._step, callback, args, own, context=context))
-        return own[0]
+    call_soon_threadsafe = VirtualLoop.call_soon
 
-    call_soon_threadsafe = call_soon
-
-    def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> asyncio.TimerHandle:
-        own: list[Any] = []
-        own.append(super().call_at(when, self._step, callback, args, own, context=context))
-        return own[0]
-
-    def _step(self, callback: Callable[..., object], args: tuple[Any, ...], own: list[asyncio.Handle]) -> None:
-        """`own` has the handle of this step, which may still be cancelled while its process is paused."""
-        process, handle = CURRENT.get(), own.pop()
+    def take(self, step: Step) -> None:
+        """A step may still be cancelled while its process is paused."""
+        process = step.context.get(CURRENT)
         if self.is_over:
-            callback(*args)
+            super().take(step)
         elif process is not None and process.postponed is not None:
-            own.append(handle)
-            process.postponed.append(handle)
+            process.postponed.append(step)
         elif process is None or process.is_alive:
             self.step_count += 1
-            callback(*args)
-            self._after_step()
+            step.context.run(step.callback, *step.arguments)
+            step.context.run(self._after_step)
         else:
-            self._skipped.append((callback, args, contextvars.copy_context()))
+            self._skipped.append((step.callback, step.arguments, step.context.copy()))
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         done = self.create_future()
@@ -175,7 +167,7 @@ class ClusterLoop(VirtualLoop):
             self.call_soon(callback, *args, context=context)
         self._skipped.clear()
         for _ in range(CANCELLATIONS_MAX):
-            tasks = asyncio.all_tasks(self)
+            tasks = [task for each in self._tasks if (task := each()) is not None and not task.done()]
             if not tasks:
                 return
             for task in tasks:

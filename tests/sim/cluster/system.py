@@ -154,7 +154,7 @@ def replacements(cluster: Cluster) -> list[Change]:
         for name, value in vars(module).items():
             if type(value) is ModuleType and value in stand_ins:
                 changes.append((module, name, stand_ins[value]))
-            elif _is_clock(value):
+            elif id(value) in _CLOCK_IDS:
                 changes.append((module, name, clocks[value]))
         for function in _with_clock_as_default(module):
             keywords = {name: simulated(value) for name, value in (function.__kwdefaults__ or {}).items()}

@@ -66,7 +66,7 @@ class BlockTable:
 
     def __iter__(self) -> Iterator[CommittedBlock]:
         """Yield every block; none may be added or removed meanwhile."""
-        for part in self._blocks:
+        for part in filter(None, self._blocks):
             yield from part.values()
 
     def get(self, block_id: BlockId) -> CommittedBlock | None:
