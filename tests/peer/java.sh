@@ -1,6 +1,7 @@
 #!/bin/sh
 # java.sh JARS HOME MAIN ARGS...: runs one official program; HOME holds its conf, logs, journal and metastore.
-# Environment: MEM (heap, default -Xmx2g), EXTRA (more -D options), CLASS_PATH (before the jars), SITE_CONF (its site file).
+# Environment: MEM (heap, default -Xmx2g), EXTRA (more -D options), CLASS_PATH (before the jars), SITE_CONF (its site file),
+# OWN_CLASSES (after the jars; unlike CLASS_PATH, it lets Java use the archive of classes).
 here=$(CDPATH='' cd -P -- "$(dirname -- "$0")" && pwd)
 jars=$1 home=$2
 shift 2
@@ -28,4 +29,4 @@ exec java $opens $shared ${MEM:--Xmx2g} -XX:MaxDirectMemorySize=4g -Dlog4j2.form
   -Dalluxio.master.journal.folder="$home/journal" -Dalluxio.master.metastore.dir="$home/metastore" \
   -Dalluxio.master.update.check.enabled=false -Dcom.amazonaws.sdk.disableEc2Metadata=true \
   -Dalluxio.worker.hostname=127.0.0.1 -Dalluxio.user.hostname=127.0.0.1 \
-  $EXTRA -cp "${CLASS_PATH:+$CLASS_PATH:}$jars/*" "$@"
+  $EXTRA -cp "${CLASS_PATH:+$CLASS_PATH:}$jars/*${OWN_CLASSES:+:$OWN_CLASSES}" "$@"

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import fcntl
+import hashlib
 import shutil
 import subprocess
 import threading
@@ -97,36 +99,33 @@ class OfficialShells:
                     pipe.close()
 
 
-@contextlib.contextmanager
-def official_shells(folder: Path, conf: Path | None = None) -> Iterator[OfficialShells]:
-    """Compile and start the JVM; end it at the end. `conf` is the folder of `auth certificate create`."""
+def _compiled(*sources: Path) -> Path:
+    """Return a folder with the classes of these sources. All processes of a run share it, since compiling takes 4 s."""
     jars = official.jars()
     assert jars is not None, official.why_missing()
-    assert shutil.which("javac"), "needs javac, which a Java development kit brings: openjdk-17-jdk-headless"
-    classes = folder / "classes"
-    classes.mkdir()
-    (classes / "core-site.xml").write_text(CORE_SITE)
-    sources = [official.HERE / "ShellServer.java", *([official.TLS_PROVIDER] if conf else [])]
-    compiled = subprocess.run(
-        [
-            "javac",
-            *(f"-J{option}" for option in official.BRIEF),
-            "-proc:none",
-            "-d",
-            str(classes),
-            "-cp",
-            f"{jars}/*",
-            *map(str, sources),
-        ],
-        capture_output=True,
-        text=True,
-        timeout=START_TIMEOUT_S,
-        check=False,
-    )
-    assert compiled.returncode == 0, compiled.stderr
+    digest = hashlib.sha256(b"".join([CORE_SITE.encode(), *map(Path.read_bytes, sources)])).hexdigest()
+    classes = official.HERE.parents[1] / "build/classes" / digest[:16]
+    classes.mkdir(parents=True, exist_ok=True)
+    with (classes / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (last := classes / "core-site.xml").exists():
+            assert shutil.which("javac"), "needs javac, which a Java development kit brings: openjdk-17-jdk-headless"
+            options = [*(f"-J{option}" for option in official.BRIEF), "-proc:none", "-d", classes, "-cp", f"{jars}/*"]
+            compiled = subprocess.run(
+                ["javac", *options, *sources], capture_output=True, text=True, timeout=START_TIMEOUT_S, check=False
+            )
+            assert compiled.returncode == 0, compiled.stderr
+            last.write_text(CORE_SITE)
+    return classes
+
+
+@contextlib.contextmanager
+def official_shells(folder: Path, conf: Path | None = None) -> Iterator[OfficialShells]:
+    """Start the JVM; end it at the end. `conf` is the folder of `auth certificate create`."""
+    classes = _compiled(official.HERE / "ShellServer.java", official.TLS_PROVIDER)
     output = folder / "shells.err"
     properties = {"alluxio.security.login.username": "root"}
-    environ = official.environment(properties, "1g") | {"CLASS_PATH": str(classes)}
+    environ = official.environment(properties, "1g") | {"OWN_CLASSES": str(classes)}
     if conf is not None:
         environ |= {"SITE_CONF": str(conf), "EXTRA": f"-Dalluxio.conf.dir={conf}"}
 
