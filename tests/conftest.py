@@ -29,6 +29,7 @@ from tests.support.scale import IS_FULL
 from tests.support.storage import azure_server, ceph_server, gcs_server, seaweedfs_server
 from tests.support.storage.azure_server import AzureServer
 from tests.support.storage.s3_server import S3Server, s3_server
+from tests.support.temporary_folders import Emptying
 
 # Kinds of tests by how long a file of them takes, the longest first.
 LONG = ("java", "hosts", "e2e")
@@ -84,6 +85,11 @@ def pytest_configure(config: pytest.Config) -> None:
         hypothesis.settings.load_profile("patient")
     # A shell starts its background jobs deaf to Ctrl-C, and what they start would be, too; some tests send it.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def pytest_sessionstart(session: pytest.Session) -> None:
+    if not _names_files(session.config):
+        session.config.pluginmanager.register(Emptying(session.config._tmp_path_factory))
 
 
 def pytest_unconfigure() -> None:
