@@ -44,6 +44,7 @@ def test_processes_are_signalled_and_awaited(system: list[str]) -> None:
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.full
 @mounted.needs_fuse
 def test_the_main_job(s3: S3Server, tmp_path: Path) -> None:
     with cache_of_a_bucket(s3, tmp_path / "home", [*LINUX_4, *PROGRAM]) as cache:

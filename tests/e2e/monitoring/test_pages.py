@@ -13,11 +13,11 @@ from tests.support.e2e import quorum
 from tests.support.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.support.e2e.quorum import Quorum
 from tests.support.e2e.visit import LOGIN, check_layout, log_in, press
-from tests.support.scale import IS_FULL
 from tests.support.waiting import wait_until
 
 pytestmark = [
     pytest.mark.e2e,
+    pytest.mark.full,
     # In CI a missing browser is a failure of the set-up.
     pytest.mark.skipif(bool(browser.missing()) and not os.environ.get("CI"), reason=browser.missing() or "-"),
 ]
@@ -25,11 +25,10 @@ pytestmark = [
 REFRESH = {"alluxio.web.refresh.interval": "1s"}
 TIMEOUT_S = 60
 PAGES = ("hits", "browse", "data", "persisting", "jobs", "workers", "mounttable", "calls", "numbers", "logs", "config")
-# The gate takes one page of each layout, and `make full` all of them. tests/unit/web renders every page.
-OF_LEADER = (*PAGES, "config?show=all", "login") if IS_FULL else ("hits", "browse", "config")
-OF_STANDBY = (*PAGES, "login") if IS_FULL else ()
-OF_WORKER = ("numbers", "config", "login") if IS_FULL else ()
-LOGGED_IN = ("", "browse", "jobs", "workers", "logs", "ask/elect?address=h:1") if IS_FULL else ("jobs",)
+OF_LEADER = (*PAGES, "config?show=all", "login")
+OF_STANDBY = (*PAGES, "login")
+OF_WORKER = ("numbers", "config", "login")
+LOGGED_IN = ("", "browse", "jobs", "workers", "logs", "ask/elect?address=h:1")
 
 
 @pytest.fixture(scope="module")
@@ -100,7 +99,6 @@ async def test_leader_standby_and_worker(masters: Quorum, worker: ServerProcess,
     assert "button-name" in str(window.barriers()), "axe finds nothing at all"
 
 
-@pytest.mark.full
 async def test_somebody_lets_another_master_lead(masters: Quorum, driver: str) -> None:
     """By the buttons of the pages alone; then the old leader's page names the new one."""
     window = Window(driver, DESKTOP)
@@ -116,7 +114,6 @@ async def test_somebody_lets_another_master_lead(masters: Quorum, driver: str) -
     window.close()
 
 
-@pytest.mark.full
 async def test_a_page_follows_the_failover(masters: Quorum, driver: str) -> None:
     """Pages that are open while the leader dies must not keep showing the old state."""
     leader = await masters.leader()

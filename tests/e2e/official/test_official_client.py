@@ -273,6 +273,7 @@ def test_runner(served: Cluster, tmp_path: Path, short_circuit: str) -> None:
     check_runner(served, tmp_path, short_circuit)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("served", ["GRPCIO"], indirect=True)
 def test_runner_on_the_second_engine(served: Cluster, tmp_path: Path) -> None:
     check_runner(served, tmp_path, "true")
