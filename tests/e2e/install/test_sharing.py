@@ -88,11 +88,9 @@ GET = "exec 3<>/dev/tcp/127.0.0.1/39999; printf 'GET /lake/images/1 HTTP/1.0\\r\
 SCRAPE = """
 import os, ssl, urllib.request
 context = ssl.create_default_context(cafile=os.path.expanduser("~/{folder}/conf/tls/ca.pem"))
-for line in open(os.path.expanduser("~/{folder}/conf/master-addresses")):
-    url = "https://%s:19999/metrics" % line.partition(":")[0]
-    request = urllib.request.Request(url, headers={{"Authorization": "Bearer {token}"}})
-    if not line.startswith("h1"):
-        print(*(row for row in urllib.request.urlopen(request, context=context, timeout=60) if b"user=" in row))
+context.check_hostname = False  # the web port is closed between the hosts
+request = urllib.request.Request("https://127.0.0.1:19999/metrics", headers={{"Authorization": "Bearer {token}"}})
+print(*(row for row in urllib.request.urlopen(request, context=context, timeout=60) if b"user=" in row))
 """
 # What a worker's host might try with its certificate, without the checks of the commands.
 AS_WORKER = """
