@@ -332,6 +332,7 @@ class ServingMaster:
             checkpoint=absent,
             backups=absent,
             numbers=absent,
+            waits=lambda context: (),
             snapshots=absent,
             credentials=Credentials(self.real.file_system, self.real.committed_state, conf),
             workers_allowed=WorkerAdmission([], has_certificates=False),
