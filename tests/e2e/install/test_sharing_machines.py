@@ -219,3 +219,18 @@ def test_masters_move_and_are_cloned(site: Site) -> None:
         assert survives in site.run("h1", f"{join} --via h3")
         site.host("h3").power_off()
         check_only_copies(site, "g1", "h1", "h2")
+
+
+def test_all_masters_get_new_addresses(site: Site) -> None:
+    """A cloud does this to machines that are stopped overnight. No majority is left that could admit them."""
+    join, _ = share(site)
+    for name in ("h2", "h3"):
+        site.run(name, join)
+    write_only_copy(site, "h3")
+    address, *_ = (site.reboot(name, 50 + number) for number, name in enumerate(("h1", "h2", "h3")))
+    assert "first run `alluxio journal force-quorum`" in site.run("h1", f"! alluxio up --host {address}")
+    site.run("h1", f"alluxio journal force-quorum --yes && alluxio up --host {address}")
+    site.run("h2", f"{join} --via {address}")
+    assert "has 3 masters, and now survives the failure of 1" in site.run("h3", f"{join} --via {address}")
+    check_only_copies(site, "h2", "h3")
+    wait_until(lambda: re.search("problems +none", site.run("h2", "alluxio status; true")), 60, "no problems", 3.0)
