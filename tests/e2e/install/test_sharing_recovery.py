@@ -32,6 +32,7 @@ FORCE, BACKUP, RESTORE = (
     [*pages.typed(block)] for block in pages.blocks(PAGE) if block.heading.startswith("A shared cache")
 )
 WRITE_TYPE = "alluxio.user.file.writetype.default"
+UPGRADE = "Upgrade under a job"
 
 
 @pytest.fixture
@@ -177,7 +178,7 @@ def test_hosts_are_upgraded_one_by_one_under_a_job(site: Site, tmp_path: Path) -
         shutil.copytree(source, site.host(host).root / "opt/old")
     site.profile += "export PYTHONPATH=/opt/old\n"
     type_lines(site, START[1:], site.run("h1", START[0].command))
-    restart, upgrade_mount = [block for block in pages.blocks(SHARING) if block.mark == "sh"][-1].text.splitlines()
+    restart, upgrade_mount = next(each for each in pages.blocks(SHARING) if each.heading == UPGRADE).text.splitlines()
     with ThreadPoolExecutor(1) as background:
         job = background.submit(site.host("g1").run, f"{site.profile}python -c {shlex.quote(JOB)}", 800.0)
         site.profile = usual
