@@ -8,6 +8,7 @@ Rule 4: a row outlives its block for a while, so that the eviction policy recogn
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
 from collections import deque
@@ -79,6 +80,7 @@ class Catalog:
         self.forgotten = Trees()
         self.unwanted: deque[BlockId] = deque()
         self.unsaved: list[Change] | None = []
+        self.has_changed = asyncio.Event()  # since the caller has cleared it
         self._store = store
         self._files = ExitStack()
         self._swept_key = IDS
@@ -230,6 +232,8 @@ class Catalog:
         return True
 
     def _log(self, changes: list[Change]) -> None:
+        if changes:
+            self.has_changed.set()
         if self.unsaved is not None:
             self.unsaved += changes
             if len(self.unsaved) > UNSAVED_MAX:

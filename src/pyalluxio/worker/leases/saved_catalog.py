@@ -27,7 +27,7 @@ from msgspec import DecodeError, Struct, msgpack
 from msgspec.structs import replace
 
 from pyalluxio.errors import DataLoss, Unavailable
-from pyalluxio.shielding import quiet_task, shield
+from pyalluxio.shielding import quiet_task, shield, wait_for_event
 from pyalluxio.system_calls import memfd_create
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.disk.saved_folder import OBJECT_LOG, OBJECTS, SavedFolder
@@ -115,11 +115,15 @@ class SavedCatalog:
         self._catalog.resume(label.state, replace(head, shift_s=head.shift_s + (0 if is_same_boot else REBOOT_S)))
 
     async def run(self) -> None:
-        """Save the changes until cancelled."""
+        """Save the changes until cancelled: the first after a pause at once, and further ones every LOG_S."""
         while True:
-            await asyncio.sleep(LOG_S)
+            await wait_for_event(self._catalog.has_changed, LOG_S)
+            has_changed = self._catalog.has_changed.is_set()
+            self._catalog.has_changed.clear()
             if not await self.save():
                 await asyncio.sleep(RETRY_S)
+            elif has_changed:
+                await asyncio.sleep(LOG_S)
 
     async def save(self, *, is_final: bool = False) -> bool:
         """Write what has changed, and return whether that has worked. A cancellation leaves no half of it."""
