@@ -87,6 +87,11 @@ class History:
         return self._unwatched[mount_point.id]
 
 
+def removal_of_missing(tx: ReadTx, path: str) -> list[UpdateInodeEntry]:
+    """Return the entries for a deletion that has found nothing: an absent worker may still have an older object."""
+    return [entry for top, inside in _by_mount_point(tx, [path]) for entry in _adding(top, REMOVED_TREES, inside)]
+
+
 def was_never_removed(tx: ReadTx, path: str) -> bool:
     """Return whether a path is in a lent tree, and no leader has deleted or renamed it since that was lent."""
     return any(

@@ -26,7 +26,7 @@ from pyalluxio.client.ownership import slot_of
 from pyalluxio.errors import AlluxioError, DiskFull
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.leases.cached_objects import CachedObjects
-from pyalluxio.master.leases.history import was_never_removed
+from pyalluxio.master.leases.history import removal_of_missing, was_never_removed
 from pyalluxio.master.leases.ledger import Recall
 from pyalluxio.master.leases.loans import Claim
 from pyalluxio.master.leases.owner_calls import OwnerCalls
@@ -96,6 +96,18 @@ class OwnedObjects:
         is_late = len(self._keepers(folder, is_tree=True)) < len(ledger.keepers_at(folder, is_tree=True))
         with self._master.view() as context:
             return self._recalls.history.unwatched_around(context.tx, folder, [*ledger.unheard, *[folder] * is_late])
+
+    async def note_deleted(self, path: str) -> None:
+        def emit(context: OpContext) -> None:
+            for marks in removal_of_missing(context.tx, path):
+                context.emit(marks)
+
+        if not paths.is_temporary(path) and self.missed_around(path):
+            with self._master.view() as context:
+                is_new = bool(removal_of_missing(context.tx, path))
+            if is_new:
+                with suppress(DiskFull):  # this leader knows it all the same
+                    await self._master.write(None, emit)
 
     def _dropped_void(self, path: str, _: object) -> None:
         self._recalls.ledger.unheard.cover(paths.parent(path))

@@ -53,7 +53,13 @@ _KINDS: dict[str, type[Any]] = {
     "setAttribute": SetAttributeRequest,
     "setAcl": SetAclRequest,
 }
-_OF_MOUNT_POINTS = (intents.QUOTA_PREFIX, intents.STALE_TREES, intents.LENT_TREES, intents.CACHE_SETTINGS)
+_OF_MOUNT_POINTS = (
+    intents.QUOTA_PREFIX,
+    intents.STALE_TREES,
+    intents.LENT_TREES,
+    intents.REMOVED_TREES,
+    intents.CACHE_SETTINGS,
+)
 _OF_FILES = {
     intents.STORED_AT,
     intents.OLDER_VERSION,

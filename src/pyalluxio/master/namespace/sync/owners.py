@@ -49,6 +49,9 @@ class Owners(Protocol):
     def missed_around(self, folder: str) -> list[str]:
         """Return the trees at, above or below a folder in which a hand-over may not show all that was ever read."""
 
+    async def note_deleted(self, path: str) -> None:
+        """Keep a path from returning in an outage, after its deletion has found that it does not exist."""
+
     def void_below(self, folder: str) -> list[str]:
         """Return the latest paths that were handed over, but get their inodes only when the bucket is asked."""
 

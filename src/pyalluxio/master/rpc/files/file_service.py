@@ -427,6 +427,13 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
 
     async def remove(self, request: Any, call: Call) -> Any:
         wanted = requests.delete_request(request)
+        try:
+            return await self._remove(request, wanted, call)
+        except FileDoesNotExist:  # the endpoint, and most callers, take that for success
+            await self._metadata.owners().note_deleted(wanted.path)
+            raise
+
+    async def _remove(self, request: Any, wanted: DeleteRequest, call: Call) -> Any:
         if request.options.session.epoch:
             wanted.session = requests.session_of(request.options.session, call.user)
         is_missing = wanted.is_key and wanted.file_id == MISSING_KEY_ID
