@@ -16,7 +16,15 @@ import pytest
 
 from pyalluxio.client import FileSystem
 from pyalluxio.client.admin import cache_use
-from pyalluxio.errors import AlluxioError, AlreadyExists, NotDirectory, NotFound, PermissionDenied, StorageUnavailable
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    FailedPrecondition,
+    NotDirectory,
+    NotFound,
+    PermissionDenied,
+    StorageUnavailable,
+)
 from pyalluxio.path import has_prefix
 from pyalluxio.wire.auth.tls import Tls, client_context
 from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
@@ -389,12 +397,14 @@ def test_cached_objects_and_their_folders_outlast_an_outage(shared, state):
 def test_a_later_leader_knows_what_was_read_and_what_was_removed(shared):
     """The workers crash and miss changes, and then the leader crashes. Only the journal says what they may serve.
 
-    A new default ACL would open the private objects that were read. In an outage, the cached objects would be
-    unreadable, or the removed ones would be back.
+    A new default ACL would open the private objects that were read, or not close the unread ones. In an outage, the
+    cached objects would be unreadable, or the removed ones would be back.
     """
     print(f"SEED={(seed := int(os.environ.get('SEED', random.randrange(1 << 30))))}")
     chance, names = random.Random(seed), [f"{top}/{rest}" for top in "bcde" for rest in ("1", "2", "x/1")]
-    private, data = DataSet(shared, ("b/1", "b/x/1", "c/1"), False), DataSet(shared, names, **{AGE: "immutable"})
+    suffix = chance.choice([{}, {"alluxio.underfs.s3.directory.suffix": "_$folder$"}])  # it is not listed in pages
+    private = DataSet(shared, ("b/1", "b/x/1", "c/1"), False, **suffix)
+    public, data = DataSet(shared, ("a/1",)), DataSet(shared, (*names, "f"), **{AGE: "immutable"})
     fs, master, workers = data.fs, data.servers.master, data.servers.workers
     wait_until(lambda: all(any(path.encode() in each for each in data.saved()) for path in data.paths))
     for worker in workers:
@@ -405,6 +415,10 @@ def test_a_later_leader_knows_what_was_read_and_what_was_removed(shared):
             fs.delete(path, recursive=True, unchecked=True)
         else:
             fs.rename(path, f"{data.top}/moved{number}")
+    data.service.client.delete_object(Bucket=data.name, Key="set/f")
+    removed.append(f"{data.top}/f")
+    with pytest.raises(NotFound):
+        fs.delete(removed[-1])
     master.kill()
     data.fail()
     master.start()
@@ -412,8 +426,11 @@ def test_a_later_leader_knows_what_was_read_and_what_was_removed(shared):
     for folder in (f"/{private.name}", private.top, f"{private.top}/b"):
         fs.set_attribute(folder, mode=0o755)
     fs.set_acl(f"{private.top}/b", "MODIFY", ["default:user:ann:r-x"])
+    with pytest.raises(FailedPrecondition, match="both adds and removes rights"):
+        fs.set_acl(f"{private.top}/b", "MODIFY", ["default:user:ann:---", "default:user:bob:rwx"])
+    fs.set_acl(public.top, "MODIFY", ["default:user:ann:---"])
     with FileSystem(properties=data.site.certified("ann") | REMOTE) as ann:
-        for path in private.paths:
+        for path in (*private.paths, f"{public.top}/a/cold"):
             with pytest.raises(PermissionDenied):
                 ann.open_file(path)
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from pyalluxio.errors import FileDoesNotExist, Internal, Unknown
 from pyalluxio.journal.entries import AclEntry, AclEntryType, OperationId, SetAclAction, SetAclEntry, UpdateInodeEntry
 from pyalluxio.master.ops import checks, limits, new_permissions
-from pyalluxio.master.ops.context import Chunks, OpContext
+from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.tree_walk import again, for_each_below
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state import acl as acls
@@ -114,9 +114,20 @@ def _check_inode(request: SetAclRequest, path: str, inode: Inode) -> None:
     limits.check(f"The named ACL entries of {path}", limits.size_of_acls(*changed), before)
 
 
-def _change(context: OpContext, request: SetAclRequest, inode: Inode) -> None:
+def default_after(context: ReadContext, request: SetAclRequest, folder: Inode) -> acls.Acl | None:
+    """Return the default ACL that a request gives to a folder. Raises like `acl.changed`."""
+    before = None if _drops_default(context, request) else folder.default_acl
+    return acls.changed(folder.acl, before, request.action, request.entries)[1]
+
+
+def _drops_default(context: ReadContext, request: SetAclRequest) -> bool:
+    """Outside secure mode, a replacement keeps the named entries that the new list leaves out, as in 2.9."""
     replaces_default = request.action is SetAclAction.REPLACE and any(entry.is_default for entry in request.entries)
-    if replaces_default and context.settings.is_secure:  # 2.9 keeps the named entries that the new list leaves out
+    return replaces_default and context.settings.is_secure
+
+
+def _change(context: OpContext, request: SetAclRequest, inode: Inode) -> None:
+    if _drops_default(context, request):
         context.emit(SetAclEntry(id=inode.id, op_time_ms=context.now_ms, action=SetAclAction.REMOVE_DEFAULT))
     context.emit(SetAclEntry(id=inode.id, op_time_ms=context.now_ms, action=request.action, entries=request.entries))
     if context.settings.is_secure:

@@ -81,6 +81,26 @@ def permitted(acl: Acl, user: str, groups: Sequence[str]) -> int:
     return bits & mask if is_member else acl.mode & ALL
 
 
+def permits_more(acl: Acl, other: Acl) -> bool:
+    """Return whether some user, in some groups, has a bit under `acl` that `other` withholds.
+
+    Entries for users and for groups are independent, so few cases are enough: one group can give a bit under the first
+    ACL, and a second can keep the user from the bits of "other" under the second one.
+    """
+    if acl == other:
+        return False
+    groups = sorted({*_groups_of(acl), *_groups_of(other)})
+    singles = [(), *((name,) for name in groups)]
+    gives, withholds = ({permitted(each, _NOBODY, one): one for one in singles} for each in (acl, other))
+    pairs = [(*one, name) for one in (*gives.values(), *withholds.values()) for name in groups]
+    users = {_NOBODY, acl.owner, other.owner, *dict(acl.users), *dict(other.users)}
+    return any(
+        permitted(acl, user, member_of) & ~permitted(other, user, member_of)
+        for user in users
+        for member_of in (singles + pairs if user == _NOBODY else (*gives.values(), *withholds.values()))
+    )
+
+
 def narrower(acl: Acl, other: Acl, superuser: str) -> Acl:
     """Return `acl` without the right to read in each entry that may reach a user whom `other` does not let read.
 

@@ -31,7 +31,6 @@ from pyalluxio.master.namespace.sync.stale_marks import StaleMarks
 from pyalluxio.master.namespace.sync.tree_sync import TreeSync
 from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.state import tree_marks
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.parallel import for_each
@@ -135,27 +134,6 @@ class Metadata:
             await self._bring_back_below(path, descendants)
         if descendants is Descendants.ALL:
             await for_each(self.owners().void_below(path), self.load_object, LOADED_AT_ONCE)
-
-    async def fix_permissions_in(self, folder: str) -> None:
-        """Load the known children of a folder, which would otherwise inherit its next default ACL.
-
-        Where workers cannot say what was read, all children count as known. Raises StorageFailed, after a wait.
-        """
-
-        async def load(path: str) -> None:
-            with suppress(FileDoesNotExist, InvalidPath):
-                await self.load_missing(path, Wanted(), even_if_absent=False)
-
-        await self.take_over(folder, wanted := Wanted(), Descendants.ALL)  # only their objects show the subfolders
-        await self.bring_back(folder, Descendants.ONE)
-        missed = self.owners().missed_around(folder)
-        below = [*self.owners().void_below(folder), *(top for top in missed if paths.is_below(top, folder))]
-        children = {paths.join(folder, paths.relative(each, folder).partition("/")[0]) for each in below}
-        await for_each([each for each in sorted(children) if not self._master.inode_at(each)], load, LOADED_AT_ONCE)
-        if tree_marks.contains(missed, folder) and self.revalidation.lists_pages(folder):
-            await self.loader.load_children(folder, wanted, recursive=False, always=True)
-            if wanted.unanswered:
-                raise StorageFailed(f'"{folder}" has to be listed for this change; try again. {wanted.unanswered[0]}')
 
     async def _bring_back_below(self, path: str, descendants: Descendants) -> None:
         if not descendants:

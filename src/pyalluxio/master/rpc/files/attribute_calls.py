@@ -8,6 +8,7 @@ from typing import Any
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import SetAclAction, TtlAction, XAttrStrategy
 from pyalluxio.master.commit.batch import preparing_room
+from pyalluxio.master.namespace.calls.inherited_acls import InheritedAcls
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.calls.owned_files import OwnedFiles
 from pyalluxio.master.namespace.freshness.path_times import Descendants
@@ -63,10 +64,6 @@ class AttributeCalls:
                 loads_tree = needs_whole_tree(context, wanted)
             if loads_tree:
                 await self._metadata.loader.load_children(path, Wanted(), recursive=True, always=True)
-        if wanted.owner and self._master.settings.is_secure:  # the owner decides which files get the default ACL
-            inode = self._master.inode_at(path)
-            if inode is not None and inode.default_acl is not None:
-                await self._metadata.fix_permissions_in(path)
         if reach := self._further_reach(wanted):
             await self._metadata.bring_back(path, reach)
         if wanted.ttl_ms not in (None, NO_TTL) and wanted.ttl_action is TtlAction.DELETE:
@@ -89,6 +86,11 @@ class AttributeCalls:
             return Descendants.ALL
         if request.direct_children_loaded:
             return Descendants.ONE
+        # Outside buckets, the owner decides which files get the default ACL.
+        if request.owner and self._master.settings.is_secure:
+            inode = self._master.inode_at(request.path)
+            if inode is not None and inode.default_acl is not None:
+                return Descendants.ONE
         return Descendants.NONE
 
     async def _renew(self, path: str, file_id: int, call: Call) -> Any:
@@ -154,7 +156,7 @@ class AttributeCalls:
             Descendants.ALL if wanted.recursive else Descendants.NONE,
         )
         if wanted.action is SetAclAction.REMOVE_DEFAULT or any(entry.is_default for entry in wanted.entries):
-            await self._metadata.fix_permissions_in(path)
+            await InheritedAcls(self._master, self._metadata).before_default_acl(wanted)
         await self._master.change(call.user, wanted)
         return messages.SetAclPResponse()
 
