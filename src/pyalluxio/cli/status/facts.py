@@ -20,6 +20,7 @@ from pyalluxio.client.admin.problems import ERROR, NO_LEADER, UNREACHED_MASTERS,
 from pyalluxio.client.admin.workers import IN_SERVICE, SILENT_S, WorkerAdministration
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.masters.master_client import MasterClient
+from pyalluxio.conf.up_cluster import pending_settings
 from pyalluxio.errors import AlluxioError, Unimplemented
 from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.fuse.kernel.options import MountOptions
@@ -90,6 +91,9 @@ def _add_processes(status: Data, cache: HostCache) -> None:
         _add(status, Problem("stopped", ERROR, "The cache does not run on this host.", f"Run `{up}`."))
     elif not is_supervised:
         _add(status, Problem("unsupervised", WARNING, "A crashed process would not be restarted.", f"Run `{up}`."))
+    if not is_stopped and (keys := sorted(pending_settings(str(cache.folder)))):
+        text = f"This host has not applied what was set for the whole cache: {', '.join(keys)}."
+        _add(status, Problem("settings-pending", WARNING, text, f"Run `{up}`."))
 
 
 async def add_cluster(status: Data, invocation: Invocation) -> None:

@@ -20,7 +20,7 @@ _NAMES = {
 
 
 def content(wait: Wait) -> dict[str, Any]:
-    """Return a wait as plain data; `requestSeconds` is None for a processor, and if no request has begun."""
+    """Return a wait as plain data; `requestSeconds` is None for a processor, and if no request has ended."""
     return {
         "kind": wait.kind,
         "subject": wait.subject,

@@ -98,13 +98,14 @@ def _parted(path: str) -> tuple[str, list[str]]:
 
 
 @contextmanager
-def waiting_for(mount_id: int) -> Iterator[None]:
-    """Count the time of a block as a reader's wait for a storage."""
+def waiting_for(mount_id: int, request_count: int = 0) -> Iterator[None]:
+    """Count the time of a block as a reader's wait for a storage. Requests count with their time, when they end."""
     began_s = now_s()
     try:
         yield
     finally:
         waits.TOTALS[waits.STORAGE, mount_id] += now_s() - began_s
+        waits.TOTALS[waits.STORAGE_REQUESTS, mount_id] += request_count
 
 
 class UfsMounts:
@@ -173,8 +174,7 @@ class UfsMounts:
     async def reading(self, mount_id: int) -> AsyncIterator[None]:
         """Like `using`, for one request that a reader waits for."""
         async with self.using(mount_id):
-            waits.TOTALS[waits.STORAGE_REQUESTS, mount_id] += 1
-            with waiting_for(mount_id):
+            with waiting_for(mount_id, request_count=1):
                 yield
 
     async def probe(self, mount_id: int) -> AlluxioError | None:
