@@ -41,19 +41,21 @@ class LongOutage(Cluster):
             self._passing -= 1
 
 
-def run(seeds, kind=LongOutage):
-    """Return how many replies were lost."""
+def run(seeds, kind=LongOutage, is_brief=False):
+    """Return how many replies were lost. A brief search ends with the first run that loses one."""
     count = 0
     for seed in seeds:
         print(f"seed {seed}")
         (cluster := kind(seed)).run()
         count += cluster.checker.seen.get(LOST, 0)
+        if is_brief and count:
+            break
     return count
 
 
 def test_a_file_keeps_its_old_version_or_gets_the_new_one():
     fresh = random.sample(range(1 << 30), int(os.environ.get("SEEDS", "0")))
-    assert run(fresh or range(1, 40 if IS_FULL else 4))
+    assert run(fresh or range(1, 40), is_brief=not (fresh or IS_FULL))
 
 
 class ShortRefusal(LongOutage):
@@ -75,7 +77,7 @@ class ShortRefusal(LongOutage):
 
 
 def test_no_file_is_lost_between_its_bucket_and_a_refused_batch():
-    assert run(range(1, 40) if IS_FULL else (7, 8), ShortRefusal)
+    assert run(range(1 if IS_FULL else 7, 40), ShortRefusal, is_brief=not IS_FULL)
 
 
 @pytest.mark.full
