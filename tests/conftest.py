@@ -6,6 +6,7 @@ Those that need official programs are skipped by name where these are missing, n
 
 from __future__ import annotations
 
+import functools
 import gc
 import itertools
 import os
@@ -15,6 +16,7 @@ import sys
 from collections import defaultdict
 from collections.abc import Generator, Iterator, Mapping
 
+import botocore.session
 import hypothesis
 import pytest
 
@@ -38,6 +40,8 @@ COMPILE_TIMEOUT_S = 600
 
 # In an outage, clients of a read-only bucket look for credentials of their own.
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+# Many tests need a new session, for other keys or settings. Each would parse the description of S3 again, for 0.13 s.
+botocore.session.create_loader = functools.cache(botocore.session.create_loader)
 
 
 @pytest.fixture(scope="session")
