@@ -7,6 +7,7 @@ import fcntl
 import os
 import signal
 import subprocess
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -15,6 +16,7 @@ import pytest
 
 from pyalluxio.client import FileSystem
 from pyalluxio.fuse.kernel.mount_table import PID_ATTRIBUTE
+from pyalluxio.fuse.rules.logs import DELAY_S
 from pyalluxio.fuse.write.content import FILE_BYTES_MAX
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import mounted
@@ -185,13 +187,17 @@ def test_a_log_that_another_host_shares_can_be_emptied_and_rotated(job: Mounted,
 
 def test_a_full_tail_is_stored_between_two_writes(host: Host, fs: FileSystem) -> None:
     """The kernel sends the line in two parts, and only the first one fits."""
-    start = bytes(FILE_BYTES_MAX - 3)
-    with (host.mount("staging_size=0").here / "full").open("ab", buffering=0) as log:
-        log.write(start)
-        os.posix_fadvise(log.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        log.write(b"my line\n")
-        fs.append("/full", b"their line\n")
-    assert fs.read_bytes("/full")[len(start) :] == b"their line\nmy line\n"
+    start, here = bytes(FILE_BYTES_MAX - 3), host.mount("staging_size=0").here
+    for name in (f"full{number}" for number in range(5)):
+        with (here / name).open("ab", buffering=0) as log:
+            began_s = time.monotonic()
+            log.write(start)
+            os.posix_fadvise(log.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            log.write(b"my line\n")
+            fs.append(f"/{name}", b"their line\n")
+            if time.monotonic() - began_s < DELAY_S:  # on a busy machine the timer has stored a part
+                break
+    assert fs.read_bytes(f"/{name}")[len(start) :] == b"their line\nmy line\n"
 
 
 def test_whole_appends_wait_for_their_close(job: Mounted, host: Host, fs: FileSystem) -> None:
