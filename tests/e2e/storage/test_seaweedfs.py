@@ -87,6 +87,19 @@ def test_a_file_beside_a_large_folder_of_its_name(site: Site) -> None:
         assert listed(site.endpoint, name, StartAfter="set/train.csv") == TRAINING_SET[1:]
     with site.mounted(bucket, "immutable") as name:
         assert site.files(name) == TRAINING_SET
+    with site.mounted(bucket) as name:
+        fs.rename(f"/{name}/set", f"/{name}/old")
+        assert sorted(site.storage.keys(bucket)) == [key.replace("set", "old") for key in TRAINING_SET]
+    with site.mounted(bucket) as name:
+        fs.delete(f"/{name}/old", recursive=True)
+    assert listed(site.storage.client, bucket, Delimiter="/") == []
+
+
+@pytest.mark.full
+def test_loads_find_a_file_beside_a_large_folder_of_its_name(site: Site) -> None:
+    """They use the same listings, and a file that they miss is read from the bucket later."""
+    bucket, fs = site.storage.new_bucket(), site.fs
+    site.storage.put_many(bucket, TRAINING_SET)
     with site.mounted(bucket, "immutable") as name:
         site.run("loadMetadata", "-R", "-F", f"/{name}")
         with site.servers.file_system(**{"alluxio.user.file.metadata.load.type": "NEVER"}) as only_loaded:
@@ -95,12 +108,6 @@ def test_a_file_beside_a_large_folder_of_its_name(site: Site) -> None:
         site.run("load", f"/{name}/set")
         infos = fs.list_status(f"/{name}", recursive=True)
         assert [info.in_alluxio_percentage for info in infos if not info.is_directory] == [100] * len(TRAINING_SET)
-    with site.mounted(bucket) as name:
-        fs.rename(f"/{name}/set", f"/{name}/old")
-        assert sorted(site.storage.keys(bucket)) == [key.replace("set", "old") for key in TRAINING_SET]
-    with site.mounted(bucket) as name:
-        fs.delete(f"/{name}/old", recursive=True)
-    assert listed(site.storage.client, bucket, Delimiter="/") == []
 
 
 @pytest.mark.parametrize("age", ["0", "60s"])
