@@ -48,14 +48,14 @@ class Emptying:
             if not self._has_failed:
                 mounts = Path("/proc/self/mountinfo").read_text() if new else ""
                 for folder in new:
-                    if str(folder) not in mounts:  # what is mounted there is not the test's to delete
+                    # What is mounted in a folder is not the test's to delete.
+                    if not folder.is_symlink() and folder.is_dir() and str(folder) not in mounts:
                         _empty(folder)
             self._has_failed = False
         return result
 
     def _folders(self) -> set[Path]:
-        base = self._factory.getbasetemp()
-        return {path for path in set(base.iterdir()) - self._settled if not path.is_symlink() and path.is_dir()}
+        return set(self._factory.getbasetemp().iterdir())
 
 
 def _empty(folder: Path) -> None:
