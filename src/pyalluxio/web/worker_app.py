@@ -208,12 +208,14 @@ def official_overview(state: dict[str, Any]) -> dict[str, Any]:
 
 def _of_storages(uri_of: Callable[[int], str]) -> dict[str, Samples]:
     """Return the totals of `obs/waits.py` by address: a mount gets a new id when its options change."""
-    metrics: dict[str, dict[tuple[str, ...], float]] = {}
-    for (name, mount_id), value in waits.TOTALS.items():
-        if name in _STORAGE_METRICS:
-            samples, key = metrics.setdefault(_STORAGE_METRICS[name], {}), (without_passwords(uri_of(mount_id)),)
-            samples[key] = samples.get(key, 0) + value
-    return {name: {**samples} for name, samples in metrics.items()}
+    ids_by_uri: dict[str, list[int]] = {}
+    for mount_id in {subject for name, subject in waits.TOTALS if name in _STORAGE_METRICS}:
+        ids_by_uri.setdefault(without_passwords(uri_of(mount_id)), []).append(mount_id)
+    # A storage has all metrics from its first request on, or a rate would miss the first retries.
+    return {
+        metric: {(uri,): sum(waits.TOTALS.get((name, each), 0) for each in ids) for uri, ids in ids_by_uri.items()}
+        for name, metric in _STORAGE_METRICS.items()
+    }
 
 
 def numbers_of(source: WorkerPages) -> Numbers:
