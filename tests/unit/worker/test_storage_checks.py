@@ -96,6 +96,17 @@ async def test_keys_that_may_read_but_not_list_are_no_lasting_fault(world: World
     await world.until_faults(0)
 
 
+async def test_a_worker_that_may_read_but_not_list_returns_to_use(world: World) -> None:
+    """One denied object would take it out of use for good, if another worker may list."""
+    world.fault = DENIED
+    with pytest.raises(WorkerOutOfUse):
+        await world.request(DENIED)
+    async with world.reading(MOUNT_ID):
+        pass
+    await world.until_faults(0)
+    await world.request(None)
+
+
 async def test_an_outage_is_reported_but_takes_no_worker_out_of_use(world: World) -> None:
     world.fault = UfsError("S3 cannot be reached.")
     with pytest.raises(UfsError):

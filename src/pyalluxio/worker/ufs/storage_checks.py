@@ -69,6 +69,7 @@ class _Watch:
 
     def __init__(self) -> None:
         self.fault: pb.StorageFault | None = None
+        self.may_try_read = False
         self.is_urgent = asyncio.Event()  # a refused request waits
         self.has_verdict = asyncio.Event()  # of the next probe
         self.failed_s: float | None = now_s()  # when the latest request has failed; None if it has succeeded
@@ -92,6 +93,16 @@ class StorageChecks:
         watch = self._watches.get(mount_id)
         if watch is not None and watch.fault is not None and watch.fault.isOutOfUse:
             raise WorkerOutOfUse.of(socket.gethostname(), mount_id)
+
+    def admit_read(self, mount_id: int) -> None:
+        """Like `require_in_use`, but let one read through after each probe: the keys may only lack the right to list.
+
+        If that read is refused, too, its reader goes to another worker. A write could not always do so.
+        """
+        if (watch := self._watches.get(mount_id)) is not None and watch.may_try_read:
+            watch.may_try_read = False
+        else:
+            self.require_in_use(mount_id)
 
     def note_success(self, mount_id: int) -> None:
         if (watch := self._watches.get(mount_id)) is not None:
@@ -165,7 +176,7 @@ class StorageChecks:
         if not is_refusal and failure_count == 1:
             return
         is_out = is_refusal and await self._others.is_any_accepted(mount_id)
-        before = watch.fault
+        before, watch.may_try_read = watch.fault, is_out
         watch.fault = pb.StorageFault(mountId=mount_id, reason=_reason(error), isRefusal=is_refusal, isOutOfUse=is_out)
         if before is None or before.isOutOfUse != is_out:
             result = "is left to other workers, which it accepts" if is_out else "cannot be used"

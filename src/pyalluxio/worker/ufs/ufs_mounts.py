@@ -152,12 +152,12 @@ class UfsMounts:
             self.checks.require_in_use(mount_id)
 
     @asynccontextmanager
-    async def using(self, mount_id: int) -> AsyncIterator[None]:
+    async def using(self, mount_id: int, *, is_read: bool = False) -> AsyncIterator[None]:
         """Watch the requests of a block to a storage. Raises WorkerOutOfUse, also in place of its refusal."""
         if (checks := self.checks) is None:
             yield
             return
-        checks.require_in_use(mount_id)
+        (checks.admit_read if is_read else checks.require_in_use)(mount_id)
         try:
             yield
         except REFUSED:
@@ -173,7 +173,7 @@ class UfsMounts:
     @asynccontextmanager
     async def reading(self, mount_id: int) -> AsyncIterator[None]:
         """Like `using`, for one request that a reader waits for."""
-        async with self.using(mount_id):
+        async with self.using(mount_id, is_read=True):
             with waiting_for(mount_id, request_count=1):
                 yield
 
