@@ -18,6 +18,7 @@ from tests.sim.cluster.process import current
 from tests.sim.cluster.scripted import KEY, PATH, Scripted
 from tests.sim.cluster.system import Change, changed
 from tests.sim.cluster.workload import Client
+from tests.support.scale import sample
 
 HANGS_S, WITHIN_S = 45.0, 30.0
 
@@ -96,7 +97,7 @@ def test_a_writer_waits_if_the_bucket_would_take_the_late_request(length_bytes: 
     Scripted(script, worker_count=2).run()
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", sample(range(6), 0, 1))
 def test_random_late_requests_replace_no_newer_version(seed: int) -> None:
     rng, store, is_decided = random.Random(seed), bucket.Bucket.store, seed % 2 == 0
 
