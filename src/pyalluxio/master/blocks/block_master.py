@@ -193,6 +193,10 @@ class BlockMaster:
             "no safe mode" if workers_known else f"safe mode for {self.options.worker_connect_wait_ms} ms",
         )
 
+    def has_heard(self, worker: Worker) -> bool:
+        """Return whether a worker has reported in this leadership. A standby lacks its latest blocks."""
+        return worker.last_contact_ms >= self._leading_since_ms
+
     def lost_leadership(self) -> None:
         self.safe_mode.not_leading()
 

@@ -148,7 +148,7 @@ class LostFileWatch:
         """Return the blocks that a host's workers may have; None if that is unknown."""
         workers = [each for each in self._blocks.registry.in_state(*WorkerState) if each.address.host == host]
         arrays = [each.block_ids[:] if each.contact is WorkerState.LIVE else each.last_block_ids for each in workers]
-        if not workers or any(each.registration is not None for each in workers):
+        if not workers or any(each.registration is not None or not self._blocks.has_heard(each) for each in workers):
             return None
         found = BlockIds()
         for block_ids in arrays:
@@ -159,15 +159,15 @@ class LostFileWatch:
         return found
 
     async def _find_needed_workers(self) -> None:
-        """Mark the lost workers that have a missing block, and keep the registry from forgetting them."""
+        """Mark the lost workers that may have a missing block, and keep the registry from forgetting them."""
         missing = self._locations.missing
         now = len(missing), self._blocks.registry.in_state(WorkerState.LOST)
         if now == self._judged:
             return
         self._judged = now
         for worker in now[1]:
-            is_needed = False
-            async for some in _slices((worker.last_block_ids or ()) if missing else ()):
+            is_needed = bool(missing) and not self._blocks.has_heard(worker)
+            async for some in _slices((worker.last_block_ids or ()) if missing and not is_needed else ()):
                 if is_needed := any(each in missing for each in some):
                     break
             worker.holds_only_copies = is_needed and worker.contact is WorkerState.LOST

@@ -45,6 +45,22 @@ async def test_a_lost_worker_is_forgotten_unless_a_file_needs_it(is_given_up: bo
         assert known_after(cluster, DAY_MS, staying) == {"staying"}
 
 
+async def test_a_new_leader_may_lack_the_last_blocks_of_a_lost_worker(monkeypatch) -> None:
+    """The host of leader and worker has died. `leave` would give up the only copy of a file without `--force`."""
+    monkeypatch.setattr(lost_file_watch, "INTERVAL_S", 0.01)
+    disk = Disk()
+    async with disk.master() as old:
+        await old.cached_file("/last", [await old.worker("dead")])
+    async with disk.master() as new:
+        blocks, staying, dead = new.master.block_master, await new.worker("staying"), await new.worker("dead", [])
+        blocks.registry.worker(dead).last_contact_ms -= 1000  # its report came while this master was a standby
+        lose(new, dead)
+        known_after(new, 0, staying)
+        await until(lambda: blocks.registry.named("dead", None).holds_only_copies)
+        assert await new.master.lost_files.lost_without("dead") == "/last"
+        assert known_after(new, DAY_MS, staying) == {"staying", "dead"}
+
+
 @pytest.mark.parametrize("is_clone", [False, True])
 async def test_a_worker_whose_disk_reports_from_another_address(is_clone: bool) -> None:
     """One that has moved would be reported as a problem for 35 minutes; the original of a clone has to stay."""
