@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from pyalluxio import conf
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
+from pyalluxio.conf.sources import Source
 from pyalluxio.errors import AlluxioError, ConfigurationError
 
 if TYPE_CHECKING:
@@ -91,8 +92,11 @@ def _named(conf_folder: Path) -> Meant:
 
 
 def _is_in_use(server: conf.Configuration) -> bool:
-    """Return whether the installation has been given folders, or has run a server."""
+    """Return whether the installation has been given folders or settings for servers, or has run a server."""
     if any(map(server.is_set_by_user, _FOLDERS)):
+        return True
+    in_file = (key for key, setting in server.settings().items() if setting.source is Source.SITE_PROPERTY)
+    if any(not key.startswith("alluxio.user.") for key in in_file) and not _names_masters(server):
         return True
     traces = (f"{server.text(_METASTORE)}/store", f"{server.text('alluxio.work.dir')}/run/{server.role}.pid")
     return any(map(os.path.lexists, traces))

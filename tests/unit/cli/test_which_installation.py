@@ -42,6 +42,7 @@ REFUSED = {
     "alluxio-start.sh all": "up",
     "alluxio-stop.sh all": "down",
     "auth certificate create ann --acts-for bob": "invite client",
+    "cache format --yes": "fs free",
     "exec testJournalCrash --yes": "exec basicIOTest",
     "exec ufsIOTest --path /nowhere --cluster": "exec ufsIOTest",
     "init check-members": "quorum info",
@@ -60,7 +61,6 @@ REFUSED = {
 }
 # Lines, and what they print when they act on the cache in FOLDER.
 ACTING = {
-    "cache format --yes": "Formatted FOLDER/worker1/tier",
     "conf get alluxio.master.journal.folder": "FOLDER/master1/journal",
     "info collect log --local --output-dir FOLDER/..": "1 files are in",
     "init validate --type conf -Dalluxio.user.file.writetype.default=NEVER": "NEVER",
@@ -168,6 +168,7 @@ def test_the_only_journal_of_a_cache_is_never_formatted(alluxio: Run, private: H
     [
         ("conf/alluxio-site.properties", "alluxio.master.hostname=localhost"),
         ("conf/alluxio-site.properties", "alluxio.master.journal.folder=${alluxio.home}/elsewhere"),
+        ("conf/alluxio-site.properties", "alluxio.master.mount.table.root.ufs=/srv/data"),
         ("conf/alluxio-env.sh", "ALLUXIO_MASTER_JAVA_OPTS=-Dalluxio.master.hostname=localhost"),
         ("metastore/store/data.mdb", ""),
     ],
@@ -196,3 +197,4 @@ def test_the_configuration_of_the_cache_names_it(
     (tmp_path / "home/conf/alluxio-site.properties").write_text("alluxio.master.hostname=localhost\n")
     monkeypatch.setenv("ALLUXIO_CONF_DIR", str(shared.folder / "conf"))
     assert "Moved the journal" in alluxio("journal", "format", "--yes")[1]
+    assert f"Formatted {shared.folder}/worker1/tier" in alluxio("cache", "format", "--yes")[1]

@@ -53,6 +53,10 @@ def _format_in_cache(invocation: Invocation, found: HostCache, role: str, yes: b
 
     with found.locked(found.folder, partial(click.echo, err=True)) as cache:
         member = cluster_folder.member_of(cache.existing, role)
+        if role == "worker" and invocation.meant().named is None:  # a script may mean a new installation
+            named = f"ALLUXIO_CONF_DIR={cache.folder / 'conf'} alluxio cache format"
+            instead = f"may have the only copies of files: `alluxio fs free /` is safe, and `{named}` deletes them all"
+            raise cluster_folder.refusal(invocation, cache, instead)
         if role == "master" and not recovery.other_masters(cache):
             raise cluster_folder.refusal(invocation, cache, f"has no other master to copy from, and {STARTS_OVER}")
         conf, process = cache.existing.configuration_of(member), cache.existing.process_of(member)

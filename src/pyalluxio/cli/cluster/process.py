@@ -112,7 +112,8 @@ def start(
         raise click.UsageError("--masters, --workers, --dir, --json and --yaml belong to `process start local`.")
     if secure and target != "local":
         raise click.UsageError("--secure belongs to `process start local`; for other targets run `init secure` first.")
-    of_up = None if target == "local" else "is started by `alluxio up`"  # `local` makes a cluster of its own
+    # `local` makes a cluster of its own, and a further proxy can serve the cache.
+    of_up = None if target in ("local", "proxy") else "is started by `alluxio up`"
     if folder is None and (in_force := cluster_folder.selected(invocation, target, None, of_up)) is not None:
         whole, folder = True, in_force.folder
     elif target in GROUP_TARGETS:
