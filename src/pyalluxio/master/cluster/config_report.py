@@ -54,7 +54,8 @@ _OWN_TO_A_HOST = frozenset(
     }
 )
 # The doctor lists these, but they are no problem.
-_MAY_DIFFER = ("alluxio.master.journal.init.from.backup", "alluxio.user.client.cache.dirs", "alluxio.user.hostname")
+_MAY_DIFFER = ("alluxio.master.journal.init.from.backup", "alluxio.user.hostname")
+_OF_JAVA_CLIENTS = "alluxio.user.client.cache."  # their page cache, which each host sizes and places by itself
 
 Reported = tuple[tuple[str, str, str], ...]
 
@@ -112,7 +113,8 @@ def differing(servers: Sequence[ServerConfiguration], *, is_shared: bool) -> dic
     compared = [
         prop
         for prop in _compared(servers)
-        if (prop.consistency == "ENFORCE" or prop.name.startswith("alluxio.user.")) and prop.name not in own
+        if (prop.consistency == "ENFORCE" or prop.name.startswith("alluxio.user."))
+        and not (prop.name in own or prop.name.startswith(_OF_JAVA_CLIENTS))
     ]
     return {
         prop.name: [name for names in list(found.values())[1:] for name in names]
