@@ -404,7 +404,8 @@ def test_a_later_leader_knows_what_was_read_and_what_was_removed(shared):
     chance, names = random.Random(seed), [f"{top}/{rest}" for top in "bcde" for rest in ("1", "2", "x/1")]
     suffix = chance.choice([{}, {"alluxio.underfs.s3.directory.suffix": "_$folder$"}])  # it is not listed in pages
     private = DataSet(shared, ("b/1", "b/x/1", "c/1"), False, **suffix)
-    public, data = DataSet(shared, ("a/1",)), DataSet(shared, (*names, "f"), **{AGE: "immutable"})
+    public, granted = DataSet(shared, ("a/1",)), DataSet(shared, ("a/1",))
+    data = DataSet(shared, (*names, "f"), **{AGE: "immutable"})
     fs, master, workers = data.fs, data.servers.master, data.servers.workers
     wait_until(lambda: all(any(path.encode() in each for each in data.saved()) for path in data.paths))
     for worker in workers:
@@ -428,9 +429,16 @@ def test_a_later_leader_knows_what_was_read_and_what_was_removed(shared):
     fs.set_acl(f"{private.top}/b", "MODIFY", ["default:user:ann:r-x"])
     with pytest.raises(FailedPrecondition, match="both adds and removes rights"):
         fs.set_acl(f"{private.top}/b", "MODIFY", ["default:user:ann:---", "default:user:bob:rwx"])
-    fs.set_acl(public.top, "MODIFY", ["default:user:ann:---"])
+    fs.set_acl(granted.top, "MODIFY", ["default:user:bob:rwx"])  # this loads the unread objects, too
+    if chance.random() < 0.5:
+        fs.set_acl(granted.top, "REMOVE_DEFAULT", [])
+    with pytest.raises(FailedPrecondition, match="would not close them"):
+        fs.set_acl(granted.top, "MODIFY", ["default:user:ann:---"])
+    fs.set_acl(granted.top, "MODIFY", ["user:ann:---", "default:user:ann:---"], recursive=True)
+    for top in (public.top, granted.top):
+        fs.set_acl(top, "MODIFY", ["default:user:ann:---"])
     with FileSystem(properties=data.site.certified("ann") | REMOTE) as ann:
-        for path in (*private.paths, f"{public.top}/a/cold"):
+        for path in (*private.paths, f"{public.top}/a/cold", f"{granted.top}/a/cold"):
             with pytest.raises(PermissionDenied):
                 ann.open_file(path)
 

@@ -69,6 +69,7 @@ _OF_FILES = {
     intents.ACTING_USER,
     intents.VERSION_OF,
     intents.EXTENDS,
+    intents.LOADED_IN_DOUBT,
 }
 _WITHOUT_PERMISSION_OPTIONS = {"permissions_of": "", "unmasked_mode": None, "sticky": None, "is_expiry": False}
 _NAMES = {kind: name for name, kind in _KINDS.items()}

@@ -31,6 +31,8 @@ STALE_TREES = f"{FOLDER}.stale-trees"
 LENT_TREES, REMOVED_TREES = f"{FOLDER}.lent-trees", f"{FOLDER}.removed-trees"
 # Set on the root of a shared cache: the properties of all its hosts (`ops/cache_settings.py`).
 CACHE_SETTINGS = f"{FOLDER}.cache-settings"
+# Set on folders in buckets: the default ACL under which unread objects were loaded (`inherited_acls.py`).
+LOADED_IN_DOUBT = f"{FOLDER}.loaded-in-doubt"
 # Set on folders with a TTL, and on hidden files (`ops/acting_user.py`).
 ACTING_USER = f"{FOLDER}.acting-user"
 # Set on the next version of a file whose name does not fit into a temporary one: that name (`ops/new_permissions.py`).

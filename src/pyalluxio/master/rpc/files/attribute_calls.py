@@ -156,8 +156,9 @@ class AttributeCalls:
             Descendants.ALL if wanted.recursive else Descendants.NONE,
         )
         if wanted.action is SetAclAction.REMOVE_DEFAULT or any(entry.is_default for entry in wanted.entries):
-            await InheritedAcls(self._master, self._metadata).before_default_acl(wanted)
-        await self._master.change(call.user, wanted)
+            await InheritedAcls(self._master, self._metadata, call.user, wanted).change()
+        else:
+            await self._master.change(call.user, wanted)
         return messages.SetAclPResponse()
 
     async def free(self, request: Any, call: Call) -> Any:
