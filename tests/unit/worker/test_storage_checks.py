@@ -78,6 +78,14 @@ async def test_refused_requests_share_a_probe_and_later_ones_are_not_sent(world:
         await world.request(None)
 
 
+async def test_another_worker_gets_no_earlier_success(world: World, monkeypatch) -> None:
+    """When the keys of all have just ended, it would blame its own, and `status` would name the wrong cause."""
+    monkeypatch.setattr(storage_checks, "RESULT_KEPT_S", 3600)
+    assert await world.checks.check(MOUNT_ID) == ""
+    world.fault = DENIED
+    assert "denies access" in await world.checks.check(MOUNT_ID)
+
+
 @pytest.mark.parametrize("end", ["repair", "unmount"])
 async def test_a_fault_ends_by_itself(world: World, end: str) -> None:
     world.fault = DENIED

@@ -122,8 +122,16 @@ class StorageChecks:
         self.require_in_use(mount_id)
 
     async def check(self, mount_id: int) -> str:
-        """Probe a storage for another worker, or for a command that has just added it; return its fault, or ""."""
-        if (error := (await self._probe(mount_id))[0]) is None:
+        """Probe a storage for another worker, or for a command that has just added it; return its fault, or "".
+
+        An earlier success does not count: the storage may have begun to refuse all workers since.
+        """
+        asked_s = now_s()
+        error, ended_s = await self._probe(mount_id)
+        if error is None and ended_s < asked_s:
+            self._probes.pop(mount_id, None)
+            error, _ = await self._probe(mount_id)
+        if error is None:
             return ""
         if (watch := self._watch_of(mount_id)).fault is None:
             watch.is_urgent.set()
