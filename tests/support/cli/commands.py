@@ -79,6 +79,7 @@ ACTS = {
     ("journal", "force-quorum"),
     ("journal", "format"),
     ("journal", "read"),
+    ("journal", "restore"),
     ("process", "enable-worker"),
     ("process", "remove-worker"),
     ("process", "check"),
