@@ -17,7 +17,7 @@ from tests.support.bad_lines import conditions, programs
 from tests.support.bad_lines.conditions import DeadAddress, Down, Lossy, RenewedKeys, Slow, Throttling
 from tests.support.bad_lines.site import TIMEOUT_S, Site, running
 from tests.support.e2e import mounted
-from tests.support.scale import rounds, sample
+from tests.support.scale import rounds
 from tests.support.slow_line import MBIT
 from tests.support.storage.s3_server import S3Server
 
@@ -40,8 +40,7 @@ def site(seaweedfs: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Itera
         yield started
 
 
-# On these two lines the outcome of a write can be unknown. The others only delay or refuse requests.
-@pytest.mark.parametrize("kind", sample(conditions.KINDS, "lossy", "down"))
+@pytest.mark.parametrize("kind", conditions.KINDS)
 def test_the_cache_completes_what_boto3_completes(site: Site, kind: str) -> None:
     """People want a cache because their storage is slow, and on loopback no deadline or retry is ever reached."""
     findings = site.findings(*BRIEF[kind])

@@ -13,11 +13,11 @@ import pytest
 from pyalluxio import FileSystem
 from tests.peer import official
 from tests.support.e2e.python_worker import PythonWorker
+from tests.support.scale import sample
 from tests.support.waiting import wait_until
 
 pytestmark = [
     pytest.mark.e2e,
-    pytest.mark.full,
     pytest.mark.java,
 ]
 
@@ -48,7 +48,7 @@ def big_file(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
-@pytest.mark.parametrize("short_circuit", ["true", "false"])
+@pytest.mark.parametrize("short_circuit", sample(["true", "false"], "false"))
 def test_runner_passes_with_every_type(
     master: official.OfficialMaster, worker: PythonWorker, short_circuit: str
 ) -> None:
@@ -65,15 +65,16 @@ def test_runner_passes_with_every_type(
     assert "Failed" not in printed
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("write_type", "short_circuit"),
     [
         ("MUST_CACHE", "false"),
-        ("CACHE_THROUGH", "true"),
-        ("MUST_CACHE", "true"),
-        ("THROUGH", "false"),
-        ("CACHE_THROUGH", "false"),
-        ("THROUGH", "true"),
+        pytest.param("CACHE_THROUGH", "true", marks=pytest.mark.full),
+        pytest.param("MUST_CACHE", "true", marks=pytest.mark.full),
+        pytest.param("THROUGH", "false", marks=pytest.mark.full),
+        pytest.param("CACHE_THROUGH", "false", marks=pytest.mark.full),
+        pytest.param("THROUGH", "true", marks=pytest.mark.full),
     ],
 )
 def test_file_of_two_blocks_comes_back(
@@ -111,6 +112,7 @@ def test_files_are_freed_right_after_they_were_written(master: official.Official
     wait_until(lambda: worker.info()["blockCount"] == before, 30, "the master's Free for all ten blocks")
 
 
+@pytest.mark.full
 def test_killed_worker_keeps_its_blocks(
     master: official.OfficialMaster, worker: PythonWorker, big_file: Path, tmp_path: Path
 ) -> None:
