@@ -241,7 +241,7 @@ class Driver:
     def _receive(self, message: Message) -> None:
         if not self._membership.takes(message):
             return
-        # A member that the leader cannot reach, as at a wrong address, keeps asking for votes. That is no contact.
+        # A member that the leader cannot reach, as at a wrong address, keeps asking for votes, so these do not count.
         if type(message) is not VoteRequest or self._core.role is not Role.LEADER:
             self._heard[message.sender] = self._now
         self._lost.discard(message.sender)

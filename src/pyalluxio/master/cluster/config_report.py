@@ -53,7 +53,7 @@ _OWN_TO_A_HOST = frozenset(
         "alluxio.worker.web.bind.host",
     }
 )
-# The doctor lists these, but they are no problem.
+# The doctor lists differences in these, but does not report them as problems.
 _MAY_DIFFER = ("alluxio.master.journal.init.from.backup", "alluxio.user.hostname")
 _OF_JAVA_CLIENTS = "alluxio.user.client.cache."  # their page cache, which each host sizes and places by itself
 

@@ -65,7 +65,7 @@ class Others(Protocol):
 
 
 class _Watch:
-    """One storage from a suspicion until a probe succeeds. `fault` is what the masters are told."""
+    """One storage from a suspicion until a probe succeeds. `fault` is reported to the masters."""
 
     def __init__(self) -> None:
         self.fault: pb.StorageFault | None = None
@@ -179,7 +179,7 @@ class StorageChecks:
                 self._others.report_soon()
 
     async def _record(self, mount_id: int, watch: _Watch, error: AlluxioError, failure_count: int) -> None:
-        """A single failure other than a refusal may be chance, and is no fault yet."""
+        """A single failure other than a refusal may be chance, so it is not reported yet."""
         is_refusal = isinstance(error, REFUSED)
         if not is_refusal and failure_count == 1:
             return
