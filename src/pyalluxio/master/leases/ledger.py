@@ -248,10 +248,16 @@ class Ledger:
 
     # --- objects ---------------------------------------------------------------------------------------------------
 
-    def lend(self, holder: int, top: str, slots: bytes) -> str:
-        """Have all later batches claim their paths in a tree; return the tree that the journal has to record."""
-        self._borrowers = {}
-        return self.loans.setdefault(holder, Loans()).lend(top, slots)
+    def lend(self, holder: int, top: str, slots: bytes, invalid_s: float | None = None) -> str:
+        """Have all later batches claim their paths in a tree; return the tree that the journal has to record.
+
+        invalid_s  for a new lease: when the bucket's answers about the tree last ceased to count
+        """
+        self._borrowers, loans = {}, self.loans.setdefault(holder, Loans())
+        claim = None if invalid_s is None else loans.claim_at(top, is_tree=True)
+        if invalid_s is not None and claim and not (claim.wait and claim.wait.waiting):
+            loans.note_vacant(top, invalid_s)
+        return loans.lend(top, slots)
 
     def owners_at(self, path: str, *, is_tree: bool) -> list[int]:
         """Return the holders that may own the object at a path, or any in a tree, and have not been asked for it."""

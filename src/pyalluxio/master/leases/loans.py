@@ -9,6 +9,7 @@ Forgetting a claim, or widening a tree, only costs a further claim. That keeps t
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator
 from typing import Generic, NamedTuple, TypeVar
 
@@ -39,6 +40,7 @@ class Loans(Generic[Wait]):
         self._slots = b""
         self._claims: BoundedMap[str, Claim[Wait]] = BoundedMap(CLAIMS_MAX)
         self._number = 1
+        self._vacant_s: BoundedMap[str, float] = BoundedMap(CLAIMS_MAX)
 
     @property
     def slots(self) -> bytes:
@@ -64,6 +66,14 @@ class Loans(Generic[Wait]):
         """Count a tree as lent; return the top that contains it."""
         self._slots = joined_slots(self._slots, slots)
         return self._lent.add(top, self.next_number())
+
+    def note_vacant(self, top: str, at_s: float) -> None:
+        """Record that all valid objects in a tree will be younger than a time, as the holder has none there now."""
+        self._vacant_s[top] = at_s
+
+    def vacant_s(self, path: str) -> float:
+        """Return a time before which the holder has no valid evidence about a path."""
+        return max(self._vacant_s.get(above, -math.inf) for above in upwards(path))
 
     def claimed(self, path: str, claim: Claim[Wait], *, is_tree: bool) -> None:
         """Record a claim, whose number was drawn before it was sent."""

@@ -50,6 +50,7 @@ from pyalluxio.wire.gen import lease_pb2 as pb
 STEP_OBJECTS = 48
 VOID_MAX = 10_000
 HANGING_S = 0.25
+LENDING_S = 1e-6  # no lease reaches its worker sooner
 
 
 class OwnedObjects:
@@ -218,6 +219,8 @@ class OwnedObjects:
             self._void.pop(each.path, None)
             if not each.HasField("ageS"):
                 self._void[each.path] = each, sent_s
+            else:  # the age includes the time of this call, which must not date it from before its mount
+                each.ageS = max(0.0, min(each.ageS, sent_s - loans.vacant_s(each.path) - LENDING_S))
         loaded: Container[str] = ()
         try:
             with suppress(DiskFull):

@@ -337,6 +337,23 @@ async def test_calls_find_a_file_that_was_just_read_without_a_request(site: Site
     assert not site.bucket.taken() or name == "schedule_async_persistence"  # which always looks at the object
 
 
+@pytest.mark.parametrize("is_read_later", [True, False])
+async def test_a_slow_hand_over_knows_whether_a_read_came_after_needs_sync(site: Site, is_read_later: bool) -> None:
+    """The time of the call counts as age, so the first files of a mount or an epoch would seem older than it."""
+
+    async def answer_late(*arguments: Any) -> Any:
+        site.cluster.clock.ms += 500
+        return await site.answer_leader(*arguments)
+
+    await site.own("b" if is_read_later else "a")
+    await site.cluster.call("needs_sync", messages.NeedsSyncRequest(path=TOP), OWNER)
+    await site.own("a" if is_read_later else "b")
+    site.bucket.taken()
+    with patch.object(site.cluster.master.owner_calls, "_send", answer_late):
+        await site.cluster.status(f"{TOP}/a")
+    assert bool(site.bucket.taken()) != is_read_later
+
+
 async def test_calls_find_the_folder_of_a_file_that_was_just_read(site: Site) -> None:
     await site.own("clip/1")
     await site.cluster.call("check_access", messages.CheckAccessPRequest(path=f"{TOP}/clip", options={"bits": "READ"}))

@@ -27,7 +27,7 @@ from pyalluxio.master.leases.supply import Supply
 from pyalluxio.master.leases.survey import NAMES_BYTES_MAX, Look, Survey
 from pyalluxio.master.leases.widening import Widening
 from pyalluxio.master.namespace.freshness.max_ages import Ages
-from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.freshness.path_times import NEVER_S, Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.under_storages import fingerprint_text
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
@@ -131,7 +131,8 @@ class FolderLeases:
         if holder not in ledger.holders:
             return
         folders = [paths.parent(top) if offer.is_name else top for top, offer in offers.items()]
-        trees = sorted({ledger.lend(holder, folder, slots) for folder in folders})
+        invalid_s = partial(self._metadata.times.invalid_s, descendants=Descendants.NONE, oldest_s=NEVER_S)
+        trees = sorted({ledger.lend(holder, folder, slots, invalid_s(folder)) for folder in folders})
 
         def journal(context: OpContext) -> None:
             for tree in trees:
