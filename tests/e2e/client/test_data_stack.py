@@ -85,12 +85,10 @@ def test_programs_of_the_manual(conf: Path) -> None:
     """The second one uploads a folder of the reader's."""
     (conf / "reports").mkdir()
     (conf / "reports/may.csv").write_text("1\n")
-    (orders,) = programs("python-client.md", "pandas")
     (first,) = programs("python-data.md", "pandas, PyArrow, DuckDB and others")
     (second,) = programs("python-data.md", "The file system object")
-    python(conf, "-c", orders)
-    assert python(conf, "-c", first).split()[:2] == ["country", "total"]
-    assert python(conf, "-c", second) == "['/reports/may.csv'] 2\n"
+    assert python(conf, "-c", first).split()[:2] == ["total", "60"]
+    assert python(conf, "-c", second) == "['/examples/reports/may.csv'] 2\n"
 
 
 def test_every_example_is_run() -> None:

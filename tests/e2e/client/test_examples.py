@@ -20,6 +20,7 @@ from tests.support.waiting import wait_until
 pytestmark = pytest.mark.e2e
 
 OPERATE = Path(__file__).resolve().parents[3] / "docs/operate"
+LIBRARIES = "pandas, PyArrow, DuckDB and others"
 PYTHON_TIMEOUT_S = 120.0
 # A JVM and its first task take their time on a busy machine.
 SPARK_TIMEOUT_S = 300.0
@@ -72,9 +73,9 @@ def test_python_client(running: Cluster) -> None:
         printed = run(running, program("python-client.md", "Directories")).splitlines()
         assert printed[-5:] == [
             "6 of 6 bytes",
-            "/reports ['feb.txt', 'jan.txt']",
-            "/reports/feb.txt 3 100",
-            "/reports/jan.txt 3 100",
+            "/examples/reports ['feb.txt', 'jan.txt']",
+            "/examples/reports/feb.txt 3 100",
+            "/examples/reports/jan.txt 3 100",
             "[b'feb', b'jan']",
         ]
 
@@ -116,21 +117,21 @@ def test_asyncio(running: Cluster) -> None:
 @needs_pandas
 def test_pandas(running: Cluster) -> None:
     """PyArrow seeks in a file and reads its end first, which a plain stream would refuse."""
-    assert run(running, program("python-client.md", "pandas")).split()[:2] == ["total", "60"]
+    assert run(running, program("python-data.md", LIBRARIES)).split()[:2] == ["total", "60"]
 
 
 @needs_pandas
 @pytest.mark.full
 @pytest.mark.skipif(spark.home() is None and not IS_CI, reason=spark.why_missing())
 def test_spark_reads_what_pandas_wrote(running: Cluster) -> None:
-    run(running, program("python-client.md", "pandas"))
+    run(running, program("python-data.md", LIBRARIES))
     script = running.folder / "orders.py"
     script.write_text(program("clients.md", "Spark"))
     address = f"{cluster.HOST}:{running.client['alluxio.master.rpc.port']}"
     with spark.submitted(running.folder / "spark", f"-Dalluxio.master.rpc.addresses={address}", script) as job:
         assert job.process.wait(SPARK_TIMEOUT_S) == 0, job.last_words()
     with running.file_system() as fs:
-        parts = [each.path for each in fs.list_status("/shop/totals") if each.name.endswith(".parquet")]
+        parts = [each.path for each in fs.list_status("/examples/totals") if each.name.endswith(".parquet")]
         totals: dict[str, int] = {}
         for part in parts:
             totals |= read_totals(fs.read_bytes(part))

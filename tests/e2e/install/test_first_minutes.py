@@ -1,9 +1,10 @@
-"""docs/start.md and the README's lines for `alluxio up`, typed with the default ports in namespaces of their own."""
+"""The manual's examples for `alluxio up`, typed with the default ports in namespaces of their own."""
 
 from __future__ import annotations
 
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -29,9 +30,31 @@ ThreadedMotoServer("127.0.0.1", 9000, verbose=False).start()
 s3 = boto3.client("s3")
 s3.create_bucket(Bucket="my-bucket")
 s3.put_object(Bucket="my-bucket", Key="orders.parquet", Body=pandas.DataFrame({"total": [10, 20]}).to_parquet())
+s3.put_object(Bucket="my-bucket", Key="data/images/1.jpg", Body=b"image")
 print("ready", flush=True)
 sys.stdin.read()
 """
+# By task page: a command that shows the effect of its first example, and what that prints.
+EFFECTS = {
+    "python-client": ("cat ~/examples/hello.txt", "hello"),
+    "python-data": ("cat ~/examples/reports/total.txt", "42"),
+    "s3": ("aws s3 ls s3://my-bucket/", "README.md"),
+    "mounted-folder": ("cmp README.md ~/my-bucket/README.md && ls -A ~/mnt | wc -l", "0"),
+    "locks": ("aws s3 ls s3://my-bucket/", "turns.txt"),
+    "under-storage": ("alluxio status", "region=us-east-1"),
+    "metadata-sync": ("alluxio fsadmin pathConf show /my-bucket/datasets", "max.age=immutable"),
+    "loading": ("alluxio fs ls /my-bucket/data/images", "100%"),
+    "copying": ("aws s3 cp s3://my-bucket/archive/images/1.jpg -", "image"),
+    "replication": ("alluxio fs stat /my-bucket/data/images/1.jpg", "replicationMin=2"),
+    "shares": ("alluxio quota list", "folder /my-bucket/data"),
+    "masters": ("alluxio quorum info", "leader"),
+    "logs": ("ls ~/.local/state/pyalluxio/up/mount", ".log"),
+    "outages": ("alluxio conf get alluxio.user.ufs.fallback.enabled", "true"),
+    "configure": ("alluxio conf get alluxio.worker.serving.processes", "2"),
+    "tuning": ("alluxio status", "of 2 GB"),
+    "training": ("cat ~/data/images/1.jpg > ~/runs/copy && cat ~/runs/copy", "image"),
+}
+TYPED_WHOLE = ("python-client", "python-data")
 
 
 @pytest.fixture
@@ -40,10 +63,11 @@ def shell(tmp_path: Path) -> Iterator[Shell]:
     clone, variables = tmp_path / "clone", shell_of(tmp_path, "http://127.0.0.1:9000")
     (clone / "bin").mkdir(parents=True)
     (clone / "examples").symlink_to(ROOT / "examples")
+    shutil.copy(ROOT / "README.md", clone)
     # test_bootstrap.py covers the real script, which would install the libraries first.
-    (clone / "bin/alluxio").write_text(f'PYALLUXIO_CALLED_AS=$0 exec {shlex.join(PROGRAM)} "$@"')
+    (clone / "bin/alluxio").write_text(f'#!/bin/sh\nPYALLUXIO_CALLED_AS=$0 exec {shlex.join(PROGRAM)} "$@"')
     (clone / "bin/alluxio").chmod(0o755)
-    variables["PATH"] = f"{Path(sys.executable).parent}:{variables['PATH']}"
+    variables["PATH"] = f"{clone / 'bin'}:{Path(sys.executable).parent}:{variables['PATH']}"
     unshare = ["unshare", "--net", "--mount", "--propagation", "private"]
     command = [*unshare, "sh", "-c", 'ip link set lo up && exec python3 -c "$0"', BUCKET]
     with subprocess.Popen(command, env=variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
@@ -67,7 +91,9 @@ def check_typed(shell: Shell, blocks: list[pages.Block], is_wanted: Callable[[pa
     outputs = []
     for block, following in zip(blocks, [*blocks[1:], None], strict=True):
         if block.mark in ("sh", "python") and is_wanted(block):
-            outputs.append(shell(block.text if block.mark == "sh" else f"python3 -c {shlex.quote(block.text)}"))
+            # From Python 3.14 on, the processes of a pool import the program, so it has to be a file.
+            program = f"printf %s {shlex.quote(block.text)} > example.py; python3 example.py"
+            outputs.append(shell(block.text if block.mark == "sh" else program))
             if following is not None and following.mark == "text":
                 assert pages.is_as_printed(following.text, outputs[-1]), f"line {block.line} prints:\n{outputs[-1]}"
     return outputs
@@ -89,3 +115,15 @@ def test_readme(shell: Shell) -> None:
     assert re.search(r"first read, from the storage +[\d.]+ s\n +second read, from the cache +[\d.]+ s", demo)
     assert "s3://my-bucket is cached on this host" in bucket
     assert "Stopped the cache" in bucket
+
+
+@mounted.needs("aws")
+def test_task_pages(shell: Shell) -> None:
+    """Most readers have a cache of `up`, whose root is read-only, and whose servers are not started by hand."""
+    for name, (command, printed) in EFFECTS.items():
+        blocks = pages.blocks((ROOT / f"docs/operate/{name}.md").read_text())
+        first = next(block for block in blocks if block.mark in ("sh", "python"))
+        # The second example of training.md is for other clusters.
+        wanted = [first] if name == "training" else [each for each in blocks if each.heading == first.heading]
+        print(name, *check_typed(shell, blocks if name in TYPED_WHOLE else wanted, bool), sep="\n")
+        assert printed in shell(command), name

@@ -54,9 +54,9 @@ def site(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sit
     s3.put(bucket, "runs/", b"")
     with cluster.running(folder / "cluster") as servers, mounted.host(folder / "host", servers.client) as host:
         with servers.file_system() as fs:
-            fs.mount("/ml", f"s3://{bucket}/", properties=s3.options)
+            fs.mount("/my-bucket", f"s3://{bucket}/", properties=s3.options)
         made = Site(host, s3, bucket)
-        made.type("Training and serving", "sh")
+        made.type("Training and serving", "sh", 1)
         yield made
 
 
@@ -78,7 +78,7 @@ def test_model_loading(site: Site) -> None:
 @needs_torch
 def test_data_loader(site: Site) -> None:
     """Forked workers open files at the same time, by statuses that the mount has kept."""
-    assert site.type("Data loaders", "sh") == "/ml/data/images loaded"
+    assert site.type("Data loaders", "sh") == "/my-bucket/data/images loaded"
     assert site.type("Data loaders", "python") == f"1 {IMAGES * 1000} bytes"
 
 
@@ -95,7 +95,7 @@ def test_checkpoints_of_pytorch(site: Site) -> None:
 def test_logs(site: Site) -> None:
     """TensorBoard opens and closes its file for each record."""
     site.type("Logs", "python")
-    site.host.run("alluxio fs persist /ml/runs/events /ml/runs/rank-0.log")
+    site.host.run("alluxio fs persist /my-bucket/runs/events /my-bucket/runs/rank-0.log")
     keys = [*site.stored("runs/events/rank-0/events"), "runs/rank-0.log"]
     events, log = (site.s3.client.get_object(Bucket=site.bucket, Key=key)["Body"].read() for key in keys)
     assert events.count(b"loss") == log.count(b":step ") == 500
@@ -109,4 +109,5 @@ def test_shared_model_cache(site: Site) -> None:
 
 
 def test_every_block_is_typed() -> None:
-    assert [block.mark for block in BLOCKS] == ["sh", "sh", *["python"] * 6, "sh"]
+    """`test_first_minutes.py` types the first, which is for `up`."""
+    assert [block.mark for block in BLOCKS] == ["sh", "sh", "sh", *["python"] * 6, "sh"]
