@@ -24,6 +24,7 @@ async def test_first_bytes_are_used_once_and_then_make_room(monkeypatch):
 
 async def test_a_waiting_reader_gets_an_object_that_has_no_room(monkeypatch):
     monkeypatch.setattr(late_objects, "HELD_BYTES_MAX", 0)
-    late, request = LateObjects(), asyncio.sleep(0, LateObject(b"whole", "hash", 5))
-    _, reader = await asyncio.gather(late.receive(PLACE, request), late.open(None, PLACE, 1, 4))
+    late = LateObjects()
+    asyncio.get_running_loop().call_soon(late.expect(PLACE), LateObject(b"whole", "hash", 5))
+    reader = await late.open(None, PLACE, 1, 4)
     assert await reader.read(4) == b"hole"

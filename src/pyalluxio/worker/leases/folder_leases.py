@@ -15,6 +15,7 @@ from __future__ import annotations
 import math
 from collections import deque
 from collections.abc import Callable, Container
+from functools import lru_cache
 from typing import Any
 
 from pyalluxio import path as paths
@@ -31,6 +32,11 @@ NAMES_MAX = 300_000  # of all leases together; about 30 MB
 CLAIMS_MAX = 100_000
 GIVEN_UP_MAX = 16  # folders of one lease
 LENGTHS_KEPT = 4
+
+
+@lru_cache(maxsize=LEASES_MAX)
+def _folder_id(parent_id: int, name: str) -> int:
+    return stable_id(parent_id, name, "", 0)
 
 
 class FolderLease:
@@ -78,7 +84,7 @@ class FolderLease:
         *folders, name = paths.relative(path, self._base).split("/")
         number = self._base_id
         for depth, folder in enumerate(folders, 1):
-            if (number := stable_id(number, folder, "", 0)) in self.moved_ids:
+            if (number := _folder_id(number, folder)) in self.moved_ids:
                 self._give_up(paths.join(self._base, "/".join(folders[:depth])))
                 return 0
         number = stable_id(number, name, content_hash and self.form.fingerprint(content_hash), length)

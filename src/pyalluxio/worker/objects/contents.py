@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
-from contextlib import suppress
+from collections.abc import Callable
 from functools import partial
 
 from pyalluxio.errors import AlluxioError
@@ -55,16 +54,13 @@ class Contents:
             self._fetches.ufs_blocks.late.add((block.mount_id, block.ufs_path), _late(version), count)
         return b""
 
-    async def share_late(self, request: Get, reply: Awaitable[Version | None]) -> None:
-        """Await a GET whose name was claimed, so that the readers of its new block need no second one."""
+    def expect_late(self, request: Get) -> Callable[[Version | None], None]:
+        """Return what takes the result of a GET that no row will have, so that the readers of its block share it.
 
-        async def late() -> LateObject:
-            with suppress(AlluxioError):  # they send their own request, and report the error of that
-                if (version := await reply) is not None and version.content_hash:
-                    return _late(version)
-            return LateObject()
-
-        await self._fetches.ufs_blocks.late.receive((request.mount_id, request.ufs_path), late())
+        After None they send their own request, and report the error of that.
+        """
+        keep = self._fetches.ufs_blocks.late.expect((request.mount_id, request.ufs_path))
+        return lambda version: keep(_late(version) if version and version.content_hash else LateObject())
 
     async def use(self, block: StoredBlock, content: bytes, wish: Wish, user: str) -> None:
         """Count what a reader gets of fetched content. Content that it does not read as a whole waits for it."""

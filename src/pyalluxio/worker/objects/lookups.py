@@ -19,7 +19,7 @@ import asyncio
 import logging
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Any
@@ -50,7 +50,7 @@ from pyalluxio.wire.blocks.read_frames import (
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import OWNED_BYTES_MAX
 from pyalluxio.worker.leases.folder_leases import LENGTHS_KEPT, FolderLease
-from pyalluxio.worker.leases.object_table import Row
+from pyalluxio.worker.leases.object_table import Form, Row
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import AHEAD_SHARE, LeaseTable, Owned, is_access_due
 from pyalluxio.worker.objects import versions
@@ -86,17 +86,35 @@ class _Unanswered(_Declined):
 
 
 class _Request:
-    """A request to the bucket, and afterwards its result. block_id  of the `content`"""
+    """A request to the bucket, and afterwards its result.
 
-    def __init__(self, *, is_get: bool) -> None:
-        self.is_get = is_get
-        self.has_news, self.has_ended = asyncio.Event(), asyncio.Event()
-        self.is_void = self.is_missing = False
-        self.block_id, self.content = 0, b""
+    ended      is done when others need not wait for it any more
+    block_id   of the `content`
+    keep_late  takes the `version` in place of a row
+    """
+
+    version: Version | None = None
+    keep_late: Callable[[Version | None], None] | None = None
+    is_void = is_missing = False
+    block_id, content = 0, b""
+
+    def __init__(self, get: Get, contents: Contents) -> None:
+        self.get, self.is_get = get, get.length_max > 0
+        self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._contents = contents
 
     def void(self) -> None:
-        self.is_void = True
-        self.has_news.set()
+        """Leave the path to the leader, and the content to the readers of the block that it gets there."""
+        if not self.is_void:
+            self.is_void = True
+            self.keep_late = self._contents.expect_late(self.get) if self.is_get else None
+            self.ended.set_result(None)
+
+    def end(self) -> None:
+        if self.keep_late is not None:
+            self.keep_late(self.version)
+        if not self.is_void:
+            self.ended.set_result(None)
 
 
 class _Lookup:
@@ -109,6 +127,12 @@ class _Lookup:
         self.question_count = 0
         self.listed: Version | None = None  # only for a load: what the leader's listing has shown
         self.block: StoredBlock | None = None  # the result of that
+
+    def fetched_bytes_max(self, form: Form) -> int:
+        """Return the length up to which its next request may fetch an object; 0 if that is not to be a GET."""
+        if not self.wish.flags & FETCHES or (self.last is not None and self.last.is_get):
+            return 0
+        return min(self.wish.fetched_bytes_max, int(form.block_size))
 
 
 class Lookups:
@@ -176,11 +200,13 @@ class Lookups:
             raise _Unanswered
         if is_backup(path):
             raise _Declined
-        row, lease = catalog.get(path), catalog.leases.covering(path)
-        is_current = row is not None and self._is_current(lookup, row)
-        fetched_bytes = self._bytes_to_fetch(lookup, lease, row)
-        if row is not None and is_current and not fetched_bytes:
-            return await self._answer(lookup, row) if await self._may_read(lookup, catalog.form_of(row).acls) else None
+        row = catalog.get(path)
+        form = None if row is None else catalog.form_of(row)
+        is_current = bool(row and form and self._is_current(lookup, row, form))
+        fetched_bytes = self._missing_bytes(lookup, row, form) if row and form else 0
+        if row and form and is_current and not fetched_bytes:
+            return await self._answer(lookup, row, form) if await self._may_read(lookup, form.acls) else None
+        lease = catalog.leases.covering(path)
         if lease is None and flags & PASSES_FOLDER and (above := catalog.leases.covering(path, or_folder=True)):
             return await self._pass_folder(lookup, above)
         if lease is None:
@@ -189,14 +215,17 @@ class Lookups:
             return None
         if (other := self._requests.get(path)) is not None:
             lookup.last, lookup.is_own = other, False
-            await other.has_ended.wait()
+            await asyncio.wait((other.ended,))
             return None
         if (row is None and catalog.is_full) or (lookup.listed and lookup.listed.length > lease.form.length_max):
             raise _Declined
-        if not await self._questions.has_ids():
-            raise _Unanswered
-        if catalog.leases.covering(path) is not lease or path in self._requests:
+        if not self._questions.has_ids():
+            await self._questions.ask(pb.Question())
+            if not self._questions.has_ids():
+                raise _Unanswered
             return None
+        if row is None:
+            fetched_bytes = self._expected_bytes(lookup, lease)
         if row is None or catalog.is_void(path, row):
             is_doubtful = not fetched_bytes or row is not None or self.pages.has_had_misses(path)
             if (page := self.pages.kept(lease, path)) is None and is_doubtful and not lookup.has_tried_page:
@@ -221,34 +250,36 @@ class Lookups:
             await self._ask_bucket(lookup, lease, fetched_bytes)
         return None
 
-    def _is_current(self, lookup: _Lookup, row: Row) -> bool:
+    def _is_current(self, lookup: _Lookup, row: Row, form: Form) -> bool:
         flags, catalog = lookup.wish.flags, self._catalog
         if catalog.is_void(lookup.path, row) or (row.xattr is None and flags & WITH_ATTRIBUTES):
             return False
-        if (form := catalog.form_of(row)).mount_id in self._renewals.away_mounts:
+        if form.mount_id in self._renewals.away_mounts:
             return True  # the leader would give the same answer, but only after a hand-over
         age_s = form.age_s * (1 - AHEAD_SHARE if flags & IS_AHEAD else 1)
         is_just_found = lookup.is_own and lookup.last is not None and lookup.last.block_id == row.block_id
         return is_just_found or versions.is_listed(row, lookup.listed) or catalog.now_s() - row.confirmed_s < age_s
 
-    def _bytes_to_fetch(self, lookup: _Lookup, lease: FolderLease | None, row: Row | None) -> int:
-        """Return how much of an object a GET should ask for; 0 if it would probably be wasted."""
-        limit = min(lookup.wish.fetched_bytes_max, lease.form.block_size if lease else OWNED_BYTES_MAX)
-        if not lookup.wish.flags & FETCHES or (lookup.last is not None and lookup.last.is_get):
+    def _missing_bytes(self, lookup: _Lookup, row: Row, form: Form) -> int:
+        """Return the length of a known object if a GET should bring it, and otherwise 0."""
+        is_wanted = row.length <= lookup.fetched_bytes_max(form)
+        return row.length if is_wanted and self._contents.are_needed(row.block_id, lookup.wish) else 0
+
+    def _expected_bytes(self, lookup: _Lookup, lease: FolderLease) -> int:
+        """Return how much of an unknown object a GET should ask for; 0 if it would probably be wasted."""
+        if not (limit := lookup.fetched_bytes_max(lease.form)):
             return 0
-        if row is not None:
-            return row.length if row.length <= limit and self._contents.are_needed(row.block_id, lookup.wish) else 0
         if lookup.listed is not None:
             return min(lookup.listed.length, limit)
-        return expected_bytes(lease.lengths or self._lengths.get(lease.form.mount_id) or (), limit) if lease else 0
+        return expected_bytes(lease.lengths or self._lengths.get(lease.form.mount_id) or (), limit)
 
     def _note_length(self, lookup: _Lookup, lease: FolderLease, length: int) -> None:
         if lookup.wish.flags & FETCHES:
             lease.lengths.append(length)
             self._lengths.setdefault(lease.form.mount_id, deque(maxlen=LENGTHS_KEPT)).append(length)
 
-    async def _answer(self, lookup: _Lookup, row: Row) -> Answer:
-        path, wish, last, form = lookup.path, lookup.wish, lookup.last, self._catalog.form_of(row)
+    async def _answer(self, lookup: _Lookup, row: Row, form: Form) -> Answer:
+        path, wish, last = lookup.path, lookup.wish, lookup.last
         if row.length > form.length_max:
             raise _Declined
         if lookup.listed is not None:
@@ -356,19 +387,19 @@ class Lookups:
                 self._failed_s[form.mount_id] = now_s() + HEAD_TIMEOUT_S + PAUSE_S
                 self._fetches.start(self._try_again(get), "probe-bucket")
             raise _Declined
-        request = lookup.last = self._requests[path] = _Request(is_get=fetched_bytes > 0)
+        request = lookup.last = self._requests[path] = _Request(get, self._contents)
         lookup.is_own, requests[path] = True, request.void
         self._requested_bytes += fetched_bytes
         try:
             asked, asked_s = self._renewals.now(), self._catalog.now_s()
-            version = await self._reply_to(lookup, request, get)
-            if await self._record(lookup, lease, request, version, asked_s) and not fetched_bytes:
+            await self._send(lookup, request)
+            if await self._record(lookup, lease, request, asked_s) and not fetched_bytes:
                 self._renewals.note_check(path, asked, has_waited=not lookup.wish.flags & IS_AHEAD, is_owned=True)
         finally:
             self._requested_bytes -= fetched_bytes
             requests.pop(path, None)
             del self._requests[path]
-            request.has_ended.set()
+            request.end()
 
     async def _head(self, get: Get, known: Row | None = None) -> Version | None:
         async with asyncio.timeout(HEAD_TIMEOUT_S):
@@ -380,63 +411,45 @@ class Lookups:
                 await self._head(get)
             self._failed_s.pop(get.mount_id, None)
 
-    async def _reply_to(self, lookup: _Lookup, request: _Request, get: Get) -> Version | None:
-        async def ask(known: Row | None) -> Version | None:
-            async with self._mounts.reading(get.mount_id):
-                return await (lookup.get(get) if request.is_get else self._head(get, known))
-
-        reply = quiet_task(ask(None if request.is_get else self._catalog.get(lookup.path)))
-        reply.add_done_callback(lambda _: request.has_news.set())
+    async def _send(self, lookup: _Lookup, request: _Request) -> None:
+        get = request.get
         try:
-            await request.has_news.wait()
-            if request.is_void:
-                request.has_ended.set()
-                if request.is_get:
-                    await self._contents.share_late(get, reply)
-                raise _Declined
-            return reply.result()
+            async with self._mounts.reading(get.mount_id):
+                sending = lookup.get(get) if request.is_get else self._head(get, self._catalog.get(lookup.path))
+                request.version = await sending
         except (AlluxioError, TimeoutError) as error:
-            if request.is_get and (lookup.wish.ends_with(error) or (lookup.listed and isinstance(error, AlluxioError))):
+            is_answer = lookup.wish.ends_with(error) or (lookup.listed and isinstance(error, AlluxioError))
+            if is_answer and request.is_get and not request.is_void:
                 raise
             log.debug("The leader has to look up %s: %r", get.ufs_path, error)
-            if not isinstance(error, FINAL_IN_STORAGE):
+            if not (isinstance(error, FINAL_IN_STORAGE) or request.is_void):
                 self._failed_s[get.mount_id] = now_s()
             raise _Declined from None
-        finally:
-            reply.cancel()
 
-    async def _report(self, lookup: _Lookup, request: _Request, version: Version | None) -> None:
+    async def _report(self, lookup: _Lookup, request: _Request) -> None:
         """Tell the leader of a version. A claim ends the wait, so that readers of the new block find the content."""
         seen = pb.Version()
-        if version is not None:
+        if (version := request.version) is not None:
             seen.lengthBytes, seen.modifiedMs = version.length, version.modified_ms
             seen.contentHash = version.content_hash
-        request.has_news.clear()
         reply = quiet_task(self._question(lookup, seen=seen))
-        reply.add_done_callback(lambda _: request.has_news.set())
-        await request.has_news.wait()
+        await asyncio.wait((reply, request.ended), return_when=asyncio.FIRST_COMPLETED)
         if request.is_void or reply.result().wasNews:
             self.pages.drop(paths.parent(lookup.path))
 
-    async def _record(
-        self, lookup: _Lookup, lease: FolderLease, request: _Request, version: Version | None, asked_s: float
-    ) -> bool:
+    async def _record(self, lookup: _Lookup, lease: FolderLease, request: _Request, asked_s: float) -> bool:
         """Write what the bucket has said; return whether that has only confirmed a row."""
-        path, catalog = lookup.path, self._catalog
-        if not self._renewals.last.holder:
+        path, catalog, version = lookup.path, self._catalog, request.version
+        if request.is_void or not self._renewals.last.holder:
             raise _Declined
         page_age_s = min(lease.form.age_s, self._renewals.now().own_s - lease.listed_s)
-        is_news = versions.may_be_news(catalog.get(path), version, page_age_s)
+        is_news = versions.may_be_news(old := catalog.get(path), version, page_age_s)
         if is_news and not versions.is_listed(version, lookup.listed):
-            await self._report(lookup, request, version)
-        is_id_taken = version is not None and not lease.stable_id(path, version.content_hash, version.length)
-        if request.is_void or not self._renewals.last.holder or is_id_taken:
-            if version is not None and version.content:
-                await self._contents.share_late(
-                    Get(lease.form.mount_id, lease.form.ufs_path(path), 0, False), _ready(version)
-                )
-            raise _Declined
-        old = catalog.get(path)
+            await self._report(lookup, request)
+            if request.is_void or not self._renewals.last.holder:
+                request.void()
+                raise _Declined
+            old = catalog.get(path)
         if version is None or not versions.is_usable(version):
             catalog.remove([] if old is None else [(path, old)])
             if version is not None:
@@ -445,6 +458,7 @@ class Lookups:
             self.pages.note_missing(lease, path)
             return False
         if (row := versions.record(catalog, lease, path, version, asked_s, flags=lookup.wish.flags)) is None:
+            request.void()
             raise _Declined
         self._note_length(lookup, lease, row.length)
         request.block_id = row.block_id
@@ -453,10 +467,6 @@ class Lookups:
             block_of(path, row, form), form.mount_uri, version, user, is_wanted=row.length <= form.length_max
         )
         return old is not None and not is_news
-
-
-async def _ready(version: Version) -> Version:
-    return version
 
 
 def expected_bytes(latest: Sequence[int], limit: int) -> int:

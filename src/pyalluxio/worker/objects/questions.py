@@ -47,15 +47,13 @@ class Questions:
             self._calling = loop.create_task(self._send(), name="open-files")
         return answer
 
-    async def has_ids(self) -> bool:
+    def has_ids(self) -> bool:
         """Return whether there is an id for each request under way and a further one. More are ordered in time."""
-        containers, requests = self._catalog.containers, self._catalog.leases.requests
-        if len(containers) <= len(requests):
-            await self.ask(pb.Question())
-        elif self._wanted_ids() and now_s() > self._ids_asked_s + TIMEOUT_S:
+        are_enough = len(self._catalog.containers) > len(self._catalog.leases.requests)
+        if are_enough and self._wanted_ids() and now_s() > self._ids_asked_s + TIMEOUT_S:
             self._ids_asked_s = now_s()
             self.ask(pb.Question())
-        return len(containers) > len(requests)
+        return are_enough
 
     def _wanted_ids(self) -> int:
         spare_count = len(self._catalog.containers) - len(self._catalog.leases.requests)

@@ -5,6 +5,8 @@ Rule 1: the serving process begins every exchange, and the main process answers 
 Rule 2: the task is cancelled when the serving process gives the exchange up, or when the link closes. The kernel closes
         it when either process dies. That is also the deadline of every wait here: `upkeep` closes a silent link.
 Rule 3: each direction of an exchange has a window. The socket is always read, so a slow client delays no other one.
+Rule 4: a message that the other side has to act on leaves at once. Gathered for a step of the event loop, the requests
+        of a job would pass each process as a convoy, while the other processes are idle.
 """
 
 from __future__ import annotations
@@ -45,6 +47,7 @@ _RECEIVED_BYTES = (64 << 10, 256 << 10)  # at a time: usually, and within a long
 _PAYLOAD_BYTES_MAX = 2**32 - 1  # any length: the port has limited the messages of clients
 _PIECES_MAX = 64  # of one system call
 _NO_FILE = -1
+_IS_CUT = int(socket.MSG_CTRUNC)  # an enum's operators are slow
 _ONE_FILE = socket.CMSG_LEN(array.array("i").itemsize)
 
 Answer = Callable[["Exchange", bytes], Coroutine[Any, Any, None]]
@@ -113,6 +116,7 @@ class Exchange:
             self._taken_bytes = 0
         if not self.is_ready:
             self._has_news.clear()
+            self._link.flush()
             await self._has_news.wait()
 
     def wake(self) -> None:
@@ -134,6 +138,7 @@ class Exchange:
     def end(self) -> None:
         """Send the end of this side's messages."""
         self._link.queue(self._number, END)
+        self._link.flush()
 
     def fail(self, status: Status, text: str) -> None:
         self._link.queue(self._number, FAILED, marshal.dumps((int(status), text)))
@@ -317,7 +322,7 @@ class Link:
             return
         if controls and controls[0][2]:
             self._descriptors.extend(array.array("i", controls[0][2]))
-        elif flags & socket.MSG_CTRUNC:
+        elif flags & _IS_CUT:
             self._descriptors.append(_NO_FILE)
         for frame in self._frames.feed(data):
             self._take(frame)

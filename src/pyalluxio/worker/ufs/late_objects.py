@@ -8,7 +8,7 @@ then takes its first bytes from here, if `UfsBlocks` finds that they are of the 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import NamedTuple
 
 from pyalluxio.ufs import UfsReader
@@ -45,14 +45,10 @@ class LateObjects:
         self._objects: dict[ObjectPlace, _Held] = {}
         self._held_bytes = 0
 
-    async def receive(self, place: ObjectPlace, request: Awaitable[LateObject]) -> None:
-        """Await a request that is under way, and let readers share its result."""
+    def expect(self, place: ObjectPlace) -> Callable[[LateObject], None]:
+        """Let readers wait for a request that is under way. Call the result once, however that ends."""
         held = self._objects[place] = _Held()
-        late = LateObject()
-        try:
-            late = await request
-        finally:
-            self._keep(place, held, late, None)
+        return lambda late: self._keep(place, held, late, None)
 
     def add(self, place: ObjectPlace, late: LateObject, count_unread: Callable[[int], None]) -> None:
         """Keep bytes that have arrived. Readers count what they take as fetched, and `count_unread` gets the rest."""
