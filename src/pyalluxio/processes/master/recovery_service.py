@@ -1,7 +1,8 @@
 """`RecoveryService`: the masters of a shared cache compare their recoveries; `share/recovery_record.py` says why.
 
 A master asks the others before it opens its journal, and later whenever it does not follow another one. A leader also
-calls the former masters, which may not know its address.
+calls the former masters, which may not know its address. The word of a master that was revoked counts neither in a call
+nor in an answer: its owner may force a quorum there, not knowing that the cache runs.
 """
 
 from __future__ import annotations
@@ -20,11 +21,13 @@ from pyalluxio.errors import AccessDenied, AlluxioError, JournalCorrupt, Removed
 from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.journal.disk.meta_file import MetaFiles
 from pyalluxio.master.master import Master
+from pyalluxio.processes.setup import force_quorum
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.host_certificate import MASTER_NAME
 from pyalluxio.processes.share.recovery_record import RecoveryRecord
 from pyalluxio.wire.auth.callers import certificate_of, names_of
-from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.auth.credentials import parse_serial
+from pyalluxio.wire.auth.tls import Tls, client_context
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.recovery_pb2 import Quorum
 from pyalluxio.wire.methods import method
@@ -41,6 +44,7 @@ class OwnRecovery:
     """This master's record, which it compares with those of others. Raises RemovedFromQuorum once it is replaced."""
 
     def __init__(self, conf: Configuration, tls: Tls | None) -> None:
+        self._conf = conf
         self._journal = Path(conf.text("alluxio.master.journal.folder"))
         self._masters_file = conf.text(RPC_ADDRESSES_FILE)
         self._port = conf.integer(RPC_PORT)
@@ -54,26 +58,39 @@ class OwnRecovery:
     async def check_before_start(self) -> None:
         """Ask the masters that the journal and the host know, while this one can neither vote nor lead."""
         self._refuse_if_replaced()
-        await self.compare([*self._stored_members(), *masters_in(self._masters_file)], Quorum())
+        known = [*self._stored_members(), *masters_in(self._masters_file)]
+        await self.compare(known, Quorum(), lambda serial: serial in force_quorum.revoked_serials(self._conf))
 
-    async def compare(self, addresses: Iterable[str], own: Quorum) -> None:
+    async def compare(self, addresses: Iterable[str], own: Quorum, is_revoked: Callable[[str], bool]) -> None:
         """Exchange quorums with these masters, and with those that they name."""
         member, asked, waiting = self.member(), {self._address}, set(addresses)
         while (waiting := waiting - asked) and len(asked) < 2 * MASTERS_MAX:
             asked |= waiting
-            answers = await asyncio.gather(*(self._ask(each, own) for each in waiting))
+            answers = await asyncio.gather(*(self._ask(each, own, is_revoked) for each in waiting))
             for answer in answers:
                 await self.hear(answer, member)
             later = (each for each in answers if each.recovered_ms > self.record.recovered_ms)
             waiting = {address for each in later for address in each.masters[:MASTERS_MAX]}
 
-    async def _ask(self, address: str, own: Quorum) -> Quorum:
-        with contextlib.suppress(AlluxioError):  # it is down, of an older version, or of another cache
+    async def _ask(self, address: str, own: Quorum, is_revoked: Callable[[str], bool]) -> Quorum:
+        with contextlib.suppress(AlluxioError, OSError):  # it is down, of an older version, or of another cache
             async with Channel(address, self._options) as channel:
                 rpc = method(SERVICE, "CompareQuorums")
                 answer: Quorum = await channel.unary(rpc, own, ANSWER_TIMEOUT_S, authenticated=False)
+            if answer.recovered_ms <= self.record.recovered_ms or not is_revoked(await self._serial_at(address)):
                 return answer
         return Quorum()
+
+    async def _serial_at(self, address: str) -> str:
+        """Return the serial number of a master's certificate, which gRPC does not show to a client. Raises OSError."""
+        assert self._options.tls is not None, "a shared cache is secure"
+        context = await asyncio.to_thread(client_context, self._options.tls)
+        async with asyncio.timeout(ANSWER_TIMEOUT_S):
+            _, writer = await asyncio.open_connection(*split(address), ssl=context, server_hostname=MASTER_NAME)
+        try:
+            return parse_serial(writer.get_extra_info("peercert")["serialNumber"])
+        finally:
+            writer.transport.abort()
 
     async def hear(self, other: Quorum, member: str | None) -> None:
         """Act on another master's quorum. member  as it was before that was described"""
@@ -154,7 +171,7 @@ class RecoveryService:
             if not self._master.other_leader():
                 own = self._quorum()
                 try:
-                    await self._own.compare([*own.masters, *own.former_masters], own)
+                    await self._own.compare([*own.masters, *own.former_masters], own, self._is_revoked)
                 except RemovedFromQuorum as replaced:
                     self._fail(replaced)
             await asyncio.sleep(INTERVAL_S)
