@@ -129,7 +129,7 @@ ADDITIONS = {
     "alluxio.grpc.block.GetWorkerIdPRequest": {"keptId": 10001},
     "alluxio.grpc.block.GetWorkerIdPResponse": {"clusterId": 10001},
     "alluxio.grpc.block.NotifyWorkerIdPRequest": {"hasNoDisk": 10160},
-    "alluxio.grpc.block.NotifyWorkerIdPResponse": {"clusterId": 10001, "awaitsDisks": 10160},
+    "alluxio.grpc.block.NotifyWorkerIdPResponse": {"clusterId": 10001, "awaitsDisks": 10160, "masterRun": 10185},
     "alluxio.grpc.block.WorkerInfo": {
         "onlyThere": 10001,
         "activeStreams": 10002,

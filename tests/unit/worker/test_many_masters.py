@@ -64,7 +64,7 @@ class OneOfMany(FakeMaster):
 
     async def notify_worker_id(self, request: Any, call: Any) -> Any:
         self.notified.append(request.workerId)
-        return pb.NotifyWorkerIdPResponse()
+        return pb.NotifyWorkerIdPResponse(masterRun=id(self))
 
     async def block_heartbeat(self, request: Any, call: Any) -> Any:
         if self.asleep is not None:
@@ -377,6 +377,46 @@ async def test_a_commit_leaves_a_dead_leader_for_one_that_is_not_reported_to(
         assert [commit.blockId for commit in joined.commits] == [A]
 
 
+async def test_a_master_at_two_addresses_gets_one_registration(tmp_path: Path) -> None:
+    """With two network cards, no name service says that it is one. Each registration would end the other's session."""
+    leader = OneOfMany(True)
+    async with masters_of(leader, leader) as cluster, a_worker(tmp_path, cluster) as (reporting, blocks, _):
+        await reporting.register()
+        async with in_background(reporting.run()):
+            await more(leader.notified, 3)
+            assert len(leader.registrations) == 1
+            leader.is_worker_known = False
+            await reporting.commit(await put(blocks, A, b"data"))
+            await more(leader.notified, 3)
+        assert len({beat.reportSession for beat in leader.heartbeats}) == 1
+
+
+@pytest.mark.parametrize("old_term", [1, 9])
+async def test_masters_that_a_recovery_has_replaced_are_left(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, old_term: int
+) -> None:
+    """Their terms may be higher than the new leader's, and they take the blocks of all newer files for orphans."""
+    monkeypatch.setattr(reporting_module, "FOLLOW_SOON_S", INTERVAL_S)
+    old, new = OneOfMany(True, old_term), OneOfMany(False)
+    async with masters_of(old, new) as cluster:
+        listed = [*cluster.masters]
+        async with a_worker(tmp_path, cluster, listed=lambda: [*listed]) as (reporting, blocks, link):
+            await put(blocks, A, b"x")
+            await reporting.register()
+            async with in_background(reporting.run()) as running:
+                await until(lambda: old.heartbeats and new.heartbeats)
+                old.leads, new.leads, new.term = False, True, 2
+                del listed[0]
+                await until(lambda: len(reporting.masters()) == 1 and reporting._known.address == listed[0])
+                free = common_pb2.Command(commandType=common_pb2.Free, data=[A])
+                old.leads, old.term, old.commands = True, 10, [free] * 3
+                await more(new.heartbeats, 3)
+                assert (blocks.store.block_count, await link.leader()) == (1, listed[0])
+                new.commands = [free]
+                await until(lambda: blocks.store.block_count == 0)
+                assert not running.done()
+
+
 async def more(items: list[Any], count: int = 2) -> None:
     """Return when the list has grown, so that what began before is over."""
     wanted = len(items) + count
@@ -419,6 +459,10 @@ def test_orders_count_in_the_latest_term_only() -> None:
     assert (known.term, known.address) == (2, "b")
     assert not known.record("b", 2, False)
     assert known.address is None
+    assert not known.record("c", 0, False), "its journal was formatted"
+    assert not known.record("a", 1, True)
+    assert not known.record("b", 1, False), "all have started from a backup"
+    assert known.record("a", 1, True)
 
 
 JOURNAL = {"alluxio.master.embedded.journal.addresses": "m1:19200,m2:19200,m3:19200"}

@@ -265,6 +265,7 @@ class BlockMasterWorkerService:
         self._cluster_id = cluster_id
         self._masters_version = masters_version
         self._has_appends = has_appends
+        self._run = secrets.randbits(62) + 1
         # By worker: a report waits for the previous one. A lock exists while a report uses it.
         self._turns: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
 
@@ -279,7 +280,9 @@ class BlockMasterWorkerService:
         """Record an id that the leader has given; workers that report to all masters send it to the standbys."""
         address = _address(request.workerNetAddress)
         self._blocks.registry.introduce(WorkerId(request.workerId), address, self._blocks.clock.now_ms())
-        return pb.NotifyWorkerIdPResponse(clusterId=self._cluster_id(), awaitsDisks=request.hasNoDisk or None)
+        return pb.NotifyWorkerIdPResponse(
+            clusterId=self._cluster_id(), awaitsDisks=request.hasNoDisk or None, masterRun=self._run
+        )
 
     async def request_register_lease(
         self, request: pb.GetRegisterLeasePRequest, call: Call

@@ -11,7 +11,7 @@ from typing import Any
 from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.conf import Configuration
-from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, master_rpc_addresses, split, worker_host
+from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, master_rpc_addresses, masters_in, split, worker_host
 from pyalluxio.processes.host_watch import HostWatch
 from pyalluxio.processes.worker.disks import Disks
 from pyalluxio.processes.worker.host_report import OtherWorkers, host_report
@@ -67,7 +67,7 @@ class MasterSync:
             lambda: properties_of(conf, "WORKER"),
             identity=disks.identity,
             masters=_reported_masters(conf),
-            may_grow=conf.is_set(RPC_ADDRESSES_FILE),
+            listed=partial(masters_in, conf.text(RPC_ADDRESSES_FILE)) if conf.is_set(RPC_ADDRESSES_FILE) else None,
             options=options,
             same_master=partial(_same_master, conf),
             host_report=self._host_report,

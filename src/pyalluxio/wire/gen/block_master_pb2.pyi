@@ -497,12 +497,14 @@ class NotifyWorkerIdPRequest(_message.Message):
     def __init__(self, workerId: _Optional[int] = ..., workerNetAddress: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., options: _Optional[_Union[NotifyWorkerIdPOptions, _Mapping]] = ..., hasNoDisk: _Optional[bool] = ...) -> None: ...
 
 class NotifyWorkerIdPResponse(_message.Message):
-    __slots__ = ("clusterId", "awaitsDisks")
+    __slots__ = ("clusterId", "awaitsDisks", "masterRun")
     CLUSTERID_FIELD_NUMBER: _ClassVar[int]
     AWAITSDISKS_FIELD_NUMBER: _ClassVar[int]
+    MASTERRUN_FIELD_NUMBER: _ClassVar[int]
     clusterId: str
     awaitsDisks: bool
-    def __init__(self, clusterId: _Optional[str] = ..., awaitsDisks: _Optional[bool] = ...) -> None: ...
+    masterRun: int
+    def __init__(self, clusterId: _Optional[str] = ..., awaitsDisks: _Optional[bool] = ..., masterRun: _Optional[int] = ...) -> None: ...
 
 class GetWorkerIdPOptions(_message.Message):
     __slots__ = ()

@@ -131,6 +131,7 @@ class MasterReporter:
         self._soon: asyncio.TimerHandle | None = None
         self._began_s: float | None = None
         self._orders = orders or FreeOrders(blocks, metrics)
+        self._shares_orders = orders is not None
         self._is_numbering = False  # a Python master
         self._is_in_step = False  # an official master, which has answered the latest report
         self._under_way: set[BlockId] = set()  # the changes in the current report
@@ -384,7 +385,8 @@ class MasterReporter:
         self._blocks.store.close_change_log(self._changes)
         self._blocks.store.close_change_log(self._partial_changes)
         self._metrics.close_reports(self._reported)
-        await self._orders.close()
+        if not self._shares_orders:
+            await self._orders.close()
 
     async def _beat(self) -> bool:
         """Register if necessary, report, and execute the command; return whether there is more to report."""

@@ -37,11 +37,11 @@ class ReportCalls(ABC):
         reply = await self.once(method(BLOCKS, "GetWorkerId"), request, timeout_s)
         return int(reply.workerId), str(reply.clusterId)
 
-    async def notify_worker_id(self, worker_id: int, address: Any, timeout_s: float) -> str:
-        """Send a master the id that the leader has assigned; return the id of its cluster, if it has one."""
+    async def notify_worker_id(self, worker_id: int, address: Any, timeout_s: float) -> tuple[str, int]:
+        """Send a master the id that the leader has assigned; return the ids of its cluster and its process, if any."""
         request = pb.NotifyWorkerIdPRequest(workerId=worker_id, workerNetAddress=address)
         reply = await self.once(method(BLOCKS, "NotifyWorkerId"), request, timeout_s)
-        return str(reply.clusterId)
+        return str(reply.clusterId), int(reply.masterRun)
 
     async def awaits_disks(self, worker_id: int, address: Any, timeout_s: float) -> bool:
         """Return whether the master waits for the failed disks of a live worker, as ours do from 0.6 on."""

@@ -4,6 +4,9 @@ Each master has its own reporter, with its own state, deadlines and pace: a dead
 other report. Calls that need the leader, such as the commit of a block, go through the link. This worker has the same
 id at all masters: the leader assigns it, and the reports carry it to the standbys.
 
+The masters of a shared cache change, and a host keeps their list in a file. Its worker stops reporting to a master that
+has left that list: after a recovery, the former ones may return with a higher term, and would free the newer files.
+
 With `alluxio.worker.register.to.all.masters=false`, or a single master, there is one reporter, for the current leader.
 """
 
@@ -18,7 +21,15 @@ from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, Status, Unavailable
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    DeadlineExceeded,
+    FailedPrecondition,
+    NotFound,
+    Status,
+    Unavailable,
+)
 from pyalluxio.shielding import end_tasks
 from pyalluxio.wire import pace
 from pyalluxio.wire.client.channel import ChannelOptions
@@ -62,7 +73,7 @@ class Reporting:
         *,
         identity: Identity | None = None,
         masters: Sequence[str] = (),
-        may_grow: bool = False,
+        listed: Callable[[], Sequence[str]] | None = None,
         options: ChannelOptions | None = None,
         same_master: Callable[[str, str], bool] = str.__eq__,
         host_report: HostReporter = lambda: None,
@@ -70,7 +81,7 @@ class Reporting:
     ) -> None:
         """identity     what the disks store about this worker
         masters      the addresses to report to; none or one: the current leader
-        may_grow     further masters may join a single one
+        listed       returns the current masters, if this host keeps a list of them; may block for the disk
         same_master  whether two different spellings are the same address; may block for the name service
         """
         self._link = link
@@ -78,6 +89,7 @@ class Reporting:
         self._address = address
         self._settings = settings
         self._options = options or ChannelOptions()
+        self._listed = listed
         self._same_master = same_master
         self._clock = clock
         self._identity = identity or Identity(())
@@ -86,7 +98,8 @@ class Reporting:
         self._id_lock = asyncio.Lock()
         self._given_id = 0
         self._fetched_s: deque[float] = deque(maxlen=BURST_BLOCKS)
-        self._channels: list[OneMaster] = []
+        self._channels: dict[str, OneMaster] = {}
+        self._runs: dict[str, int] = {}  # of the masters' processes, by the addresses at which they have answered
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._started_s: float | None = None
         self._is_running = False
@@ -103,12 +116,12 @@ class Reporting:
             clock=clock,
         )
         self._reporters: dict[str, MasterReporter] = {}
-        self._to_all = len(masters) > (0 if may_grow else 1)
+        self._to_all = len(masters) > (1 if listed is None else 0)
         if self._to_all:
             for master in masters:
                 self._add(master)
         else:
-            self._reporters[""] = self._new_reporter(link, on_role=partial(self._known.record, ""))
+            self._reporters[""] = self._new_reporter(link, on_role=lambda *role: self._known.record(link.called, *role))
 
     @property
     def worker_id(self) -> int:
@@ -329,27 +342,52 @@ class Reporting:
         if not self._to_all:
             return self._reporters[""]
         address = await self._link.leader()
-        return self._reporters.get(address) or self._add(address)
+        return self._reporters.get(self._other_address(address) or address) or self._add(address)
 
     # --- the masters ------------------------------------------------------------------------------------------------
 
     def _add(self, address: str) -> MasterReporter:
-        master = OneMaster(address, self._options)
-        self._channels.append(master)
+        master = self._channels[address] = OneMaster(address, self._options)
+        identify, on_role = partial(self._identify, address), partial(self._record_role, address)
         reporter = self._reporters[address] = self._new_reporter(
-            master, name=f"Master {address}", identify=self._identify, on_role=partial(self._record_role, address)
+            master, name=f"Master {address}", identify=identify, on_role=on_role
         )
         if self._started_s is not None:
             self._start(address)
         return reporter
 
-    async def _identify(self, master: ReportCalls) -> tuple[int, str]:
-        """Introduce this worker to a master by the id from the leader; return that id and the cluster's."""
+    async def _remove(self, address: str) -> None:
+        log.info("%s is no longer a master; reports to it end", address)
+        reporter, channel, task = self._reporters.pop(address), self._channels.pop(address), self._tasks.pop(address)
+        self._runs.pop(address, None)
+        self._known.forget(address)
+        if self._link.called == address:
+            self._link.forget_leader()
+        try:
+            await end_tasks([task])
+        finally:
+            await reporter.close()
+            await channel.close()
+
+    async def _identify(self, address: str, master: ReportCalls) -> tuple[int, str]:
+        """Introduce this worker to a master by the id from the leader; return that id and the cluster's.
+
+        Raises:   AlreadyExists: it gets the reports at another address. Two reporters would end each other's sessions.
+        """
         timeout_s = self._settings.rpc_timeout_s
         async with self._id_lock:
             if not self._given_id:
                 self._given_id, _ = await self._link.worker_id(self._address, timeout_s, self._identity.worker_id)
-        return self._given_id, await master.notify_worker_id(self._given_id, self._address, timeout_s)
+        cluster_id, self._runs[address] = await master.notify_worker_id(self._given_id, self._address, timeout_s)
+        if other := self._other_address(address):
+            raise AlreadyExists(f"This is the same master as {other}, which gets the reports.")
+        return self._given_id, cluster_id
+
+    def _other_address(self, address: str) -> str | None:
+        """Return another address at which the same master takes reports."""
+        run = self._runs.get(address)
+        others = (each for each, its_run in self._runs.items() if run and its_run == run and each != address)
+        return next((each for each in others if self._reporters[each].last_error is None), None)
 
     def _record_role(self, address: str, term: int, leads: bool) -> bool:
         counts = self._known.record(address, term, leads)
@@ -376,6 +414,24 @@ class Reporting:
                 log.info("The leading master reports another master: %s", address)
                 self._add(address)
 
+    async def _follow_list(self, listed: Callable[[], Sequence[str]]) -> None:
+        """Report to the masters in this host's list, and to a leader that the list may not have yet."""
+        while True:
+            await asyncio.sleep(FOLLOW_SOON_S)
+            leader: list[str] = []
+            if self._known.address is None:
+                with suppress(AlluxioError):
+                    leader = [await self._link.leader()]
+            if not (masters := (await asyncio.to_thread(listed))[:MASTERS_MAX]):
+                continue
+            if (known := self._known.address) is not None:
+                leader = [known] if self._reporters[known].is_answering else []
+            wanted = {*masters, *leader}
+            for address in wanted - self._reporters.keys():
+                self._add(address)
+            for address in self._reporters.keys() - wanted:
+                await self._remove(address)
+
     def _is_known(self, address: str) -> bool:
         return any(known == address or self._same_master(known, address) for known in list(self._reporters))
 
@@ -390,7 +446,8 @@ class Reporting:
         self._is_running = True
         for address in self._reporters:
             self._start(address)
-        following = asyncio.create_task(self._follow(), name="follow-masters")
+        follow = self._follow_list(self._listed) if self._listed and self._to_all else self._follow()
+        following = asyncio.create_task(follow, name="follow-masters")
         waking = asyncio.create_task(self._report_to_new_leaders(), name="new-leaders")
         try:
             while True:
@@ -398,7 +455,7 @@ class Reporting:
                 done, _ = await asyncio.wait(
                     tasks, timeout=self._settings.interval_s, return_when=asyncio.FIRST_COMPLETED
                 )
-                for task in done:
+                for task in done.intersection([*self._tasks.values(), following, waking]):  # not a removed one
                     task.result()
                 self._check_silence(self._started_s)
                 counts = (each.worker_count for each in self._reporters.values() if each.last_error is None)
@@ -442,29 +499,37 @@ class Reporting:
 
     async def close(self) -> None:
         await asyncio.gather(*(reporter.close() for reporter in self._reporters.values()))
-        await asyncio.gather(*(master.close() for master in self._channels))
+        await self._orders.close()
+        await asyncio.gather(*(master.close() for master in self._channels.values()))
 
 
 class KnownLeader:
-    """The highest term that any master has reported, and its leader. Pure: no I/O.
+    """The highest term that a master is in, and its leader. Pure: no I/O.
 
     Every Python master returns its term with each reply, and whether it leads. Its commands only apply if no later term
-    is known: a master that was paused or isolated may still believe that it leads.
+    is known: a master that was paused or isolated may still believe that it leads. Only each master's latest answer
+    counts, since the terms begin again when a backup is restored.
     """
 
     def __init__(self) -> None:
         self.term = 0
         self.address: str | None = None
+        self._terms: dict[str, int] = {}
 
     def record(self, address: str, term: int, leads: bool) -> bool:
         """Record a master's answer; return whether it leads, as far as is known, so that its commands count."""
-        if term < self.term:
-            return False
-        if term > self.term:
-            self.term = term
-            self.address = None
-        if leads:
+        self._terms[address] = term
+        self._settle(address)
+        if leads and term == self.term:
             self.address = address
-        elif self.address == address:
-            self.address = None
-        return leads
+        return self.address == address
+
+    def forget(self, address: str) -> None:
+        """Disregard the answers of a master that has left the quorum."""
+        self._terms.pop(address, None)
+        self._settle(address)
+
+    def _settle(self, changed: str) -> None:
+        term = max(self._terms.values(), default=0)
+        if term != self.term or self.address == changed:
+            self.term, self.address = term, None
