@@ -181,6 +181,7 @@ class BlockMaster:
         self.registry.set_removals(self.metadata.removals())
         self.registry.unknown.watch_anew(now_ms)
         self.registry.partial.check_all()
+        self.registry.doubt_blocks()
         live = self.registry.in_state(WorkerState.LIVE)
         fresh = [worker for worker in live if now_ms - worker.last_contact_ms <= FRESH_MS]
         missing = self.registry.lost_while_cut_off(now_ms, self.options.worker_connect_wait_ms)
@@ -192,10 +193,6 @@ class BlockMaster:
             len(live) + len(missing),
             "no safe mode" if workers_known else f"safe mode for {self.options.worker_connect_wait_ms} ms",
         )
-
-    def has_heard(self, worker: Worker) -> bool:
-        """Return whether a worker has reported in this leadership. A standby lacks its latest blocks."""
-        return worker.last_contact_ms >= self._leading_since_ms
 
     def lost_leadership(self) -> None:
         self.safe_mode.not_leading()

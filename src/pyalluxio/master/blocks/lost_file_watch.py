@@ -80,7 +80,8 @@ class LostFileWatch:
         self._being_written = BlockIds()
         self._undecided = BlockIds()
         self._silent: set[WorkerId] = set()
-        self._judged: tuple[int, list[Worker]] = (0, [])  # the number of missing blocks, and the lost workers
+        # The numbers of missing blocks and of undecided files, and the lost workers.
+        self._judged: tuple[tuple[int, int], list[Worker]] = ((0, 0), [])
         self.lost_versions = BlockIds()  # of reverted files; they are reported separately
         self._on_incomplete = on_incomplete
 
@@ -114,7 +115,7 @@ class LostFileWatch:
         finally:
             for worker in self._blocks.registry.in_state(*WorkerState):
                 worker.holds_only_copies = False
-            locations.files_with_losses, self._silent, self._judged = None, set(), (0, [])
+            locations.files_with_losses, self._silent, self._judged = None, set(), ((0, 0), [])
             for ids in (locations.missing, self._to_examine, self._being_written, self._undecided, self.lost_versions):
                 ids.clear()
 
@@ -148,7 +149,7 @@ class LostFileWatch:
         """Return the blocks that a host's workers may have; None if that is unknown."""
         workers = [each for each in self._blocks.registry.in_state(*WorkerState) if each.address.host == host]
         arrays = [each.block_ids[:] if each.contact is WorkerState.LIVE else each.last_block_ids for each in workers]
-        if not workers or any(each.registration is not None or not self._blocks.has_heard(each) for each in workers):
+        if not workers or any(each.registration is not None or not each.has_reported for each in workers):
             return None
         found = BlockIds()
         for block_ids in arrays:
@@ -159,16 +160,19 @@ class LostFileWatch:
         return found
 
     async def _find_needed_workers(self) -> None:
-        """Mark the lost workers that may have a missing block, and keep the registry from forgetting them."""
-        missing = self._locations.missing
-        now = len(missing), self._blocks.registry.in_state(WorkerState.LOST)
+        """Mark the lost workers that may have a missing block, and keep the registry from forgetting them.
+
+        A block also counts while its storage has not said whether it has it.
+        """
+        missing, undecided = self._locations.missing, self._undecided
+        now = (len(missing), len(undecided)), self._blocks.registry.in_state(WorkerState.LOST)
         if now == self._judged:
             return
         self._judged = now
         for worker in now[1]:
-            is_needed = bool(missing) and not self._blocks.has_heard(worker)
-            async for some in _slices((worker.last_block_ids or ()) if missing and not is_needed else ()):
-                if is_needed := any(each in missing for each in some):
+            is_needed = any(now[0]) and not worker.has_reported
+            async for some in _slices((worker.last_block_ids or ()) if any(now[0]) and not is_needed else ()):
+                if is_needed := any(each in missing or file_id_of_block(each) in undecided for each in some):
                     break
             worker.holds_only_copies = is_needed and worker.contact is WorkerState.LOST
 

@@ -181,6 +181,7 @@ class Worker(Struct, eq=False):
     # The ids that it had when it was lost, with some that it had dropped before; and whether a file needs one of them.
     last_block_ids: array[int] | None = None
     holds_only_copies: bool = False
+    has_reported: bool = False  # whether a whole report has come since this master began to lead
     copied_ms: int | None = None  # when a worker at another address has last shown this one's id
     reports: ReportOrder = field(default_factory=ReportOrder)
     # Blocks committed since the first part of a long report; None: no such report, or a registration has ended it.

@@ -346,6 +346,7 @@ class WorkerRegistry:
         worker.contact = WorkerState.LIVE
         worker.last_block_ids, worker.holds_only_copies = None, False
         worker.last_contact_ms = now_ms
+        worker.has_reported = True
         worker.registration_count += 1
         # An official worker registers once with each new leader, and again after a restart.
         worker.run = facts.run or -worker.registration_count
@@ -422,7 +423,7 @@ class WorkerRegistry:
             return known
         worker = known
         self._take_changes(worker, report, now_ms)
-        worker.committed_meanwhile = None
+        worker.committed_meanwhile, worker.has_reported = None, True
         self._take_partial(worker, report.partial)
         self._take_owned(worker, report.owned)
         worker.active_streams, worker.directories = report.active_streams, report.directories
@@ -646,6 +647,11 @@ class WorkerRegistry:
         if now_ms - heard_since_ms >= wait_ms:
             return []
         return [one for one in workers if one.contact is WorkerState.LOST and one.last_contact_ms < heard_since_ms]
+
+    def doubt_blocks(self) -> None:
+        """Note that the workers may have more blocks than they have reported: a standby gets no commits."""
+        for worker in self._workers.values():
+            worker.has_reported = False
 
     def clock_jumped(self, by_ms: int) -> None:
         """Shift all times that are measured by age, since the clock jumped without time passing for workers."""

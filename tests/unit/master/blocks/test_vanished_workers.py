@@ -53,7 +53,7 @@ async def test_a_new_leader_may_lack_the_last_blocks_of_a_lost_worker(monkeypatc
         await old.cached_file("/last", [await old.worker("dead")])
     async with disk.master() as new:
         blocks, staying, dead = new.master.block_master, await new.worker("staying"), await new.worker("dead", [])
-        blocks.registry.worker(dead).last_contact_ms -= 1000  # its report came while this master was a standby
+        blocks.registry.doubt_blocks()  # its report came while this master was a standby
         lose(new, dead)
         known_after(new, 0, staying)
         await until(lambda: blocks.registry.named("dead", None).holds_only_copies)
