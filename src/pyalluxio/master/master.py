@@ -458,6 +458,8 @@ class Master:
 
     def _leading(self, leads: bool) -> None:
         self.file_system.reset_ids()
+        if leads and self.recalls.is_stopping:  # the journal runs until the end, and may win an election
+            return
         if leads:
             self.recalls.take_over()
             self.leases.reset()
