@@ -410,12 +410,13 @@ class LocalCluster:
     def write(self, overrides: Mapping[str, str] | None = None) -> None:
         """Write `cluster.json` and `conf/`; `overrides` are the properties to keep after a failed start."""
         make_folder(self.folder)
+        kept = worth_keeping(self.overrides if overrides is None else overrides)
         content = {
             "version": FORMAT_VERSION,
             "members": [_without_job_port(member) for member in self.members],
             # Stored separately: the previous version starts this cluster, too, and refuses ports that it lacks.
             "job_ports": {master.name: master.ports[JOB] for master in self.masters if JOB in master.ports},
-            "overrides": worth_keeping(self.overrides if overrides is None else overrides),
+            "overrides": {key: value for key, value in kept.items() if value},  # an empty one has unset its property
             "formatted": self.formatted,
         }
         if self.share is not None:
@@ -425,7 +426,7 @@ class LocalCluster:
         write_private(self.folder / CLUSTER_FILE, json.dumps(content, indent=2) + "\n")
         for folder in (self.conf, self.ufs, self.folder / "run"):
             make_folder(folder)
-        lines = properties_file.write(self.client_properties().items())
+        lines = properties_file.write(each for each in self.client_properties().items() if each[1])
         header = f"# Written by `alluxio process start local`: any client finds the cluster of {self.folder} with it.\n"
         secure_files.write_file(self.conf / "alluxio-site.properties", (header + lines).encode())
         for name in ("masters", "workers"):

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import inspect
 import json
+import random
 import re
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import click
 import pytest
@@ -15,13 +17,14 @@ import pytest
 from pyalluxio.cli import arguments, main
 from pyalluxio.journal.disk.format import format_journal, is_formatted
 from pyalluxio.processes import local_cluster
+from pyalluxio.processes.local import folder_claim
 from pyalluxio.processes.local_cluster import LocalCluster
 from pyalluxio.processes.meant import meant
 from pyalluxio.processes.setup import format as formatting
 from pyalluxio.processes.setup import node_certificate
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.settings import Share
-from pyalluxio.processes.up import host_cache
+from pyalluxio.processes.up import host_cache, recovery, shared_cluster
 from pyalluxio.processes.up.host_cache import HostCache
 from tests.unit.cli.conftest import Run
 
@@ -67,7 +70,7 @@ ACTING = {
     "journal force-quorum --yes": "journal in FOLDER/master1/journal",
     "journal format --yes": "Moved the journal to FOLDER/master1/",
     "journal read -outputDir FOLDER/../dump": "Wrote 0 entries",
-    "journal restore FOLDER/missing.gz": "There is no backup",
+    "journal restore FOLDER/missing.gz": "There is no backup FOLDER/missing.gz on this host",
     "journal verify": "journal in FOLDER/master1/journal",
     "process status master": "master1",
 }
@@ -198,3 +201,77 @@ def test_the_configuration_of_the_cache_names_it(
     monkeypatch.setenv("ALLUXIO_CONF_DIR", str(shared.folder / "conf"))
     assert "Moved the journal" in alluxio("journal", "format", "--yes")[1]
     assert f"Formatted {shared.folder}/worker1/tier" in alluxio("cache", "format", "--yes")[1]
+
+
+def test_an_unset_property_is_forgotten(shared: HostCache) -> None:
+    """After `up -Dkey=`, every later command would warn that it has no value."""
+    shared.existing.overrides["alluxio.user.file.readtype.default"] = ""
+    shared.existing.write()
+    for file in ("cluster.json", "conf/alluxio-site.properties"):
+        assert "readtype" not in (shared.folder / file).read_text()
+
+
+DESTRUCTIVE = (
+    *("cache format --yes", "formatWorker --yes", "journal format --yes", "formatJournal --yes"),
+    *("init format --yes", "format --yes", "formatMasters --yes", "formatWorkers --yes"),
+    *("journal force-quorum --yes", "down --force --wait 0", "leave --force"),
+)
+# With the same options, but they run servers: see the tests on hosts.
+NOT_AT_RANDOM = "journal restore, exec testJournalCrash"
+HAND_MADE = {
+    "conf/alluxio-site.properties": "alluxio.master.hostname=localhost",
+    "conf/alluxio-env.sh": "ALLUXIO_MASTER_JAVA_OPTS=-Dalluxio.master.hostname=localhost",
+    "conf/masters": "localhost",
+    "conf/workers": "localhost",
+    "metastore/store/data.mdb": "",
+}
+
+
+def test_every_destructive_command_is_tried_at_random() -> None:
+    for name, command in commands(main.program()):
+        name = " ".join(arguments.parse(name.split()).words)
+        if any({"--yes", "--force"} & {*each.opts} for each in command.params) and not is_among(name, CLIENTS):
+            assert is_among(name, NOT_AT_RANDOM) or any(line.startswith(name) for line in DESTRUCTIVE)
+
+
+@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.full] * (n > 8)) for n in range(80)])
+def test_a_command_destroys_only_what_its_user_has_meant(
+    alluxio: Run, seed: int, request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A script for a new installation deleted the unstored files of its user's cache, and a clone its original's."""
+    chance = random.Random(seed)
+    cache: HostCache = request.getfixturevalue(chance.choice(("private", "shared", "shared")))
+    cache.is_up = chance.random() < 0.6
+    cache.save()
+    home, is_named = tmp_path / "home", chance.random() < 0.3
+    for file in chance.sample(sorted(HAND_MADE), chance.choice((0, 0, 1, 3))):
+        (home / file).parent.mkdir(parents=True, exist_ok=True)
+        (home / file).write_text(HAND_MADE[file])
+    if is_named:
+        monkeypatch.setenv("ALLUXIO_CONF_DIR", str(cache.folder / "conf"))
+    is_foreign = chance.random() < 0.4
+    if is_foreign and cache.share is not None and chance.random() < 0.5:
+        monkeypatch.setattr(HostCache, "has_moved", True)
+    elif is_foreign:
+        monkeypatch.setattr(folder_claim, "is_used_elsewhere", lambda folder: True)
+    monkeypatch.setattr(shared_cluster, "masters", Mock(side_effect=shared_cluster.Leaderless("No master leads.")))
+    monkeypatch.setattr(recovery, "_require_silent", Mock())
+    marks = {"block": cache.folder / "worker1/tier/alluxioworker", "log": cache.folder / "master1/journal"}
+    for name, folder in (marks | ({"by-hand": home / "journal"} if is_named else {})).items():
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / f"{name}.mark").touch()
+
+    def kept() -> set[str]:
+        return {each.stem for each in tmp_path.rglob("*.mark")}
+
+    for line in chance.sample(DESTRUCTIVE, len(DESTRUCTIVE)):
+        before, (_, out, err) = kept(), alluxio(*line.split())
+        meant_to_go: set[str] = set()
+        if line.startswith("leave") and cache.share is not None and not is_foreign:
+            meant_to_go = {*marks}
+        elif line.startswith(("cache format", "formatWorker ")) and is_named and not is_foreign:
+            meant_to_go = {"block"}
+        assert before - kept() <= meant_to_go, f"seed {seed}: `{line}` has printed: {out}{err}"
+        assert not is_foreign or (marks["log"] / "log.mark").exists(), f"seed {seed}: `{line}` has moved the journal"
+        if not cache.folder.exists():
+            break

@@ -212,10 +212,8 @@ def _open_local(source: str) -> BinaryIO:
 
 
 def _missing(source: str) -> ConfigurationError:
-    return ConfigurationError(
-        f"There is no backup {source}. To start a journal from one ({SOURCE}), a local file must exist on the "
-        "host of every master."
-    )
+    where = "on this host; every master that restores it needs the file" if is_local(source) else "in that storage"
+    return ConfigurationError(f"There is no backup {source} {where}. Check its name.")
 
 
 def is_restoring(tx: ReadTx) -> bool:
