@@ -7,7 +7,7 @@ import contextlib
 import errno
 import logging
 import random
-from collections.abc import AsyncIterator, Callable, Collection, Coroutine
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from weakref import WeakSet, ref
@@ -195,6 +195,11 @@ class Context:
         if found is None:
             found = self._defaults_at[prefix] = Defaults.of(self._configuration_at(prefix))
         return found
+
+    def override(self, properties: Mapping[str, str]) -> None:
+        """Change the settings of later calls, and of files that are opened later."""
+        self._configuration = self._configuration.with_overrides(properties)
+        self._settings_at, self._defaults_at = {}, {}
 
     def _configuration_at(self, prefix: str | None) -> Configuration:
         return self._configuration if prefix is None else self._configuration.at_path(prefix)

@@ -19,6 +19,7 @@ FOLDER = "folder"  # not a property: where the cluster has its files
 PROBE_TIMEOUT_S = 0.2
 # In the folder of a shared cache; see `processes/up/cache_settings.py`.
 CACHE_SETTINGS, ADOPTED_SETTINGS = "conf/cache-settings", "conf/adopted-settings"
+OF_CLIENTS = ("alluxio.user.", "alluxio.proxy.s3.")
 
 
 class Announcement(NamedTuple):

@@ -31,6 +31,7 @@ from pyalluxio.client.masters.session import client_name
 from pyalluxio.client.read import fallback_rules
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
+from pyalluxio.conf.sources import Source
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailable
 from pyalluxio.fuse.inodes.local_users import LocalUsers
 from pyalluxio.fuse.inodes.tree import Tree
@@ -44,6 +45,7 @@ from pyalluxio.obs.waits import report_busy_loop
 from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.mount_launch import Supervised
+from pyalluxio.processes.share import live_settings
 from pyalluxio.shielding import wait_for
 from pyalluxio.wire.auth import tls
 
@@ -124,6 +126,8 @@ async def _run(
             _report_alive(channel, options.hang_timeout)
         handing_over = asyncio.create_task(_hand_over_when_asked(channel, requests, connection))
         watching = asyncio.create_task(report_busy_loop(fs.context.moved.busy_mount))
+        own_keys = {key for key, setting in conf.settings().items() if setting.source is not Source.SITE_PROPERTY}
+        following = asyncio.create_task(live_settings.follow(conf, fs.context.override, own_keys))
         try:
             async with asyncio.timeout(KERNEL_TIMEOUT_S):
                 await connection.started
@@ -142,6 +146,7 @@ async def _run(
         finally:
             handing_over.cancel()
             watching.cancel()
+            following.cancel()
             is_unused = False  # an unmount by others may have been forced
             unmounted_s = time.monotonic() if connection.ended.is_set() else None
             if not connection.ended.is_set():

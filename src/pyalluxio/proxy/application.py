@@ -72,7 +72,7 @@ class Application:
         self._users = users
         self._outage = outage
         self._keys = keys
-        self._settings = settings
+        self.settings = settings
         self._file_calls = file_calls
         self._info = info
         self._own_names = own_names | settings.domains | {"localhost"}
@@ -131,7 +131,7 @@ class Application:
             with credentials.WhileValid(partial(self._watch, exchange, address), CHECK_AFTER_S):
                 async with users.client(account) as fs:
                     await operation(
-                        Request(exchange, address, account.user, fs, users, self._settings, chain, not account.token)
+                        Request(exchange, address, account.user, fs, users, self.settings, chain, not account.token)
                     )
 
     async def _watch(self, exchange: Exchange, address: Address) -> None:
@@ -156,7 +156,7 @@ class Application:
     def _read_host(self, header: str) -> tuple[str, bool]:
         """Return the bucket in a Host header, if any, and whether the header cannot be that of a foreign web site."""
         name = hosts.name_of(header)
-        bucket = hosts.bucket_of(name, self._settings.domains)
+        bucket = hosts.bucket_of(name, self.settings.domains)
         return bucket, bool(bucket) or name in self._own_names or hosts.is_address(name)
 
     def _caller(self, exchange: Exchange, is_own_host: bool) -> Caller:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import OrderedDict
+from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
 from functools import lru_cache
 from typing import NamedTuple
@@ -78,7 +79,7 @@ class Users:
         """is_personal  every caller is the proxy's own user, whichever access key it names"""
         self.is_personal = is_personal
         self.own = Account.stated(login_user(conf))
-        self._conf = conf
+        self.conf = conf
         # A cluster that verifies its users might refuse any of them.
         verifies_users = conf.boolean(tls.SECURE) or conf.enum("alluxio.security.authentication.type") == "CUSTOM"
         self.gateway = None if verifies_users else Gateway(conf)
@@ -95,6 +96,17 @@ class Users:
         client = self._clients.get(account) or self._add(account)
         self._clients.move_to_end(account)
         return client
+
+    def override(self, properties: Mapping[str, str]) -> None:
+        """Change the settings of all clients, including those that are still connecting."""
+
+        def apply(connecting: asyncio.Task[AsyncFileSystem]) -> None:
+            if not connecting.cancelled() and connecting.exception() is None:
+                connecting.result().context.override(properties)
+
+        self.conf = self.conf.with_overrides(properties)
+        for client in self._clients.values():
+            client.connecting.add_done_callback(apply)
 
     async def stay_connected(self) -> None:
         """Keep the proxy's own client open, so that a process without requests knows the mounts in an outage."""
@@ -136,7 +148,7 @@ class Users:
         return client
 
     async def _connect(self, account: Account) -> AsyncFileSystem:
-        conf, identity = self._conf, account.identity
+        conf, identity = self.conf, account.identity
         async with AsyncExitStack() as on_failure:
             try:
                 fs = await AsyncFileSystem.connect(

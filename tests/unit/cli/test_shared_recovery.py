@@ -1,4 +1,4 @@
-"""What keeps a recovered shared cache single, and its settings common; `test_sharing_recovery.py` runs whole hosts."""
+"""What keeps a recovered shared cache single, and its settings common; `test_sharing_events.py` runs whole hosts."""
 
 from __future__ import annotations
 
@@ -22,12 +22,14 @@ from pyalluxio.journal.disk.disk import configuration_entry
 from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.journal.disk.meta_file import MetaFiles
+from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.ops import cache_settings
 from pyalluxio.master.state.backup import entries_of
+from pyalluxio.master.state.tx import REVOKED_CERTIFICATES
 from pyalluxio.processes.master.recovery_service import SERVICE, OwnRecovery, RecoveryService
 from pyalluxio.processes.setup import node_certificate
 from pyalluxio.processes.setup.authority import Authority
-from pyalluxio.processes.share import host_certificate, settings
+from pyalluxio.processes.share import host_certificate, live_settings, settings
 from pyalluxio.processes.share.authority_file import AuthorityFile
 from pyalluxio.processes.share.recovery_record import RecoveryRecord
 from pyalluxio.processes.up import recovery
@@ -38,6 +40,8 @@ from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.options import server_options
 from pyalluxio.wire.server.server import Server
 from tests.support.master.master_harness import OWNER, Disk
+from tests.support.waiting import until
+from tests.support.worker.reporting import in_background
 
 SIGNER = Authority.new()
 SAVED = AuthorityFile("cluster", SIGNER.pem, SIGNER.key_pem, ["h1:19998"], 19200, False, {})
@@ -68,6 +72,7 @@ async def host(folder: Path, recovered_ms: int, role: str = "master", *, revokes
     MetaFiles(JournalFolder(journal).current).write_configuration(alone)
     RecoveryRecord(recovered_ms).write(journal)
     own = {"alluxio.master.journal.folder": str(journal), "alluxio.master.hostname": "127.0.0.1"}
+    own["alluxio.master.metastore.dir"] = str(folder / "metastore")
     properties = settings.Share(role, "127.0.0.1", "owner").client_properties(folder) | own
     found = Host(folder, conf.Configuration().with_overrides(properties))
     master: Any = SimpleNamespace(pipeline=SimpleNamespace(leads=True))
@@ -102,11 +107,26 @@ async def test_an_old_master_never_starts_again_once_it_has_met_the_new_leader(t
 async def test_only_a_master_stops_an_old_one(tmp_path: Path, role: str, is_revoked: bool, stops: bool) -> None:
     """An old quorum does not know a restored master's address, and a worker must not be able to end a cache."""
     async with host(tmp_path / "old", 0, revokes=is_revoked) as old, host(tmp_path / "new", 5, role) as new:
-        await new.start().compare([old.address], Quorum(recovered_ms=5, is_leader=True, masters=[new.address]))
+        await new.start().compare(
+            [old.address], Quorum(recovered_ms=5, is_leader=True, masters=[new.address]), lambda _: False
+        )
         assert bool(old.failures) == stops
-        if role == "worker":
-            await (own := old.start()).compare([new.address], Quorum())
+        if not stops:
+            await (own := old.start()).compare([new.address], Quorum(), lambda serial: is_revoked and serial == "1")
             assert own.record == RecoveryRecord()
+
+
+async def test_a_revoked_master_does_not_keep_a_member_from_starting(tmp_path: Path) -> None:
+    """The member's list may be older than the removal, and the revoked one has forced a quorum of its own since."""
+    async with host(tmp_path / "member", 0) as member, host(tmp_path / "revoked", 5) as revoked:
+        settings.write_masters(member.folder / settings.MASTERS_FILE, [member.address, revoked.address])
+        (state := DurableState(member.folder / "metastore", 1 << 20)).open()
+        tx = state.store.begin()
+        tx.put(REVOKED_CERTIFICATES, "1", 1)
+        tx.commit()
+        state.close()
+        await (own := member.start()).check_before_start()
+        assert own.record == RecoveryRecord()
 
 
 def test_only_a_later_recovery_without_a_member_replaces_it() -> None:
@@ -167,3 +187,29 @@ def test_a_new_program_gets_the_settings_that_its_host_has_not_adopted(tmp_path:
     settings.write_settings(tmp_path, up_cluster.ADOPTED_SETTINGS, {read: "NO_CACHE"})
     found = up_cluster.settings({}, str(tmp_path))
     assert (found[write].value, found[read].value) == ("THROUGH", "CACHE")
+
+
+async def test_a_running_mount_follows_the_settings_that_its_user_has_not_fixed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It would write with the old type until its job ends. It must not return to that when `up` adopts the new one."""
+    monkeypatch.setattr(live_settings, "INTERVAL_S", 0.01)
+    write, read = "alluxio.user.file.writetype.default", "alluxio.user.file.readtype.default"
+    own = {"alluxio.master.rpc.addresses.file": str(tmp_path / settings.MASTERS_FILE), write: "ASYNC_THROUGH"}
+    (tmp_path / "up.json").touch()
+    site, changes = "conf/alluxio-site.properties", list[Any]()
+    settings.write_settings(tmp_path, site, own)
+    async with in_background(live_settings.follow(conf.Configuration().with_overrides(own), changes.append, [read])):
+        settings.write_settings(tmp_path, up_cluster.CACHE_SETTINGS, of_cache := {write: "THROUGH", read: "NO_CACHE"})
+        await until(lambda: changes)
+        settings.write_settings(tmp_path, site, own | of_cache)
+        settings.write_settings(tmp_path, up_cluster.ADOPTED_SETTINGS, of_cache)
+        settings.write_settings(tmp_path, site, own | {write: "CACHE_THROUGH"})  # for this host only
+        await until(lambda: len(changes) > 1)
+    assert changes == [{write: "THROUGH"}, {write: "CACHE_THROUGH"}]
+
+
+def test_the_page_cache_of_java_clients_stays_on_its_host() -> None:
+    """Other hosts got its size without its folder, and would fill their /tmp."""
+    given = {"enabled": "true", "size": "500GB", "dirs": "/nvme/pages"}
+    assert settings.passed_on({f"alluxio.user.client.cache.{key}": given[key] for key in given}, "worker") == {}

@@ -7,7 +7,7 @@ import logging
 import signal
 import socket
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
 from functools import partial
 from typing import NamedTuple
@@ -18,6 +18,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE
 from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.processes import proxy_address
+from pyalluxio.processes.share import live_settings
 from pyalluxio.proxy import connections
 from pyalluxio.proxy.access import Guard
 from pyalluxio.proxy.access_keys import KEYS_FILE, AccessKeys
@@ -119,6 +120,9 @@ async def serve_until(stop: asyncio.Event, plan: Plan, place: Place, on_serving:
             users, OutageCheck(users, conf), plan.keys, plan.settings, file_calls, info, names, guard
         )
         on_exit.callback(asyncio.create_task(users.stay_connected(), name="own-client").cancel)
+        if users.is_personal:
+            following = live_settings.follow(conf, partial(_apply_settings, users, application))
+            on_exit.callback(asyncio.create_task(following, name="settings").cancel)
         if place.number == 0 and users.is_personal and conf.is_set(RPC_ADDRESSES_FILE):
             from pyalluxio.processes.share import upkeep  # late: its libraries slow every start
 
@@ -128,6 +132,11 @@ async def serve_until(stop: asyncio.Event, plan: Plan, place: Place, on_serving:
         on_exit.push_async_callback(connections.Server(application.answer, place.listener, plan.tls).close)
         on_serving()
         await stop.wait()
+
+
+def _apply_settings(users: Users, application: Application, changed: Mapping[str, str]) -> None:
+    application.settings = Settings.of(users.conf.with_overrides(changed))
+    users.override(changed)
 
 
 def _info(conf: Configuration, place: Place) -> dict[str, object]:

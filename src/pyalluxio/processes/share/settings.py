@@ -32,8 +32,9 @@ MASTER, WORKER, CLIENT = ROLES = ("master", "worker", "client")
 ALL_ADDRESSES: Final = "0.0.0.0"
 STILL_RUNS: Final = "{host} still runs: run `alluxio leave` there, which saves its data, or shut it out with --force."
 TLS_FOLDER, TOKEN_FILE, MASTERS_FILE = "conf/tls", "conf/token", "conf/master-addresses"
-_FOR_CLIENTS: Final = ("alluxio.user.", "alluxio.proxy.s3.")
-_OF_ONE_HOST: Final = re.compile(r"tieredstore|ramdisk|locality|hostname|\.host$|\.port$|\.processes$|\.memory\.max$")
+_OF_ONE_HOST: Final = re.compile(
+    r"tieredstore|ramdisk|locality|hostname|\.client\.cache\.|\.host$|\.port$|\.processes$|\.memory\.max$"
+)
 
 
 @dataclass(slots=True)
@@ -101,7 +102,7 @@ def passed_on(properties: Mapping[str, str], role: str) -> dict[str, str]:
     return {
         key: value
         for key, value in properties.items()
-        if key.startswith(_FOR_CLIENTS if role == CLIENT else "alluxio.")
+        if key.startswith(up_cluster.OF_CLIENTS if role == CLIENT else "alluxio.")
         and not (_OF_ONE_HOST.search(key) or value.startswith(("/", "~")) or "${" in value)
         and shown(key, value) == value
     }

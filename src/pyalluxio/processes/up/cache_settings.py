@@ -1,8 +1,8 @@
 """Brings a setting that was given to `up` on one master to all hosts of a shared cache.
 
 The leader journals it (`master/ops/cache_settings.py`), and each host keeps a copy of all such settings, which
-`share/upkeep.py` renews. Programs that start read that copy. The servers, the endpoint and the mounts would have to be
-restarted under their jobs, so they wait for the host's next `up`.
+`share/upkeep.py` renews. Programs that start read that copy, and the endpoint and the mounts follow it
+(`share/live_settings.py`). The servers would have to be restarted, so they wait for the host's next `up`.
 
 A host also records what it has adopted, and adopts only changes. So an option that is given on a worker stays in force
 there, until the cache changes that setting again.
@@ -68,8 +68,8 @@ def publish(cache: HostCache, given: Mapping[str, str]) -> None:
     for file in (CACHE_SETTINGS, ADOPTED_SETTINGS):
         settings.write_settings(cache.folder, file, up_cluster.read_settings(str(cache.folder), file) | common)
     cache.report(
-        f"The whole cache now has {_listed(common)}. On other hosts, new programs use that within seconds; servers, "
-        "the endpoint and mounted folders after `alluxio up` there."
+        f"The whole cache now has {_listed(common)}. On other hosts, new programs, the endpoint and mounted folders "
+        "use that within seconds; servers after `alluxio up` there."
     )
 
 

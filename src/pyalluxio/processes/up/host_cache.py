@@ -147,7 +147,7 @@ def used_by(client: conf.Configuration) -> HostCache | None:
 
 
 class MountSettings(NamedTuple):
-    """The cache's write type when a folder was mounted, and the user's options for that folder."""
+    """The cache's write type when a folder was mounted ("": it follows), and the user's options for that folder."""
 
     write_type: str
     options: str = ""
@@ -602,24 +602,25 @@ class HostCache:
         options  are added to those that the folder has had
         """
         before = self.settings.get(folder, MountSettings(self.write_type))
-        wanted = MountSettings(self.write_type, mount_options(before.options, options))
+        # In a shared cache, a mount follows the write type by itself, unless an older version has fixed it.
+        wanted = MountSettings("" if self.share else self.write_type, mount_options(before.options, options))
         is_same = parse_mount_options([wanted.options]) == parse_mount_options([before.options])
         found = mount_table.at(folder)
         if found is None:
             Path(folder).mkdir(parents=True, exist_ok=True)
         elif (state := mount_table.state_of(found)[0]) != mount_table.CRASHED:
             has_moved = state == mount_table.RUNNING and mount_table.path_of(found, state) != path
-            if is_same and wanted.write_type == before.write_type and not has_moved:
+            if is_same and before.write_type in (wanted.write_type, self.write_type) and not has_moved:
                 return
             self.report(f"Mounting {folder} again with the new settings ...")
             if self._fuse("unmount", folder) is not None and mount_table.at(folder):
                 raise FailedPrecondition(
-                    f"{folder} cannot be unmounted, so it keeps its options and {before.write_type}. End the programs "
-                    "that use it, and repeat this command."
+                    f"{folder} cannot be unmounted, so it keeps its options and "
+                    f"{before.write_type or self.write_type}. End the programs that use it, and repeat this command."
                 )
         self.folders[folder], self.settings[folder] = path, wanted
         self.save()  # first, so that `down` also unmounts what an interrupted command has mounted
-        own = f"uid={os.geteuid()},gid={os.getegid()},write_type={wanted.write_type}"
+        own = f"uid={os.geteuid()},gid={os.getegid()}" + (wanted.write_type and f",write_type={wanted.write_type}")
         if (failure := self._fuse("mount", "-o", f"{own},{wanted.options}", path, folder)) is not None:
             del self.folders[folder]
             self.settings[folder] = before
