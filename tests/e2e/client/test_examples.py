@@ -15,7 +15,6 @@ from tests.peer import spark
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
 from tests.support.hosts import pages
-from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.e2e
 
@@ -81,7 +80,7 @@ def test_python_client(running: Cluster) -> None:
 
 
 def test_concepts(running: Cluster, tmp_path: Path) -> None:
-    """A newcomer types the page's commands, and does not see the cache fill or the file reach the folder."""
+    """A user sets a folder's write type as the page shows, and its files are still stored in the background."""
     command = tmp_path / "bin/alluxio"
     command.parent.mkdir()
     command.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m pyalluxio "$@"\n')
@@ -95,12 +94,8 @@ def test_concepts(running: Cluster, tmp_path: Path) -> None:
         assert done.returncode == 0, f"{text}\n{done.stderr}"
         return done.stdout
 
-    for_a_folder, first_read, written_through = pages.blocks((OPERATE.parent / "concepts.md").read_text())
+    (for_a_folder,) = pages.blocks((OPERATE.parent / "concepts.md").read_text())
     typed(for_a_folder.text)
-    *up_to_the_read, second_listing = first_read.text.splitlines()
-    assert typed("\n".join(up_to_the_read)).split()[-3:] == ["0%", "/sample/a.txt", "hello"]
-    wait_until(lambda: "100%" in typed(second_listing).split(), PYTHON_TIMEOUT_S, "the file being cached")
-    assert typed(written_through.text).splitlines()[-1] == "hello"
     with running.file_system() as fs:
         fs.write_bytes("/important/result", b"42", recursive=True)
         assert fs.get_status("/important/result").is_persisted
