@@ -160,18 +160,15 @@ nav:
           - Training and serving: reference/rules/training.md
           - Loads: reference/rules/loading.md
           - Copies and moves: reference/rules/copying.md
-          - Hedging: reference/rules/stragglers.md
           - Python libraries: reference/rules/python-data.md
           - Under storage: reference/rules/under-storage.md
           - Metadata sync: reference/rules/metadata-sync.md
           - The Python client: reference/rules/python-client.md
-          - Reliability: reference/rules/reliability.md
           - Configure: reference/rules/configure.md
           - Logs: reference/rules/logs.md
           - Masters: reference/rules/masters.md
           - Workers: reference/rules/workers.md
           - Sizing: reference/rules/sizing.md
-          - Upgrade: reference/rules/upgrade.md
           - A mounted folder: reference/rules/mounted-folder.md
           - Monitoring: reference/rules/watching.md
       - Python API:
@@ -193,6 +190,10 @@ nav:
           - Processes and the wire: internals/processes.md
           - The cache's policy: internals/cache-policy.md
           - The block store: internals/block-store.md
+          - Fetching ahead: internals/fetching-ahead.md
+          - Requests to buckets: internals/requests.md
+          - Hedging: internals/hedging.md
+          - Servers under load: internals/overload.md
           - Leases: internals/leases.md
           - Sessions: internals/sessions.md
           - The journal: internals/journal.md
@@ -200,4 +201,5 @@ nav:
           - Calls that are applied once: internals/applied-once.md
           - HTTP/2: internals/http2.md
           - The simulated cluster: internals/simulation.md
+          - Runs with failing masters: internals/fault-runs.md
           - Benchmarks: internals/benchmarks.md
