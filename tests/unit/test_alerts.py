@@ -25,6 +25,7 @@ pytestmark = pytest.mark.skipif(
 SERVES, LOST = "alluxio_master_is_serving{@%s}", 'alluxio_problem{@%s,kind="lost-files",severity="error"}'
 EXPIRY, DAY_S = 'alluxio_certificate_expiry_timestamp_seconds{@a,certificate="own"}', 86_400
 FSYNC, BACKUPS = 'alluxio_journal_fsync_seconds_bucket{@a,le="%s"}', 'alluxio_backups_total{@a,result="%s"}'
+EXPIRES = 'alluxio_problem{@a,kind="certificate-expires",severity="warning"}'
 LAG = 'alluxio_journal_member_lag_entries{@a,member="b"}'
 HEALTHY = {
     SERVES % "a": "1x30",
@@ -54,7 +55,7 @@ CASES: dict[str, tuple[dict[str, str], int, list[str]]] = {
     "a slow standby": ({LAG: "110000x30"}, 5, ["MasterLags warning"]),
     "a slow disk": ({FSYNC % 0.1: "0+980x30"}, 16, ["JournalSlow warning"]),
     "a failed backup": ({BACKUPS % "Failed": "0 0 1x28"}, 2, ["BackupFailed warning"]),
-    "13 days left": ({EXPIRY: f"{13 * DAY_S}x30"}, 15, ["CertificateExpires warning"]),
+    "13 days left": ({EXPIRY: f"{13 * DAY_S}x30", EXPIRES: "1x30"}, 15, ["CertificateExpires warning"]),
     "a day left": ({EXPIRY: f"{DAY_S}x30"}, 15, ["CertificateExpires warning", "CertificateExpires critical"]),
 }
 

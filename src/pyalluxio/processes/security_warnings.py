@@ -1,4 +1,4 @@
-"""What a starting process and `info doctor` say about open ports, and about certificates that expire soon."""
+"""What a starting process and the list of problems say about open ports, and about certificates that expire soon."""
 
 from __future__ import annotations
 
@@ -10,14 +10,12 @@ from typing import TYPE_CHECKING, Final
 
 from pyalluxio.conf import text_file
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.wire.auth import tls
-from pyalluxio.wire.auth.expiry import expiry_s
+from pyalluxio.wire.auth import expiry, tls
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
 
 TURN_ON: Final = "Unless a firewall admits only trusted hosts, turn on secure mode: alluxio init secure."
-RENEW: Final = "Renew it; alluxio init secure does that for the nodes' certificates that it has created."
 
 
 def at_start(role: str, conf: Configuration) -> Iterator[str]:
@@ -25,7 +23,14 @@ def at_start(role: str, conf: Configuration) -> Iterator[str]:
     if exposed := exposure(role, conf.text_or_none):
         yield f"{exposed} {TURN_ON}"
     for text in expiring_files(conf):
-        yield f"{text} {RENEW}"
+        yield f"{text} {expiry.RENEW}"
+
+
+def open_ports(conf: Configuration) -> tuple[str, str] | None:
+    """Return the exposure of a master with the next step; None also if its operator has turned secure mode off."""
+    if conf.is_set_by_user(tls.SECURE) or not (text := exposure("master", conf.text_or_none)):
+        return None
+    return text, f"{TURN_ON} Otherwise {tls.SECURE}=false on the masters ends this warning."
 
 
 def exposure(role: str, value_of: Callable[[str], str | None]) -> str:
@@ -37,7 +42,7 @@ def exposure(role: str, value_of: Callable[[str], str | None]) -> str:
     if role not in ("master", "worker") or is_true(tls.SECURE):
         return ""
     keys = (f"alluxio.{role}.bind.host", f"alluxio.{role}.web.bind.host")
-    host = next((host for key in keys if not _is_loopback(host := value_of(key) or "0.0.0.0")), None)
+    host = next((host for key in keys if not is_loopback(host := value_of(key) or "0.0.0.0")), None)
     if host is None:
         return ""
     who = "has any certificate of its authority" if is_true(tls.ENABLED) and is_true(tls.MUTUAL) else "reaches it"
@@ -51,21 +56,12 @@ def expiring_files(conf: Configuration) -> Iterator[str]:
     for key in (tls.CERTIFICATE, tls.CA):
         if path := conf.text_or_none(key):
             with suppress(ConfigurationError):  # reported when the file is used
-                ends_s = expiry_s(text_file.read(path).content.encode(), is_authority=key == tls.CA)
-                if ends_s is not None and (text := expiry(path, ends_s)):
-                    yield text
+                ends_s = expiry.expiry_s(text_file.read(path).content.encode(), is_authority=key == tls.CA)
+                if ends_s is not None and expiry.is_near(ends_s, now_s := time.time()):
+                    yield expiry.sentence(path, ends_s, now_s)
 
 
-def expiry(which: str, ends_s: float) -> str:
-    """Return a sentence about a certificate that has expired or soon will; "" for others."""
-    left_s = ends_s - time.time()
-    if left_s >= tls.REMINDED_DAYS * tls.DAY_S:
-        return ""
-    end = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(ends_s))
-    return f"The certificate {which} {'expires' if left_s > 0 else 'expired'} on {end}."
-
-
-def _is_loopback(host: str) -> bool:
+def is_loopback(host: str) -> bool:
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:

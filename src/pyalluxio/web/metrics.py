@@ -17,8 +17,8 @@ from pyalluxio.obs.histogram import Histogram
 from pyalluxio.obs.known_metrics import known
 from pyalluxio.web.auth.access import sees_all_metrics
 from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
-from pyalluxio.wire.auth.expiry import expiry_s
-from pyalluxio.wire.auth.tls import Tls, files_of
+from pyalluxio.wire.auth.expiry import ends_in_use
+from pyalluxio.wire.auth.tls import Tls
 
 T = TypeVar("T")
 Read = Callable[[], Awaitable[Numbers]]
@@ -27,13 +27,8 @@ _PERCENTILES = {"p50": 0.5, "p75": 0.75, "p95": 0.95, "p98": 0.98, "p99": 0.99, 
 
 
 def of_certificates(tls: Tls | None) -> dict[str, Samples]:
-    """Return the metric of the certificates in use, so that a renewal with invalid files does not end an alert."""
-    samples: Samples = {}
-    if tls is not None:
-        pems = files_of(tls).read()
-        for name, pem in (("own", pems.certificate), ("authority", pems.ca)):
-            if pem and (ends_s := expiry_s(pem, is_authority=name == "authority")) is not None:
-                samples[name,] = ends_s
+    """Return the metric of the certificates in use."""
+    samples: Samples = {(name,): ends_s for name, ends_s in ends_in_use(tls).items()}
     return {"alluxio_certificate_expiry_timestamp_seconds": samples}
 
 

@@ -164,7 +164,7 @@ def own_inodes(folder: Path) -> None:
         fs.create_directory("/own", write_type="MUST_CACHE")
         fs.list_status("/", recursive=True)
         (disk / "core").write_bytes(bytes(shutil.disk_usage(disk).free - 64 * MB + 4096))
-        until_errors(one, "journal-disk-full")
+        until_errors(one, "journal-disk-full", "no-workers")
         assert not can_write(fs)
         for command in (("rm", "-R", "--alluxioOnly", "/removed/all"), ("unmount", "/unmounted")):
             result = one.alluxio("fs", *command)

@@ -201,15 +201,18 @@ def test_the_doctor_sees_a_certificate_that_expires_soon(site: Site) -> None:
     assert signer is not None
     key = node_certificate.request(folder)
     node_certificate.install(folder, node_certificate.sign(signer, key, node_certificate.LOOPBACK, days=3))
+
+    def expiring() -> list[str]:
+        report = json.loads(succeeds("info", "doctor", "problems", "--strict", "--json", variables=variables).stdout)
+        return [each["severity"] for each in report["problems"] if each["kind"] == "certificate-expires"]
+
     try:
-        report = succeeds("info", "doctor", "problems", "--strict", "--json", variables=variables).stdout
+        wait_until(lambda: expiring() == ["warning"] * 2, 60, "the warnings of the master and of the worker", 1.0)
         assert days_left(site, "own") == [3, 3]
         assert min(days_left(site, "authority")) > 365
     finally:
         node_certificate.provide_for_loopback(folder)
     assert min(days_left(site, "own")) > 90
-    problems = [(each["kind"], each["severity"]) for each in json.loads(report)["problems"]]
-    assert problems.count(("certificate-expires", "warning")) == 2, "of the master and of the worker"
 
 
 @pytest.mark.full

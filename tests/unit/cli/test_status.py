@@ -6,6 +6,7 @@ import pytest
 
 from pyalluxio.cli.status import facts, text
 from pyalluxio.processes.local.crashes import Crashes
+from tests.support.configuration import conf_of
 
 
 def servers(hosts: str) -> list[facts.Data]:
@@ -44,7 +45,7 @@ def test_it_counts_on_the_worst_failure(masters: str, workers: str, counts: tupl
 
 def test_a_thousand_hosts_fit_on_a_screen_with_the_faulty_one_first() -> None:
     workers = servers(" ".join(f"w{number}" for number in range(999)) + " z!")
-    lines = list(text.lines(facts.of_this_host(None) | {"workers": workers, "mounts": []}))
+    lines = list(text.lines(facts.of_this_host(None, conf_of({})) | {"workers": workers, "mounts": []}))
     assert lines[0] == "hosts     z     worker (not responding)"
     assert "992 more" in lines[text.ROWS_MAX] and len(lines) < 24
 

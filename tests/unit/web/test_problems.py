@@ -18,6 +18,7 @@ from pyalluxio.master.blocks.workers import Worker
 from pyalluxio.master.cluster.masters import StandbyFacts
 from pyalluxio.master.metastore.journal_disk import JournalDisk, Space
 from pyalluxio.path import beside
+from pyalluxio.processes import security_warnings
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.sources.other_masters import reports_from
 from pyalluxio.web.views.master import master
@@ -58,6 +59,7 @@ def with_unreached(port: str, steady_ms: int = 60_000) -> dict[str, Any]:
 
 REFUSED, OUT_OF_USE = {"isRefusal": True}, {"isRefusal": True, "isOutOfUse": True}
 LOOP = HostReport(crashLoops=[problems_pb2.CrashLoop(role="endpoint", count=4, reason="Its port is taken.")])
+EXPIRING = problems_pb2.ExpiringCertificate(endsS=NOW_MS // 1000 + 86_400)
 CASES = {
     "workers-without-access": (with_faults(None, OUT_OF_USE), "w1:29999 cannot use /data at /", "credentials"),
     "crash-loop": (
@@ -66,6 +68,26 @@ CASES = {
         "alluxio status",
     ),
     "unreached-masters": (with_unreached("h3:19200"), "h2 cannot reach the master at h3:19200", "fail-over"),
+    "unreached-workers": (
+        {"host_reports": {"h2:19998": HostReport(unreachedWorkers=["w1:29999", "gone:29999"])}},
+        "h2 cannot connect to w1:29999,",
+        "alluxio.worker.hostname",
+    ),
+    "settings-pending": (
+        {
+            "host_reports": {"h2:29999": HostReport(pendingSettings=["a.b"])},
+            "differing_settings": {"a.b": ["h3:19998"]},
+        },
+        "h2 has not applied what was set for the whole cache: a.b.",
+        "alluxio up",
+    ),
+    "no-workers": ({"workers": []}, "No worker serves", "process start worker"),
+    "not-secure": ({"open_ports": ("It listens.", "Turn it on.")}, "It listens.", "Turn it on."),
+    "certificate-expires": (
+        {"host_reports": {"w1:29999": HostReport(certificates=[EXPIRING])}},
+        "of w1:29999 expires on 2027-01-16 08:00 UTC",
+        "init secure",
+    ),
     "mixed-versions": (with_worker(revision="0.4.0"), "0.4.0 on w1:29999", "upgrade"),
     "settings-differ": ({"differing_settings": {"a.b": ["h2:19998"]}}, "a.b on h2:19998", "doctor configuration"),
     "lost-files": ({"lost_file_count": 1_002, "lost_paths": ["/a", "/b"]}, ": /a, /b and 1,000 others.", "fs rm"),
@@ -82,7 +104,7 @@ CASES = {
     "journal-disk-full": (FULL, "journal of h1:19998 is full, with 12 MB", "Free space on the disk of /"),
     "silent-masters": ({"journal": journal(silent=[2])}, "h3:19998 does not answer", "process start master"),
     "lost-workers": ({"workers": workers(9, lost=7)}, "and 2 others are lost", "process start worker"),
-    "silent-workers": (with_worker(last_contact_ms=NOW_MS - 31_000), "w1:29999 (for 31 s)", "process start worker"),
+    "silent-workers": (with_worker(last_contact_ms=NOW_MS - 21_000), "w1:29999 (for 21 s)", "process start worker"),
     "lost-storage": (with_worker(lost_storage={"MEM": ["/mnt/a"]}), "/mnt/a of w1:29999", "Repair"),
     "stuck-calls": ({"stuck_calls": 2}, "2 calls wait for more than 10 s", "Calls"),
     "storage-unavailable": ({"outages": {1: "No route."}}, "/data at / is unavailable: No route.", "Remove that cause"),
@@ -121,7 +143,7 @@ def test_each_problem_has_its_value_and_the_next_step(kind: str) -> None:
         pytest.param(with_unreached("h9:19998"), id="a worker that still lists a former master"),
         pytest.param(with_worker(revision="a3c5e1f"), id="an official worker"),
         pytest.param({**with_faults(REFUSED), "mounts": []}, id="a storage that is unmounted or hidden"),
-        pytest.param(with_worker(last_contact_ms=NOW_MS - 29_000), id="a short silence"),
+        pytest.param(with_worker(last_contact_ms=NOW_MS - 19_000), id="a short silence"),
         pytest.param({"is_serving": False, "journal": replace(journal(), leader_since_ms=NOW_MS - 900)}, id="elected"),
     ],
 )
@@ -151,8 +173,22 @@ def test_a_storage_is_an_error_only_if_calls_fail(faults, outages: dict[int, str
 def test_a_lost_worker_is_said_to_have_only_copies_if_it_does() -> None:
     """Spot workers vanish all the time, and most need no action."""
     plain, needed = workers(2, lost=2)
-    [problem] = master(facts(workers=[plain, replace(needed, holds_only_copies=True)])).problems
+    [error, problem] = master(facts(workers=[plain, replace(needed, holds_only_copies=True)])).problems
+    assert (error.kind, error.servers) == ("no-workers", problem.servers)
     assert problem.text == "w0:29999 and w1:29999 are lost. Some files have their only copy on w1:29999."
+
+
+def test_a_standby_lists_its_own_certificates() -> None:
+    """Masters whose certificates have expired elect no leader, which could list them."""
+    expired = problems_pb2.ExpiringCertificate(isAuthority=True, endsS=NOW_MS // 1000)
+    [problem] = master(facts(own=1, certificates=[expired])).problems
+    assert problem.servers == ("h2:19998",) and "of the authority on h2:19998 expired on" in problem.text
+
+
+def test_an_operator_can_choose_open_ports() -> None:
+    """A cluster behind a firewall would have an alert that never ends."""
+    assert "listens on 0.0.0.0" in str(security_warnings.open_ports(conf_of({}, role="master")))
+    assert security_warnings.open_ports(conf_of({"alluxio.security.secure.mode.enabled": "false"})) is None
 
 
 def test_a_large_disk_is_low_only_by_a_percentage_that_the_user_has_set() -> None:

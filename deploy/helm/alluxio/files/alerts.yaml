@@ -21,8 +21,9 @@ groups:
           summary: "The cluster loses data or fails calls: {{ $labels.kind }}{{ with $labels.server }} at {{ . }}{{ end }}."
           description: Run `alluxio info doctor` for the details and the next step.
 
+      # Certificates have an alert of their own, which becomes critical.
       - alert: AlluxioWarning
-        expr: max by (kind, server) (alluxio_problem{job=~"alluxio.*",severity="warning"})
+        expr: max by (kind, server) (alluxio_problem{job=~"alluxio.*",severity="warning",kind!="certificate-expires"})
         for: 15m
         labels: {severity: warning}
         annotations:

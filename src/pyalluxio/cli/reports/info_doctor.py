@@ -67,27 +67,26 @@ async def _findings(invocation: Invocation, category: str, form: str, defaults: 
     wants_problems = category in ("all", "problems")
     of_host = _of_this_host(conf) if wants_problems else []
     try:
-        found = await reported(client, conf, _examine(client, conf, category, defaults))
+        found = await reported(client, conf, _examine(client, category, defaults))
     except AlluxioError:
         if wants_problems and (known := [*of_host, *(await problems_at(client.finder.addresses, conf) or ())]):
             show(form, {"problems": known}, lambda: as_text({"problems": known}))
         raise
     if not wants_problems:
         return found
-    problems, of_security = await problems_at(client.finder.addresses, conf), found.pop("security")
-    return {"problems": None if problems is None else [*of_host, *problems, *of_security], **found}
+    problems = await problems_at(client.finder.addresses, conf)
+    return {"problems": None if problems is None else [*of_host, *problems], **found}
 
 
 def _of_this_host(conf: Configuration) -> list[dict[str, Any]]:
-    """Return what `status` says about the processes and mounts of `up`, which no master can see."""
+    """Return what `status` says about the processes, mounts and files of this host, which no master can see."""
     from pyalluxio.cli.status import facts
     from pyalluxio.processes.up import host_cache
 
-    cache = host_cache.used_by(conf)
-    return [] if cache is None else list(facts.of_this_host(cache)["problems"])
+    return list(facts.of_this_host(host_cache.used_by(conf), conf)["problems"])
 
 
-async def _examine(client: MasterClient, conf: Configuration, category: str, defaults: bool) -> dict[str, Any]:
+async def _examine(client: MasterClient, category: str, defaults: bool) -> dict[str, Any]:
     from pyalluxio.wire.gen import block_master_pb2, meta_master_pb2
     from pyalluxio.wire.methods import method
 
@@ -96,11 +95,6 @@ async def _examine(client: MasterClient, conf: Configuration, category: str, def
     safe_mode = meta_master_pb2.GetMasterInfoPOptions(filter=[meta_master_pb2.MasterInfoField.SAFE_MODE])
     # Called first: when it returns, a master serves, and every worker that can register is in the report.
     in_safe_mode = (await client.call(method(service, "GetMasterInfo"), safe_mode)).masterInfo.safeMode
-    if category in ("all", "problems"):
-        from pyalluxio.cli.reports import doctor_security
-
-        problems = await doctor_security.problems(client, conf, in_safe_mode=in_safe_mode)
-        found["security"] = [problem._asdict() for problem in problems]
     if category in ("all", "configuration"):
         keys = words.keys_of_own_defaults() if defaults else []
         request = meta_master_pb2.GetConfigReportPOptions(properties=keys)

@@ -38,7 +38,7 @@ def command(invocation: Invocation, folder: Path | None, form: str) -> None:
         raise ConfigurationError(f"{folder} has no cache: name the folder that `up` has printed.")
     if cache is not None:
         invocation.use(cache.client_configuration().with_overrides(invocation.overrides))
-    status = facts.of_this_host(cache)
+    status = facts.of_this_host(cache, invocation.configuration())
     if cache is None or cache.running():
         asyncio.run(facts.add_cluster(status, invocation))
     status["problems"].sort(key=lambda problem: problem["severity"] != ERROR)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import shlex
+import socket
 from collections import Counter
 from collections.abc import Awaitable, Iterable, Sequence
 from typing import Any
@@ -16,10 +17,22 @@ from pyalluxio.cli.fs.format import shown_properties
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.master_calls import master_client, masters_at
 from pyalluxio.client.admin import cache_use, problems, quorum
-from pyalluxio.client.admin.problems import ERROR, NO_LEADER, UNREACHED_MASTERS, WARNING, WITHOUT_ACCESS, Problem
+from pyalluxio.client.admin.problems import (
+    CERTIFICATE_EXPIRES,
+    ERROR,
+    NO_LEADER,
+    NO_WORKERS,
+    SETTINGS_PENDING,
+    UNREACHED_MASTERS,
+    UNREACHED_WORKERS,
+    WARNING,
+    WITHOUT_ACCESS,
+    Problem,
+)
 from pyalluxio.client.admin.workers import IN_SERVICE, SILENT_S, WorkerAdministration
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.masters.master_client import MasterClient
+from pyalluxio.conf import Configuration
 from pyalluxio.conf.up_cluster import pending_settings
 from pyalluxio.errors import AlluxioError, Unimplemented
 from pyalluxio.fuse.kernel import device, mount_table
@@ -27,10 +40,12 @@ from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.passwords import without_passwords
 from pyalluxio.path import has_prefix
 from pyalluxio.processes.local.crashes import Crashes, crashes_in
+from pyalluxio.processes.security_warnings import expiring_files
 from pyalluxio.processes.up import supervisor
 from pyalluxio.processes.up.host_cache import WRITE_TYPE, HostCache, standard_folder
 from pyalluxio.processes.up.storage import AGES
 from pyalluxio.shielding import wait_for
+from pyalluxio.wire.auth.expiry import RENEW
 from pyalluxio.wire.gen import journal_master_pb2, meta_master_pb2, metric_master_pb2
 from pyalluxio.wire.gen.block_master_pb2 import GetUsedBytesPOptions
 from pyalluxio.wire.key_folders import BOOKKEEPING
@@ -43,6 +58,7 @@ HEALTHY = (LEADER, STANDBY, RUNNING)
 # The kinds of problems whose servers answer, but cannot stand in for others; and the words for their rows.
 _FAULTS = {
     UNREACHED_MASTERS: "not reached by all",
+    UNREACHED_WORKERS: "not reached by all",
     "journal-disk-full": "disk full",
     "metastore-disk-full": "disk full",
     WITHOUT_ACCESS: "without access to a storage",
@@ -51,7 +67,7 @@ ANSWER_TIMEOUT_S = 10.0
 _OF_CLUSTER = ("masters", "workers", "endpoints", "survives", "storages", "writeType", "cache", "unpersistedFiles")
 
 
-def of_this_host(cache: HostCache | None) -> Data:
+def of_this_host(cache: HostCache | None, conf: Configuration) -> Data:
     """Return a status with the mounted folders of this host and the processes of `up`, and nothing of the cluster."""
     status: Data = {**dict.fromkeys(_OF_CLUSTER), "up": None, "mounts": [], "problems": []}
     for mount in mount_table.mounts():
@@ -62,14 +78,30 @@ def of_this_host(cache: HostCache | None) -> Data:
             command = device.read_ahead_command(mount.device, MountOptions().max_readahead)
             status["mounts"].append({**row, "readAheadCommand": command if state == mount_table.RUNNING else None})
         if state in (mount_table.CRASHED, mount_table.SILENT):
-            _add(status, Problem("mount-down", WARNING, f"The mount at {mount.folder}: {state}.", "Mount it again."))
+            again = "mount it again" if cache is None else f"run `{_up_command(cache)}`"
+            fix = (
+                f"If it stays so, end its processes, and {again}."
+                if state == mount_table.SILENT
+                else f"To repair it, {again}."
+            )
+            _add(status, Problem("mount-down", WARNING, f"The mounted folder {mount.folder}: {state}.", fix))
     if cache is not None:
         _add_processes(status, cache)
+    else:  # the certificates of `up` are those of its servers, which the masters report
+        for text in expiring_files(conf):
+            _add(status, Problem(CERTIFICATE_EXPIRES, WARNING, text, RENEW))
+    host = cache.share.host if cache is not None and cache.share is not None else socket.gethostname()
+    for problem in status["problems"]:
+        problem["servers"] = (host,)
     return status
 
 
+def _up_command(cache: HostCache) -> str:
+    return shlex.join(["alluxio", "up", *(["--dir", str(cache.folder)] if cache.folder != standard_folder() else [])])
+
+
 def _add_processes(status: Data, cache: HostCache) -> None:
-    up = shlex.join(["alluxio", "up", *(["--dir", str(cache.folder)] if cache.folder != standard_folder() else [])])
+    up = _up_command(cache)
     crashes, is_supervised = crashes_in(cache.folder), cache.supervisor.running() is not None
     is_stopped = not (is_supervised or cache.running())
     status["up"] = {"folder": str(cache.folder), "page": cache.existing.web_page, "processes": []}
@@ -83,6 +115,11 @@ def _add_processes(status: Data, cache: HostCache) -> None:
             if is_supervised and supervisor.has_crashed(cache.folder, process.name):
                 fix = f"{record.reason} It is started again within {max(1.0, record.pause_s):.0f} s.".lstrip()
             _add(status, Problem("process-down", ERROR, f"The {role} of this host does not run.", fix))
+        # The masters watch each other and the workers, but not the endpoints.
+        is_ready = identity is not None and process.role == "proxy" and process.facts(identity) is not None
+        if identity is not None and is_ready and (why := process.why_unhealthy(identity, ANSWER_TIMEOUT_S)):
+            fix = f"See {process.log}. If it hangs, `kill -9 {identity.pid}` and `{up}` restart it."
+            _add(status, Problem("endpoint-silent", WARNING, f"The endpoint of this host does not serve: {why}.", fix))
     if why := cache.why_foreign():
         status["problems"].insert(0, Problem("foreign-folder", ERROR, why)._asdict())
     elif why := cache.why_shut_out():
@@ -91,9 +128,10 @@ def _add_processes(status: Data, cache: HostCache) -> None:
         _add(status, Problem("stopped", ERROR, "The cache does not run on this host.", f"Run `{up}`."))
     elif not is_supervised:
         _add(status, Problem("unsupervised", WARNING, "A crashed process would not be restarted.", f"Run `{up}`."))
-    if not is_stopped and (keys := sorted(pending_settings(str(cache.folder)))):
+    has_server = any(process.role != "proxy" for process in cache.processes())  # which reports this to the leader
+    if not (is_stopped or has_server) and (keys := sorted(pending_settings(str(cache.folder)))):
         text = f"This host has not applied what was set for the whole cache: {', '.join(keys)}."
-        _add(status, Problem("settings-pending", WARNING, text, f"Run `{up}`."))
+        _add(status, Problem(SETTINGS_PENDING, WARNING, text, f"Run `{up}`."))
 
 
 async def add_cluster(status: Data, invocation: Invocation) -> None:
@@ -109,7 +147,11 @@ async def add_cluster(status: Data, invocation: Invocation) -> None:
         if view.of_leader is not None or not (view.answers or all(map(is_unreachable, view.errors.values()))):
             await _add_of_leader(status, client)
         elif all(problem.kind != NO_LEADER for problem in reported):
-            _add(status, Problem(NO_LEADER, ERROR, quorum.why_no_master_serves(view)))
+            fix = "Check this host's network, and run `alluxio status` on the hosts of the masters."
+            _add(status, Problem(NO_LEADER, ERROR, quorum.why_no_master_serves(view), fix))
+        for row in status["problems"]:
+            if row["kind"] == NO_LEADER:  # a master without a leader does not know which others run
+                row["servers"] = tuple(sorted(view.errors))
     finally:
         await client.close()
 
@@ -137,8 +179,10 @@ async def _add_of_leader(status: Data, client: MasterClient) -> None:
         _add(status, Problem("status-incomplete", severity, f"This status is incomplete. {failure}"))
     if status["workers"] is not None:
         status["survives"] = status["masters"] and survives(status["masters"], status["workers"])
-        if all(worker["state"] != RUNNING for worker in status["workers"]):
-            _add(status, Problem("no-workers", ERROR, "No worker serves.", "Start one, or see its worker.log."))
+        # Official and older leaders do not list this problem, and a new one only after it has waited for its workers.
+        is_listed = any(problem["kind"] == NO_WORKERS for problem in status["problems"])
+        if not is_listed and all(worker["state"] != RUNNING for worker in status["workers"]):
+            _add(status, Problem(NO_WORKERS, ERROR, "No worker serves.", "Start one, or see its worker.log."))
 
 
 def is_healthy(server: Data) -> bool:

@@ -26,7 +26,7 @@ def lines(status: Data) -> Iterator[str]:
         "survives": [_survives(status)] if status["survives"] else [],
         "storages": [_storage(each) for each in status["storages"] or ()],
         "endpoint": [each["address"] for each in processes if each["role"] == "endpoint" and each["pid"]],
-        "mounts": [_mount(each) for each in status["mounts"]],
+        "mounted": [_mount(each) for each in status["mounts"]],
         "cached": [f"{size(cache['cachedBytes'])} of {size(cache['capacityBytes'])}"] if cache else [],
         "hits": [_hits(cache)] if cache else [],
         "waits": [f"for {waits.text(each)}" for each in cache["waits"]] if cache else [],

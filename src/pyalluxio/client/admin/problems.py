@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 # An error loses data or fails calls now. A warning needs attention, but the cluster does its work.
 ERROR, WARNING = "error", "warning"
 NO_LEADER, UNREACHED_MASTERS, WITHOUT_ACCESS = "no-leader", "unreached-masters", "workers-without-access"
+NO_WORKERS, UNREACHED_WORKERS, CERTIFICATE_EXPIRES = "no-workers", "unreached-workers", "certificate-expires"
+SETTINGS_PENDING = "settings-pending"
 
 
 class Problem(NamedTuple):
@@ -27,7 +29,7 @@ class Problem(NamedTuple):
     fix       the next step; "" if the text says it
     subject   the RPC address of the master that it concerns; "" for the cluster as a whole
     link      the path of the leader's page with details, or ""
-    servers   the RPC addresses of the masters or workers that the next step is about; for crashes, their hosts
+    servers   the RPC addresses of the masters or workers that the next step is about; for other processes, their hosts
     """
 
     kind: str

@@ -41,7 +41,7 @@ PAGE = 200
 BLOCKS_PAGE = 5_000
 # After each step, the watch pauses for this many times the step's duration.
 REST = 3
-SILENT_AFTER_MS = 30_000
+SILENT_AFTER_MS = 20_000
 
 
 def silent_workers(workers: Iterable[Worker], now_ms: int, conf: Configuration) -> list[Worker]:

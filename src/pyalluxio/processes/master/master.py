@@ -242,7 +242,14 @@ class MasterProcess:
         metastore = Path(conf.text("alluxio.master.metastore.dir"))
         disk = JournalDiskWatch(Path(conf.text("alluxio.master.journal.folder")), state.snapshots, metastore)
         pages = MasterPages(
-            master, node.status, disk, self._host, self._own_journal_address, rpc_address, node.unlinked_peers
+            master,
+            node.status,
+            disk,
+            self._host,
+            self._own_journal_address,
+            rpc_address,
+            node.unlinked_peers,
+            self._tls,
         )
         backups = Backups(conf, lambda: state.frozen(self._shorten(node)), master.clock.now_ms)
         numbers = MasterNumbers(master, node, state, disk, backups, rpc_address, pages.recent_problems, self._tls)

@@ -33,6 +33,7 @@ from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, INODES, MOUNTS
 from pyalluxio.obs.histogram import together
 from pyalluxio.path import ROOT
+from pyalluxio.processes.host_watch import expiring_certificates
 from pyalluxio.processes.master.file_handlers import audit_of_jobs
 from pyalluxio.processes.master.host_facts import HostFacts
 from pyalluxio.processes.master.master_gauges import (
@@ -42,6 +43,7 @@ from pyalluxio.processes.master.master_gauges import (
     own_gauges,
     storage_counters,
 )
+from pyalluxio.processes.security_warnings import open_ports
 from pyalluxio.raft.messages import Peer
 from pyalluxio.web import master_app
 from pyalluxio.web.actions.own_calls import OwnCalls
@@ -58,6 +60,7 @@ from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.web.sources.storage_spaces import StorageSpaces
 from pyalluxio.web.views.master import quorum_of
 from pyalluxio.web.views.problems import problems
+from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.auth.users import terms_of
 from pyalluxio.wire.methods import methods_of
 
@@ -81,12 +84,14 @@ class MasterPages:
         journal_address: str,
         rpc_address: Callable[[str], str],
         unlinked_peers: Callable[[], Sequence[str]] = tuple,
+        tls: Tls | None = None,
     ) -> None:
         """rpc_address  gives where clients reach the member of the quorum with this id"""
         self._master = master
         self._status = status
         self._disk = disk
         self._unlinked_peers = unlinked_peers
+        self._tls = tls
         self._host = host
         self._journal_address = journal_address
         self._rpc_address = rpc_address
@@ -304,6 +309,8 @@ class MasterPages:
             host_reports=self.hosts.reports() if is_serving else {},
             standbys=master.masters.standbys(now_ms) if is_serving else (),
             differing_settings=self.hosts.differing_settings() if is_serving else {},
+            certificates=expiring_certificates(self._tls),
+            open_ports=open_ports(master.conf),
         )
 
     def _counters(self) -> dict[str, float]:

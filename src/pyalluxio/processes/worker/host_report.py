@@ -18,10 +18,15 @@ ASKED_MAX: Final = 8
 
 def host_report(watch: HostWatch, faults: Sequence[pb.StorageFault], unreached: Sequence[str]) -> pb.HostReport | None:
     """Return the report; None if there is nothing to say, as for most heartbeats."""
-    rows = watch.waits
-    if not (faults or watch.crash_loops or unreached or rows):
-        return None
-    return pb.HostReport(storageFaults=faults, crashLoops=watch.crash_loops, unreachedMasters=unreached, waits=rows)
+    report = pb.HostReport(
+        storageFaults=faults,
+        crashLoops=watch.crash_loops,
+        unreachedMasters=unreached,
+        waits=watch.waits,
+        pendingSettings=watch.pending_settings,
+        certificates=watch.certificates,
+    )
+    return report if report.ByteSize() else None
 
 
 class OtherWorkers:

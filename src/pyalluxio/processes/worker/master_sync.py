@@ -15,6 +15,7 @@ from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, master_rpc_addresses, m
 from pyalluxio.processes.host_watch import HostWatch
 from pyalluxio.processes.worker.disks import Disks
 from pyalluxio.processes.worker.host_report import OtherWorkers, host_report
+from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen.problems_pb2 import HostReport
@@ -49,6 +50,7 @@ class MasterSync:
         disks: Disks,
         metrics: WorkerMetrics,
         renewals: Renewals,
+        tls: Tls | None,
         on_exit: AsyncExitStack,
     ) -> None:
         self._conf = conf
@@ -78,7 +80,7 @@ class MasterSync:
         self.mounts = UfsMounts(link.mount_info, conf, link.take_allowance, OtherWorkers(self.peers, self.reporting))
         on_exit.push_async_callback(self.mounts.close)
         assert self.mounts.checks is not None, "it has got the other workers"
-        self.storage_checks, self._host = self.mounts.checks, HostWatch()
+        self.storage_checks, self._host = self.mounts.checks, HostWatch(tls=tls)
         self.spares = SpareReplicas(
             disks.blocks.store, self.peers, conf.size_bytes("alluxio.worker.block.hot.read.rate"), files.require_inode
         )

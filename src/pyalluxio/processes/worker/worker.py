@@ -146,7 +146,7 @@ async def _serve(conf: Configuration) -> None:
         )
         on_exit.push_async_callback(lambda: catalog.close(disks.index.stop_timeout_s))
         await renewals.open_saved(table_bytes, disks.index.folder, has_same_blocks=disks.blocks.is_as_saved)
-        masters = MasterSync(conf, link, to_masters, disks, metrics, renewals, on_exit)
+        masters = MasterSync(conf, link, to_masters, disks, metrics, renewals, pages.tls, on_exit)
         await masters.catch_up(partial(_until_it_works, pages=pages))
         pages.storage_uri = masters.mounts.uri_of
         data = DataPath(conf, disks.blocks, masters, leases, metrics, on_exit)

@@ -23,7 +23,7 @@ from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.raft.messages import Peer
 from pyalluxio.web.sources.history import Step
 from pyalluxio.web.sources.other_masters import PeerReports
-from pyalluxio.wire.gen.problems_pb2 import HostReport
+from pyalluxio.wire.gen.problems_pb2 import ExpiringCertificate, HostReport
 
 
 class MasterFacts(Struct, frozen=True):
@@ -67,6 +67,8 @@ class MasterFacts(Struct, frozen=True):
     host_reports     of the leader, its standbys and the live workers, by their addresses
     standbys         those that report to this leader
     differing_settings  the servers on which a property is not as on the leader, by its name
+    certificates     those of this master that expire soon
+    open_ports       what anyone can do to this master without secure mode, and the next step
     """
 
     now_ms: int
@@ -121,6 +123,8 @@ class MasterFacts(Struct, frozen=True):
     host_reports: Mapping[str, HostReport] = field(default_factory=dict)
     standbys: Sequence[StandbyFacts] = ()
     differing_settings: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    certificates: Sequence[ExpiringCertificate] = ()
+    open_ports: tuple[str, str] | None = None
 
     @property
     def rpc_addresses_by_id(self) -> Mapping[str, str]:
@@ -141,6 +145,11 @@ class MasterFacts(Struct, frozen=True):
         hosts = {rpc: rpc.rpartition(":")[0] for rpc in self.rpc_addresses.values()}
         likely = {rpc: f"//{host}:{self.web_port}/" for rpc, host in hosts.items() if host != self.host}
         return {**likely, **self.peer_reports.pages}
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether this is a shared cache of `up`, whose hosts have other commands than an installed cluster."""
+        return bool(self.conf.text_or_none("alluxio.master.share.folder"))
 
     @property
     def version(self) -> str:

@@ -1,4 +1,4 @@
-"""The problems that follow from what hosts report: storages, crashes, unreached masters, versions and settings.
+"""The problems that follow from what hosts report: storages, crashes, closed ports, certificates and settings.
 
 Users stop reading a list that raises false alarms. So hosts report only what has lasted, and a master counts as
 unreached only after it has run for so long that all would have reached it.
@@ -8,17 +8,27 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 
 from pyalluxio import __version__
-from pyalluxio.client.admin.problems import ERROR, UNREACHED_MASTERS, WARNING, WITHOUT_ACCESS, Problem
+from pyalluxio.client.admin.problems import (
+    CERTIFICATE_EXPIRES,
+    ERROR,
+    SETTINGS_PENDING,
+    UNREACHED_MASTERS,
+    UNREACHED_WORKERS,
+    WARNING,
+    WITHOUT_ACCESS,
+    Problem,
+)
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.passwords import without_passwords
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.views.quorum import QuorumView
 from pyalluxio.web.views.words import NAMED_MAX, named
-from pyalluxio.wire.gen.problems_pb2 import StorageFault
+from pyalluxio.wire.auth import expiry
+from pyalluxio.wire.gen.problems_pb2 import ExpiringCertificate, StorageFault
 
 STEADY_MS = 15_000
 OLDER = "0.5 or older"
@@ -49,7 +59,9 @@ def of_storages(facts: MasterFacts) -> Iterator[Problem]:
             f"The under storage {mount.ufs_uri} at {mount.path} is unavailable: {reason} Seen by {named(servers)}."
             for mount, servers, reason in failing[:NAMED_MAX]
         ]
-        fix = "Remove that cause; the cluster then continues by itself. alluxio fs updateMount replaces a mount's keys."
+        fix = (
+            "Remove that cause; the cluster then continues by itself. alluxio fs updateMount replaces a storage's keys."
+        )
         yield _of_mounts("storage-unavailable", ERROR, texts, fix, failing)
     if avoided:
         texts = [
@@ -106,6 +118,43 @@ def of_unreached_masters(facts: MasterFacts, members: QuorumView) -> Iterator[Pr
         yield Problem(UNREACHED_MASTERS, WARNING, " ".join(texts[:NAMED_MAX]), fix, servers=tuple(sorted({*servers})))
 
 
+def of_unreached_workers(facts: MasterFacts) -> Iterator[Problem]:
+    """Standbys try the ports, too: a firewall does not keep the leader from the worker on its own host."""
+    live = {worker.address.name for worker in facts.in_state(WorkerState.LIVE)}
+    pairs = [
+        (worker, master.rpartition(":")[0])
+        for master, report in facts.host_reports.items()
+        for worker in report.unreachedWorkers
+        if worker in live
+    ]
+    if pairs:
+        workers, hosts = (sorted(set(column)) for column in zip(*pairs, strict=True))
+        text = f"{named(hosts)} cannot connect to {named(workers)}, although heartbeats come from there."
+        fix = "Clients need a worker's port, too: open it for all hosts. If the address is wrong, "
+        if facts.is_shared:
+            fix += "run `alluxio status` on that worker's host."
+        else:
+            fix += "correct alluxio.worker.hostname or alluxio.worker.bind.host, and restart the worker."
+        yield Problem(UNREACHED_WORKERS, WARNING, text, fix, link="/workers", servers=tuple(workers))
+
+
+def of_certificates(
+    facts: MasterFacts, by_server: Mapping[str, Sequence[ExpiringCertificate]], subject: str = ""
+) -> Iterator[Problem]:
+    """Name those that expire first."""
+    rows = sorted((each.endsS, server, each.isAuthority) for server, own in by_server.items() for each in own)
+    texts = [
+        expiry.sentence(f"of the authority on {server}" if is_authority else f"of {server}", end_s, facts.now_ms / 1000)
+        for end_s, server, is_authority in rows[:NAMED_MAX]
+    ]
+    if len(rows) > NAMED_MAX:
+        texts.append(f"{len(rows) - NAMED_MAX:,} more follow.")
+    if rows:
+        fix = "Its host has not renewed it; the log there has the reason." if facts.is_shared else expiry.RENEW
+        servers = tuple(sorted({server for _, server, _ in rows}))
+        yield Problem(CERTIFICATE_EXPIRES, WARNING, " ".join(texts), fix, subject, servers=servers)
+
+
 def of_versions(facts: MasterFacts) -> Iterator[Problem]:
     """Official servers do not count: a worker of theirs has the id of a commit in place of a version."""
     by_version: defaultdict[str, list[str]] = defaultdict(list, {__version__: [facts.address]})
@@ -124,7 +173,14 @@ def of_versions(facts: MasterFacts) -> Iterator[Problem]:
 
 
 def of_settings(facts: MasterFacts) -> Iterator[Problem]:
-    if differing := facts.differing_settings:
+    """A setting of a shared cache differs until all hosts have applied it, and those that have are not at fault."""
+    pending = {server: each.pendingSettings for server, each in facts.host_reports.items() if each.pendingSettings}
+    keys = sorted({key for own in pending.values() for key in own})
+    if hosts := sorted({server.rpartition(":")[0] for server in pending}):
+        verb = "has" if len(hosts) == 1 else "have"
+        text = f"{named(hosts)} {verb} not applied what was set for the whole cache: {named(keys)}."
+        yield Problem(SETTINGS_PENDING, WARNING, text, "Run `alluxio up` there.", servers=tuple(hosts))
+    if differing := {name: servers for name, servers in facts.differing_settings.items() if name not in keys}:
         parts = [f"{name} on {named(servers)}" for name, servers in differing.items()]
         text = f"Settings differ from those of the other servers: {named(parts)}."
         fix = "`alluxio info doctor configuration` shows the values. Set one everywhere, and restart those servers."

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from pyalluxio.client.admin.problems import ERROR, NO_LEADER, WARNING, Problem, merged
+from pyalluxio.client.admin.problems import ERROR, NO_LEADER, NO_WORKERS, WARNING, Problem, merged
 from pyalluxio.master.blocks.lost_file_watch import silent_workers
 from pyalluxio.master.blocks.worker_facts import DirectorySpace
 from pyalluxio.master.blocks.workers import Worker, WorkerState
@@ -44,7 +44,8 @@ def problems(facts: MasterFacts, members: QuorumView) -> tuple[Problem, ...]:
         own += [*host_problems.of_storages(facts), *_of_namespace(facts), *_of_space(facts), *_of_workers(facts)]
         own += [*host_problems.of_crashes(facts), *host_problems.of_unreached_masters(facts, members)]
         own += [*host_problems.of_versions(facts), *host_problems.of_settings(facts), *_of_work(facts)]
-        own += [*_of_write_type(facts), *_of_links(facts, members)]
+        own += [*_of_write_type(facts), *_of_links(facts, members), *host_problems.of_unreached_workers(facts)]
+        own += _of_security(facts)
     own = [each._replace(servers=each.servers[:SERVERS_MAX] or (each.subject,) * bool(each.subject)) for each in own]
     return merged([*own, *facts.peer_reports.problems], has_leader=members.leader is not None)
 
@@ -82,6 +83,7 @@ def _of_this_master(facts: MasterFacts, members: QuorumView) -> Iterator[Problem
         )
     yield from _of_metastore_disk(facts)
     yield from of_journal_disk(facts)
+    yield from host_problems.of_certificates(facts, {facts.address: facts.certificates}, facts.address)
 
 
 def _of_metastore_disk(facts: MasterFacts) -> Iterator[Problem]:
@@ -101,7 +103,7 @@ def _of_metastore_disk(facts: MasterFacts) -> Iterator[Problem]:
 
 def _start(facts: MasterFacts, role: str) -> str:
     """Return the command that starts a server on its host."""
-    return "alluxio up" if facts.conf.text_or_none("alluxio.master.share.folder") else f"alluxio process start {role}"
+    return "alluxio up" if facts.is_shared else f"alluxio process start {role}"
 
 
 def _of_quorum(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
@@ -110,8 +112,9 @@ def _of_quorum(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
             NO_LEADER,
             ERROR,
             f"No master leads, so nothing can be read or written. {members.reason.removeprefix('No leader: ')}".strip(),
-            "A fail-over takes a second or two. If this persists, start the masters that do not answer, each on its "
-            f"host: {_start(facts, 'master')}. A majority is needed.",
+            "A fail-over takes a second or two. If this persists, check the network between the masters, and start "
+            f"those that do not run, each on its host: {_start(facts, 'master')}. A majority is needed. Only if its "
+            "disks are gone for good, run `alluxio journal force-quorum` on a master that is left.",
         )
     silent = [member.address for member in members.members if member.is_silent]
     if silent:
@@ -119,7 +122,7 @@ def _of_quorum(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
             "silent-masters",
             WARNING,
             f"{named(silent)} {'does' if len(silent) == 1 else 'do'} not answer the leader.",
-            f"Check there: alluxio process status. To restart it: {_start(facts, 'master')}. If it runs, see that it "
+            f"Check there: alluxio status. To restart it: {_start(facts, 'master')}. If it runs, see that it "
             "still has this address, and that the port of its journal is open.",
             servers=tuple(silent),
         )
@@ -141,6 +144,9 @@ def _of_workers(facts: MasterFacts) -> Iterator[Problem]:
         names = [f"{each.address.name} (for {words.span(facts.now_ms - each.last_contact_ms)})" for each in silent]
         text, fix = f"No heartbeat comes from {named(names)}.", f"If a worker does not run, {restart}"
         yield Problem("silent-workers", WARNING, text, fix, link="/workers", servers=_names(silent))
+    if len(silent) == len(live):
+        fix = f"Start one on its host: {_start(facts, 'worker')}. If it runs, its worker.log has the reason."
+        yield Problem(NO_WORKERS, ERROR, "No worker serves.", fix, link="/workers", servers=_names((*silent, *lost)))
     broken = [
         f"{path} of {worker.address.name}"
         for worker in live
@@ -227,6 +233,13 @@ def _of_links(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
         text = f"{facts.address} cannot open a link to {named(peers)}, so commits use the slower gRPC."
         fix = "Set alluxio.master.embedded.journal.direct.port to a port that is open between the masters."
         yield Problem("masters-without-links", WARNING, text, fix, facts.address)
+
+
+def _of_security(facts: MasterFacts) -> Iterator[Problem]:
+    if facts.open_ports is not None:
+        yield Problem("not-secure", WARNING, *facts.open_ports, servers=(facts.address,))
+    of_workers = {server: report.certificates for server, report in facts.host_reports.items()}
+    yield from host_problems.of_certificates(facts, of_workers)
 
 
 def _of_write_type(facts: MasterFacts) -> Iterator[Problem]:

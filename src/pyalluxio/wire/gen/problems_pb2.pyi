@@ -92,19 +92,33 @@ class Wait(_message.Message):
     throttledPerS: float
     def __init__(self, kind: _Optional[str] = ..., subject: _Optional[str] = ..., mountId: _Optional[int] = ..., load: _Optional[float] = ..., requestsPerS: _Optional[float] = ..., retriesPerS: _Optional[float] = ..., throttledPerS: _Optional[float] = ...) -> None: ...
 
+class ExpiringCertificate(_message.Message):
+    __slots__ = ("isAuthority", "endsS")
+    ISAUTHORITY_FIELD_NUMBER: _ClassVar[int]
+    ENDSS_FIELD_NUMBER: _ClassVar[int]
+    isAuthority: bool
+    endsS: int
+    def __init__(self, isAuthority: _Optional[bool] = ..., endsS: _Optional[int] = ...) -> None: ...
+
 class HostReport(_message.Message):
-    __slots__ = ("version", "storageFaults", "crashLoops", "unreachedMasters", "waits")
+    __slots__ = ("version", "storageFaults", "crashLoops", "unreachedMasters", "waits", "unreachedWorkers", "certificates", "pendingSettings")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     STORAGEFAULTS_FIELD_NUMBER: _ClassVar[int]
     CRASHLOOPS_FIELD_NUMBER: _ClassVar[int]
     UNREACHEDMASTERS_FIELD_NUMBER: _ClassVar[int]
     WAITS_FIELD_NUMBER: _ClassVar[int]
+    UNREACHEDWORKERS_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
+    PENDINGSETTINGS_FIELD_NUMBER: _ClassVar[int]
     version: str
     storageFaults: _containers.RepeatedCompositeFieldContainer[StorageFault]
     crashLoops: _containers.RepeatedCompositeFieldContainer[CrashLoop]
     unreachedMasters: _containers.RepeatedScalarFieldContainer[str]
     waits: _containers.RepeatedCompositeFieldContainer[Wait]
-    def __init__(self, version: _Optional[str] = ..., storageFaults: _Optional[_Iterable[_Union[StorageFault, _Mapping]]] = ..., crashLoops: _Optional[_Iterable[_Union[CrashLoop, _Mapping]]] = ..., unreachedMasters: _Optional[_Iterable[str]] = ..., waits: _Optional[_Iterable[_Union[Wait, _Mapping]]] = ...) -> None: ...
+    unreachedWorkers: _containers.RepeatedScalarFieldContainer[str]
+    certificates: _containers.RepeatedCompositeFieldContainer[ExpiringCertificate]
+    pendingSettings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, version: _Optional[str] = ..., storageFaults: _Optional[_Iterable[_Union[StorageFault, _Mapping]]] = ..., crashLoops: _Optional[_Iterable[_Union[CrashLoop, _Mapping]]] = ..., unreachedMasters: _Optional[_Iterable[str]] = ..., waits: _Optional[_Iterable[_Union[Wait, _Mapping]]] = ..., unreachedWorkers: _Optional[_Iterable[str]] = ..., certificates: _Optional[_Iterable[_Union[ExpiringCertificate, _Mapping]]] = ..., pendingSettings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CheckStorageRequest(_message.Message):
     __slots__ = ("mountId",)
