@@ -147,7 +147,7 @@ class Lookups:
         self._contents = Contents(reads)
         self._loaded = LoadedFiles(table, self._contents, reads.fetches, mounts)
         self._questions = Questions(table, renewals)
-        self.pages = Pages(renewals, self._questions)
+        self.pages = Pages(renewals, self._questions, mounts)
         self._requests: dict[str, _Request] = {}
         self._requested_bytes = 0
         self._lengths: BoundedMap[int, deque[int]] = BoundedMap(MOUNTS_MAX)  # of the latest objects, by mount

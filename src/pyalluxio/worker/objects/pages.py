@@ -6,12 +6,15 @@ Rule 3: lookups pay for pages. The first in a folder may take one that the leade
         PRICE_MIN, and twice as many each time that the last page has answered too few.
 Rule 4: an open asks the bucket for a missing name, until PROBES_MAX of them were missing within the age of listings.
         Each worker counts its share of these, so that more hosts send no more requests.
+Rule 5: under `immutable` the leader lists only for users, since its page would hide all later objects. There the worker
+        lists by itself, at the same price. It keeps no such page, but only confirms its void rows with it.
 """
 
 from __future__ import annotations
 
 import asyncio
 import math
+from contextlib import suppress
 from typing import Any
 
 from msgspec import Struct, field
@@ -19,14 +22,16 @@ from msgspec import Struct, field
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import slot_of
-from pyalluxio.ufs.key_order import END
+from pyalluxio.errors import AlluxioError
+from pyalluxio.ufs.key_order import END, just_before
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import has_slot
 from pyalluxio.worker.leases.folder_leases import FolderLease
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.objects import versions
-from pyalluxio.worker.objects.questions import Questions
+from pyalluxio.worker.objects.questions import TIMEOUT_S, Questions
 from pyalluxio.worker.objects.wishes import Version
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 PRICE_MIN, PRICE_MAX = 4, 4096
 USES_MIN = 8
@@ -69,12 +74,14 @@ class _Folder(Struct):
     calling: asyncio.Event | None = None
     probed: set[str] = field(default_factory=set)
     probed_s: float = -math.inf
+    has_listed_start: bool = False  # by rule 5
 
 
 class Pages:
     """Those of one worker."""
 
-    def __init__(self, renewals: Renewals, questions: Questions) -> None:
+    def __init__(self, renewals: Renewals, questions: Questions, mounts: UfsMounts) -> None:
+        self._mounts = mounts
         self._renewals = renewals
         self._catalog = renewals.catalog
         self._questions = questions
@@ -116,6 +123,8 @@ class Pages:
             reply = await self._questions.call("GetPage", request)
             if reply is not None and reply.HasField("listing") and self._renewals.last.holder:
                 self._add(folder, Page(reply, min(asked_s + reply.listing.askedS, self._catalog.now_s()), stamp))
+            elif request.mayList and lease.listing_age_s == math.inf and self._catalog.get(path) is not None:
+                await self._list_own(folder, lease, path)
         finally:
             folder.calling.set()
             folder.calling = None
@@ -125,13 +134,27 @@ class Pages:
             others = [each for each in folder.pages if each.upto <= page.after or each.after >= page.upto]
             self._keep(folder, [*others, page][-PAGES_PER_FOLDER_MAX:])
             self._folders.evict_while(lambda _: self._name_count > NAMES_MAX)
-        catalog = self._catalog
-        for path, row in catalog.rows(page.folder, page.after, page.upto, recursive=False, count_max=2000):
-            version = page.versions.get(paths.name(path))
+        self._confirm(folder, page.folder, page.versions, page.stamp, page.confirmed_s)
+
+    async def _list_own(self, folder: _Folder, lease: FolderLease, path: str) -> None:
+        """Apply rule 5. Most folders have no second page, so the first listing begins at the start."""
+        directory, after = paths.parent(path), just_before(paths.name(path)) if folder.has_listed_start else ""
+        stamp, asked_s, folder.has_listed_start = self._catalog.leases.next_stamp(), self._catalog.now_s(), True
+        with suppress(AlluxioError, TimeoutError):  # the reader's own request reports the cause
+            async with asyncio.timeout(TIMEOUT_S):
+                found = await versions.list_objects(self._mounts, lease.form, directory, after)
+            if self._renewals.last.holder:
+                self._confirm(folder, directory, found, stamp, asked_s)
+
+    def _confirm(self, folder: _Folder, directory: str, found: dict[str, Version], stamp: int, asked_s: float) -> None:
+        """Make the void rows valid that a listing shows unchanged. stamp  from before its request"""
+        catalog, after, upto = self._catalog, just_before(min(found, default="")), max(found, default="")
+        for path, row in catalog.rows(directory, after, upto, recursive=False, count_max=2000):
+            version = found.get(paths.name(path))
             if version and catalog.is_void(path, row) and versions.is_unchanged(row, version):
                 lease = catalog.leases.covering(path)
-                if lease is not None and lease.precedes(page.stamp) and path not in catalog.leases.requests:
-                    versions.record(catalog, lease, path, version, page.confirmed_s)
+                if lease is not None and lease.precedes(stamp) and path not in catalog.leases.requests:
+                    versions.record(catalog, lease, path, version, asked_s)
                     folder.use_count += 1
 
     def must_probe(self, lease: FolderLease, path: str) -> bool:

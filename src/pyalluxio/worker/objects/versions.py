@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import aclosing
 
 from pyalluxio.errors import Unavailable
 from pyalluxio.ids import block_id
@@ -14,7 +15,7 @@ from pyalluxio.ufs.reserved_paths import is_backup
 from pyalluxio.wire.blocks.read_frames import KEEPS_ACCESS_TIME, OPENS
 from pyalluxio.worker.leases.catalog import Catalog
 from pyalluxio.worker.leases.folder_leases import FolderLease
-from pyalluxio.worker.leases.object_table import Row
+from pyalluxio.worker.leases.object_table import Form, Row
 from pyalluxio.worker.leases.table import is_access_due
 from pyalluxio.worker.objects.wishes import Get, Version, version_of
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
@@ -54,6 +55,17 @@ async def head_object(mounts: UfsMounts, request: Get, known: Row | None = None)
                 return version
         described = await ufs.describe(request.ufs_path)
     return None if described is None else version_of(described, dict(described.xattr))
+
+
+async def list_objects(mounts: UfsMounts, form: Form, folder: str, after: str) -> dict[str, Version]:
+    """Return about a page of a folder's objects behind a position; none if its bucket can only list all at once."""
+    ufs = await bucket_of(mounts, form.mount_id)
+    if not ufs.has_current_pages:
+        return {}
+    with briefly():
+        async with aclosing(ufs.tree(form.ufs_path(folder), recursive=False, after=after)) as pages:  # type: ignore[type-var]
+            entries = page.entries if (page := await anext(pages, None)) else []
+    return {status.name: version_of(status) for _, status in entries if not status.is_directory}
 
 
 def is_usable(version: Version | None) -> bool:

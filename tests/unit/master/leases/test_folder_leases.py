@@ -53,7 +53,7 @@ class Site:
     def __init__(self, bucket: MemoryBucket, cluster: Harness, holder: Holder) -> None:
         self.bucket, self.cluster, self.holder, self.catalog = bucket, cluster, holder, holder.renewals.catalog
         self.questions = Questions(holder.table, holder.renewals)
-        self.pages = Pages(holder.renewals, self.questions)
+        self.pages = Pages(holder.renewals, self.questions, AsyncMock())
         parts = dict.fromkeys(inspect.signature(OwnerService).parameters, without_blocks := AsyncMock())
         without_blocks.blocks.store = self.catalog._store
         self._service = OwnerService(**parts | {"renewals": holder.renewals, "pages": self.pages})
