@@ -116,6 +116,7 @@ class Ledger:
         self.holders = {holder: Holder(now_s, now_s + LEASE_S) for holder in (*self.trees, *self.parked.holders)}
         self.ended: set[int] = set()  # holders that the journal still names
         self.number = 0
+        self.absence_count = 0  # rises whenever a worker may have left, or its paths have moved
         self._inherited = set(self.holders_of)
         self._handed_out = PathFilter(filter_bits)
         for tree in self._inherited:
@@ -190,6 +191,7 @@ class Ledger:
         for recall in self.holders.pop(holder).recalls:
             recall.waiting.discard(holder)
         self.parked.end(holder)
+        self.absence_count += 1
         self.note_unheard(holder)
         if self.loans.pop(holder, None):
             self._borrowers = {}

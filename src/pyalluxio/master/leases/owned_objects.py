@@ -5,8 +5,8 @@ record is evidence like a kept page, and needs no request. If the leader has you
 has missed claims, the caller asks the bucket as usual, and the id is used if the version is still the same.
 
 During an outage the bucket cannot be asked. Then a void record counts, too, unless the cluster may have changed its
-path since. This leader knows that for its own time, and `history.py` for earlier ones. And an object proves that the
-folders above it exist.
+path since, or shown a newer version. This leader knows that for its own time, and `history.py` for earlier ones. And an
+object proves that the folders above it exist.
 """
 
 from __future__ import annotations
@@ -23,26 +23,27 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import slot_of
-from pyalluxio.errors import AlluxioError, DiskFull
+from pyalluxio.errors import AlluxioError, DiskFull, InvalidPath
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.leases.cached_objects import CachedObjects
-from pyalluxio.master.leases.history import removal_of_missing, was_never_removed
+from pyalluxio.master.leases.history import bypass_entry, removal_of_missing, was_never_removed
 from pyalluxio.master.leases.ledger import Recall
 from pyalluxio.master.leases.loans import Claim
 from pyalluxio.master.leases.owner_calls import OwnerCalls
 from pyalluxio.master.leases.pages import add_rows
 from pyalluxio.master.leases.recalls import Recalls
+from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, Span
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.storage_findings import found_status
+from pyalluxio.master.namespace.storage.storage_findings import Wanted, found_status
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.context import Chunks, OpContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.sync_tree import Area
-from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.ufs import UfsStatus
 from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.wire.gen import lease_pb2 as pb
@@ -110,6 +111,17 @@ class OwnedObjects:
                 with suppress(DiskFull):  # this leader knows it all the same
                     await self._master.write(None, emit)
 
+    async def note_bypass(self, path: str) -> None:
+        history, absence_count = self._recalls.history, self._recalls.ledger.absence_count
+        with self._master.view() as context:
+            if not (tops := history.unmarked_around(context.tx, path, absence_count)):
+                return
+            ages, _ = self._master.freshness.ages_at(context, path, Wanted(), Descendants.ALL)
+        if ages is not IMMUTABLE or self._metadata.times.is_declared_stale(path, Descendants.ALL):
+            with suppress(DiskFull):  # readers must go on
+                await self._master.write(None, lambda write: write.emit(bypass_entry(write.tx, tops, write.now_ms)))
+                history.marked(tops, absence_count)
+
     def _dropped_void(self, path: str, _: object) -> None:
         self._recalls.ledger.unheard.cover(paths.parent(path))
 
@@ -165,9 +177,11 @@ class OwnedObjects:
             return True
         if self._metadata.times.may_be_superseded(owned.path, asked_s := sent_s - owned.voidAgeS):
             return False
-        with self._master.view() as context:
-            is_same_mount = context.mounts.mount_of(owned.path).mount_id == owned.mountId
-            return asked_s > self._recalls.began_s or (is_same_mount and was_never_removed(context.tx, owned.path))
+        with suppress(InvalidPath), self._master.view() as context:
+            mount_point = inode_at(context.tx, context.mounts.mount_of(owned.path).path)
+            if mount_point is not None and mount_point.id == owned.mountPointId:
+                return asked_s > self._recalls.began_s or was_never_removed(context.tx, owned.path)
+        return False
 
     async def compare(self, area: Area, span: Span, directories: Sequence[str]) -> int:
         ledger, page = self._recalls.ledger, span.page
@@ -216,9 +230,10 @@ class OwnedObjects:
         for path in [request.path] if request.path else [each.path for each in reply.objects]:
             loans.claimed(path, claim, is_tree=False)
         for each in reply.objects:
-            self._void.pop(each.path, None)
-            if not each.HasField("ageS"):
-                self._void[each.path] = each, sent_s
+            other = self._void.pop(each.path, None)
+            if not each.HasField("ageS"):  # several workers may have had the path, and the youngest record counts
+                is_older = other is not None and _asked_s(*other) > _asked_s(each, sent_s)
+                self._void[each.path] = other if other and is_older else (each, sent_s)
             else:  # the age includes the time of this call, which must not date it from before its mount
                 each.ageS = max(0.0, min(each.ageS, sent_s - loans.vacant_s(each.path) - LENDING_S))
         loaded: Container[str] = ()

@@ -68,6 +68,7 @@ class OwnerCalls:
         if reply is None:
             if holder not in self._supply.worker_ids or heard_s == state.heard_s:
                 self._silent[holder] = state.heard_s
+                ledger.absence_count += 1
                 self._recalls.wake(holder)
         elif isinstance(reply, OwnerResponse):
             for top in reply.forgotten[:TREES_MAX]:

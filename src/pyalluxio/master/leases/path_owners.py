@@ -65,9 +65,10 @@ class Ring:
 
 
 class PathOwners:
-    """For one leadership; `update` it with the live workers."""
+    """For one leadership; `update` it with the live workers. `version` counts their changes."""
 
     def __init__(self) -> None:
+        self.version = 0
         self._members: Sequence[Member] = ()
         self._of_blocks = self._of_paths = Ring(())
         self._by_slot: dict[int, int] = {}
@@ -80,6 +81,7 @@ class PathOwners:
         """Return whether the workers have changed."""
         if have_changed := members != self._members:
             self._members, self._by_slot, self._sorted_count = members, {}, 0
+            self.version += 1
             self._slots.clear()
             self._of_blocks, self._of_paths = Ring(members), Ring([each for each in members if each.holds_leases])
             for containers in self._spare.values():

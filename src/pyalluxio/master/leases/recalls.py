@@ -242,6 +242,7 @@ class Recalls:
             is_possible = holder in ledger.trees and features.is_on(tx, features.Feature.PARKED_HOLDERS)
         if is_possible and (leadership == ledger.leadership or sequence <= self.first_sequence):
             ledger.park(holder)
+            ledger.absence_count += 1
         else:
             ledger.end(holder)
         self.wake(holder)

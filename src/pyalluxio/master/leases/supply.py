@@ -279,6 +279,7 @@ class Supply:
             Member(one.id, one.address.host, one.address.rpc_port, one.capacity_bytes, one.holds_leases) for one in live
         ]
         if self.owners.update(members):
+            self._recalls.ledger.absence_count += 1
             self._report_loss()  # the former worker of a path no longer gets its changes
         return self.owners
 

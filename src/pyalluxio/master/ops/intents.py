@@ -58,6 +58,7 @@ _OF_MOUNT_POINTS = (
     intents.STALE_TREES,
     intents.LENT_TREES,
     intents.REMOVED_TREES,
+    intents.BYPASSED_TREES,
     intents.CACHE_SETTINGS,
 )
 _OF_FILES = {

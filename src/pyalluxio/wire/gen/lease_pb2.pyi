@@ -7,7 +7,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class RenewRequest(_message.Message):
-    __slots__ = ("holder", "leadership", "number", "waitS", "isLeaving", "reads", "owned", "savedHolder", "savedSequence")
+    __slots__ = ("holder", "leadership", "number", "waitS", "isLeaving", "reads", "owned", "savedHolder", "savedSequence", "lastBypass")
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
@@ -17,6 +17,7 @@ class RenewRequest(_message.Message):
     OWNED_FIELD_NUMBER: _ClassVar[int]
     SAVEDHOLDER_FIELD_NUMBER: _ClassVar[int]
     SAVEDSEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    LASTBYPASS_FIELD_NUMBER: _ClassVar[int]
     holder: int
     leadership: int
     number: int
@@ -26,7 +27,8 @@ class RenewRequest(_message.Message):
     owned: Owned
     savedHolder: int
     savedSequence: int
-    def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., waitS: _Optional[float] = ..., isLeaving: _Optional[bool] = ..., reads: _Optional[_Union[Reads, _Mapping]] = ..., owned: _Optional[_Union[Owned, _Mapping]] = ..., savedHolder: _Optional[int] = ..., savedSequence: _Optional[int] = ...) -> None: ...
+    lastBypass: int
+    def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., waitS: _Optional[float] = ..., isLeaving: _Optional[bool] = ..., reads: _Optional[_Union[Reads, _Mapping]] = ..., owned: _Optional[_Union[Owned, _Mapping]] = ..., savedHolder: _Optional[int] = ..., savedSequence: _Optional[int] = ..., lastBypass: _Optional[int] = ...) -> None: ...
 
 class Owned(_message.Message):
     __slots__ = ("trees", "slots", "highestContainer")
@@ -167,7 +169,7 @@ class FolderLease(_message.Message):
     def __init__(self, top: _Optional[str] = ..., exceptions: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., stableId: _Optional[int] = ..., base: _Optional[str] = ..., form: _Optional[_Union[ObjectForm, _Mapping]] = ..., listingAgeS: _Optional[float] = ..., opensAsk: _Optional[bool] = ..., isName: _Optional[bool] = ..., listedBytes: _Optional[int] = ..., pageAgeS: _Optional[float] = ...) -> None: ...
 
 class ObjectForm(_message.Message):
-    __slots__ = ("info", "fingerprint", "mountPoint", "mountUri", "acls", "ageS", "accessPrecisionMs", "lengthMax", "permissions")
+    __slots__ = ("info", "fingerprint", "mountPoint", "mountUri", "acls", "ageS", "accessPrecisionMs", "lengthMax", "permissions", "mountPointId")
     INFO_FIELD_NUMBER: _ClassVar[int]
     FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
@@ -177,6 +179,7 @@ class ObjectForm(_message.Message):
     ACCESSPRECISIONMS_FIELD_NUMBER: _ClassVar[int]
     LENGTHMAX_FIELD_NUMBER: _ClassVar[int]
     PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
+    MOUNTPOINTID_FIELD_NUMBER: _ClassVar[int]
     info: bytes
     fingerprint: str
     mountPoint: str
@@ -186,7 +189,8 @@ class ObjectForm(_message.Message):
     accessPrecisionMs: float
     lengthMax: int
     permissions: BucketPermissions
-    def __init__(self, info: _Optional[bytes] = ..., fingerprint: _Optional[str] = ..., mountPoint: _Optional[str] = ..., mountUri: _Optional[str] = ..., acls: _Optional[bytes] = ..., ageS: _Optional[float] = ..., accessPrecisionMs: _Optional[float] = ..., lengthMax: _Optional[int] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ...) -> None: ...
+    mountPointId: int
+    def __init__(self, info: _Optional[bytes] = ..., fingerprint: _Optional[str] = ..., mountPoint: _Optional[str] = ..., mountUri: _Optional[str] = ..., acls: _Optional[bytes] = ..., ageS: _Optional[float] = ..., accessPrecisionMs: _Optional[float] = ..., lengthMax: _Optional[int] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ..., mountPointId: _Optional[int] = ...) -> None: ...
 
 class Version(_message.Message):
     __slots__ = ("lengthBytes", "modifiedMs", "contentHash", "isHashOpaque", "xattr")
@@ -400,7 +404,7 @@ class OwnerResponse(_message.Message):
     def __init__(self, objects: _Optional[_Iterable[_Union[OwnedObject, _Mapping]]] = ..., hasMore: _Optional[bool] = ..., vacated: _Optional[str] = ..., confirmedCount: _Optional[int] = ..., forgotten: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class OwnedObject(_message.Message):
-    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions", "mountId")
+    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions", "mountPointId")
     PATH_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -409,7 +413,7 @@ class OwnedObject(_message.Message):
     AGES_FIELD_NUMBER: _ClassVar[int]
     VOIDAGES_FIELD_NUMBER: _ClassVar[int]
     PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
-    MOUNTID_FIELD_NUMBER: _ClassVar[int]
+    MOUNTPOINTID_FIELD_NUMBER: _ClassVar[int]
     path: str
     ufsPath: str
     fileId: int
@@ -418,11 +422,11 @@ class OwnedObject(_message.Message):
     ageS: float
     voidAgeS: float
     permissions: BucketPermissions
-    mountId: int
-    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ..., mountId: _Optional[int] = ...) -> None: ...
+    mountPointId: int
+    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ..., mountPointId: _Optional[int] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
-    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "awayMounts", "nowS", "heldS", "objectSettings", "holderCount")
+    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "awayMounts", "nowS", "heldS", "objectSettings", "holderCount", "bypassed", "lastBypass", "ownersVersion")
     RENEWAL_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     LISTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -436,6 +440,9 @@ class RenewResponse(_message.Message):
     HELDS_FIELD_NUMBER: _ClassVar[int]
     OBJECTSETTINGS_FIELD_NUMBER: _ClassVar[int]
     HOLDERCOUNT_FIELD_NUMBER: _ClassVar[int]
+    BYPASSED_FIELD_NUMBER: _ClassVar[int]
+    LASTBYPASS_FIELD_NUMBER: _ClassVar[int]
+    OWNERSVERSION_FIELD_NUMBER: _ClassVar[int]
     renewal: Renewal
     statuses: _containers.RepeatedCompositeFieldContainer[Status]
     listings: _containers.RepeatedCompositeFieldContainer[Listing]
@@ -449,7 +456,10 @@ class RenewResponse(_message.Message):
     heldS: float
     objectSettings: int
     holderCount: int
-    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., awayMounts: _Optional[_Iterable[int]] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., objectSettings: _Optional[int] = ..., holderCount: _Optional[int] = ...) -> None: ...
+    bypassed: _containers.RepeatedScalarFieldContainer[str]
+    lastBypass: int
+    ownersVersion: int
+    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., awayMounts: _Optional[_Iterable[int]] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., objectSettings: _Optional[int] = ..., holderCount: _Optional[int] = ..., bypassed: _Optional[_Iterable[str]] = ..., lastBypass: _Optional[int] = ..., ownersVersion: _Optional[int] = ...) -> None: ...
 
 class Renewal(_message.Message):
     __slots__ = ("holder", "leadership", "number", "recalled", "lease_s", "settings", "first_sequence", "sequence", "predecessor")

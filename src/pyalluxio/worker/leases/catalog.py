@@ -4,6 +4,8 @@ Rule 1: an id stands for one version of one object. Masters hear of its block on
 Rule 2: a claimed name loses its row. The rows in a claimed tree become void, and keep their bytes until a release.
 Rule 3: all rows are void when the holder changes, since it may have missed claims.
 Rule 4: a row outlives its block for a while, so that the eviction policy recognizes an object that returns.
+Rule 5: where others have asked the bucket while this worker was away, its rows are *overtaken*: they are void, and do not
+        count even in an outage.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from msgspec.structs import replace
 
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import BlockId, InodeId
-from pyalluxio.path import ROOT, parent, relative
+from pyalluxio.path import ROOT, parent, relative, upwards
 from pyalluxio.system_calls import memfd_create
 from pyalluxio.ufs.key_order import END
 from pyalluxio.wire.gen import lease_pb2 as pb
@@ -52,6 +54,8 @@ class State(Struct):
     holder           under which its rows count
     may_have_inodes  its rows were saved, but not at the end of their holder: some may have been handed over since
     settings         the `objectSettings` of the leader, from which their forms follow
+    overtaken_ms     trees, with the time of `Catalog.now_s` before which their rows must not have been confirmed
+    last_bypass      see `RenewResponse`
     """
 
     cluster_id: str = ""
@@ -62,6 +66,8 @@ class State(Struct):
     may_have_inodes: bool = False
     settings: int = 0
     highest_container: int = 0
+    overtaken_ms: dict[str, int] = field(default_factory=dict)
+    last_bypass: int = 0
 
 
 class Catalog:
@@ -142,6 +148,10 @@ class Catalog:
 
     def is_void(self, path: str, row: Row) -> bool:
         return self.head.is_void(path.encode(), row)
+
+    def is_overtaken(self, path: str, row: Row) -> bool:
+        trees = self.state.overtaken_ms
+        return bool(trees) and any(row.confirmed_s * 1000 < trees[top] for top in upwards(path) if top in trees)
 
     def rows(
         self, folder: str, after: str = "", upto: str = END, *, recursive: bool = True, count_max: int = STEP_ROWS
@@ -279,6 +289,17 @@ class Catalog:
         self._released.update(
             {scope.removesuffix(RELEASE): "" for scope in renewal.recalled if scope.endswith(RELEASE)}
         )
+
+    def note_bypassed(self, missed: Iterable[str], last_bypass: int) -> None:
+        """Apply the trees that were bypassed while this worker was away, before its lease counts."""
+        overtaken = Trees(self.state.overtaken_ms)
+        for top in missed:
+            if self.rows(top, count_max=1):
+                self.claim(top, is_tree=True)
+                overtaken.add(top, int(self.now_s() * 1000))
+        if last_bypass != self.state.last_bypass:
+            self.state.overtaken_ms, self.state.last_bypass = dict(overtaken), last_bypass
+            self._log([(HEAD, msgpack.encode(self.head))] * (self.row_count > 0))  # the state is saved with any change
 
     def claim(self, path: str, *, is_tree: bool) -> None:
         if len(path.encode()) > PATH_BYTES_MAX:

@@ -87,7 +87,7 @@ class Form:
             form.mountUri,
         )
         self.mount_id, self.block_size = info.mountId, info.blockSizeBytes
-        self.permissions = form.permissions
+        self.permissions, self.mount_point_id = form.permissions, form.mountPointId
         self._info, self._fingerprint = form.info, form.fingerprint
         self._base, self._cut = form.mountUri.removesuffix("/"), len(form.mountPoint.removesuffix("/"))
 

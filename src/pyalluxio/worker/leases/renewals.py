@@ -80,7 +80,7 @@ class Renewals:
         self._worker = ""  # see `identify`
         self._worker_id: Callable[[], int] = int
         self._reads = pb.Reads()
-        self._holder_count = 0
+        self._holder_count = self._owners_version = 0
         self.away_mounts = frozenset[int]()  # those with an outage, as of the last renewal
         self._limits = dict(REPORTED_MAX)
         self._replied_s = (0.0, -math.inf)  # when the last reply arrived, and the leader's time in it
@@ -276,6 +276,7 @@ class Renewals:
         if is_saved := self._tenure.is_saved:
             request, self._read_s, self._is_idle = _naming_saved(last), asked_s, False  # its readers will return
             wait_s = 0
+        request.lastBypass = self.catalog.state.last_bypass
         reply = await self.call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
         self._replied_s = boot_time_s(), reply.nowS
         self._leader_replied_s = asked_s + reply.heldS * CLOCK_RATE_MIN
@@ -293,8 +294,12 @@ class Renewals:
         elif is_saved:
             log.info("Keeping the saved table of leases; %d paths have changed", len(reply.renewal.recalled))
         self.catalog.renewed(tenure.last, reply.clusterId, reply.objectSettings, is_void=is_void)
-        if tenure.last.leadership != last.leadership:  # this leader may find another owner or mode in a bucket's ACL
+        self.catalog.note_bypassed(reply.bypassed if tenure.last.holder != last.holder else (), reply.lastBypass)
+        # A new leader may find another owner or mode in a bucket's ACL. And a worker that takes the paths of another
+        # for a second time has to ask for them again, so that the journal records it.
+        if tenure.last.leadership != last.leadership or self._owners_version not in (0, reply.ownersVersion):
             self.catalog.leases.end_all()
+        self._owners_version = reply.ownersVersion
         self._writer.apply(reply, asked_s, tenure.until_s)
         self._tenure = tenure
         self._is_renewed.set()

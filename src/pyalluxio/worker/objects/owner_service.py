@@ -90,10 +90,10 @@ class OwnerService:
         version.isHashOpaque, owned.accessedMs = row.is_hash_opaque, row.accessed_ms
         version.xattr.update(row.xattr or {})
         owned.permissions.CopyFrom(catalog.form_of(row).permissions)
-        owned.mountId = catalog.form_of(row).mount_id
+        owned.mountPointId = catalog.form_of(row).mount_point_id
         age_s = (catalog.now_s() - row.confirmed_s) / CLOCK_RATE_MIN
         if catalog.is_void(owned.path, row):
-            owned.voidAgeS = age_s
+            owned.voidAgeS = math.inf if catalog.is_overtaken(owned.path, row) else age_s
         else:
             owned.ageS = age_s
 

@@ -69,7 +69,7 @@ class Freshness:
             before, self._mounts = self._mounts.mounts, mounts
             for path in before.keys() | mounts.mounts.keys() if before else ():
                 if before.get(path) != mounts.mounts.get(path):
-                    self.forget(path)
+                    self.times.remounted(path, self._monotonic_s())
             self.rules = MaxAges(self._conf, mounts, dict(context.tx.scan(PATH_PROPERTIES)), self._is_bucket)
         return self.rules
 

@@ -104,6 +104,10 @@ class LeaderTimes(SyncTimes):
         super().forget(path, now_s)
         self._on_invalid(path)
 
+    def remounted(self, mount_point: str, now_s: float) -> None:
+        super().remounted(mount_point, now_s)
+        self._on_invalid(mount_point)
+
     def declare_stale(self, path: str, now_s: float) -> None:
         super().declare_stale(path, now_s)
         self._on_invalid(path)

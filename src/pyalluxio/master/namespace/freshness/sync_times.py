@@ -132,6 +132,7 @@ class SyncTimes:
         self._invalid = Marks(self._capacity)
         self._forgotten = Marks(self._capacity)
         self._stale = Marks(self._capacity)
+        self._remounted = Marks(self._capacity)
 
     def stamp(self, now_s: float) -> float:
         """Return the time for an event: later than all earlier ones, even if the clock has not moved."""
@@ -220,6 +221,11 @@ class SyncTimes:
         self.version += 1
         self._invalid.add(path, self.stamp(now_s))
 
+    def remounted(self, mount_point: str, now_s: float) -> None:
+        """Like `forget`, for a mount that was added, removed or updated. That changes nothing in its storage."""
+        self.version += 1
+        self._remounted.add(mount_point, self.stamp(now_s))
+
     def forgot_in(self, directory: str, now_s: float) -> None:
         """Record that inodes of a directory were forgotten. The evidence about those that remain is still valid."""
         self._forgotten.add(paths.join(directory, "?"), self.stamp(now_s))  # one mark stands for all; no name has a "?"
@@ -262,7 +268,7 @@ class SyncTimes:
 
     def invalid_s(self, path: str, descendants: Descendants, oldest_s: float) -> float:
         """Like `since_s`, for evidence about the inodes that exist."""
-        for marks in (self._invalid, self._stale):
+        for marks in (self._invalid, self._stale, self._remounted):
             if marks.newest_s > oldest_s:
                 oldest_s = max(oldest_s, marks.latest_s(path, descendants), marks.dropped_s)
         return oldest_s
@@ -450,7 +456,7 @@ class SyncTimes:
         return self.is_removed(path, asked_s) or self.since_s(path, Descendants.NONE, self._lost_removal_s) >= asked_s
 
     def may_be_superseded(self, path: str, asked_s: float) -> bool:
-        """Like `may_be_outdated` for a path without an inode, but without `declare_stale`, which changes nothing."""
+        """Like `may_be_outdated` for a path without an inode, but without `declare_stale` and `remounted`."""
         invalid_s = max(self._invalid.latest_s(path, Descendants.NONE), self._invalid.dropped_s)
         forgotten_s = max(self._forgotten.latest_s(paths.parent(path), Descendants.ONE), self._forgotten.dropped_s)
         return self.is_removed(path, asked_s) or max(self._lost_removal_s, invalid_s, forgotten_s) >= asked_s

@@ -88,6 +88,7 @@ class Loader:
                 self.note_changed(below[0].path, asked_s)
                 self._times.checked(path, asked_s)
             return True
+        await self._trees.note_bypass(path)
         if len(below) == 1:
             self._absences.note_absent(below[0])
         else:  # if a directory above it is missing, too, that answers for many other paths
@@ -132,6 +133,7 @@ class Loader:
                 status = None if load_metadata.is_internal(component.path) else await self._status(component)
                 if status is None or await self._master.published.settled(component.path, status, lock) is None:
                     self._absences.note_absent(component)
+                    await self._trees.note_bypass(component.path)
                     break
                 statuses[component.path] = status
         except StorageFailed as error:

@@ -112,6 +112,9 @@ class TreeSync:
         if descendants and ((inode := self._master.inode_at(path)) is None or inode.is_directory):
             await self._owners().take_over_all(Area(path, descendants is Descendants.ALL), "", END)
 
+    async def note_bypass(self, path: str) -> None:
+        await self._owners().note_bypass(path)
+
     async def until_visible(self) -> None:
         """Wait until the paths that listings have added so far are committed; at once, unless one is adding some."""
         if self._applying_count:
@@ -368,6 +371,7 @@ class TreeSync:
             await self._owners().take_over_all(area, span.after, span.upto)
         if not (area.only_new or (area.loads and area.recursive)):
             tally.owned_count += await self._owners().compare(area, span, part.found.directories)
+        await self.note_bypass(area.path)
         # A comparison that keeps no page may still replace pages, whose names callers have seen.
         has_page = spans is not None or span.page is not None or (listing.is_current and not part.found)
         differences, new = await self._compare_part(area, part, wanted, listing, has_page=has_page)

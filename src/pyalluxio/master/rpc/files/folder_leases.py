@@ -128,9 +128,11 @@ class FolderLeases:
         ledger, owners, size_bytes = self._recalls.ledger, self._supply.owners, 0
         while (slots := owners.slots_of(worker_id)) is None:  # noqa: ASYNC110 - each call does a part of the work
             await asyncio.sleep(0)
+        folders = [paths.parent(top) if offer.is_name else top for top, offer in offers.items()]
+        for folder in folders:
+            await self._metadata.owners().note_bypass(folder)
         if holder not in ledger.holders:
             return
-        folders = [paths.parent(top) if offer.is_name else top for top, offer in offers.items()]
         invalid_s = partial(self._metadata.times.invalid_s, descendants=Descendants.NONE, oldest_s=NEVER_S)
         trees = sorted({ledger.lend(holder, folder, slots, invalid_s(folder)) for folder in folders})
 
@@ -200,6 +202,7 @@ class FolderLeases:
         mount = context.mounts.mount_of(found.path)
         form.info, form.acls, form.ageS = info.SerializeToString(deterministic=True), look.acls, ages.known_s
         form.mountPoint, form.mountUri = mount.path, mount.ufs_uri
+        form.mountPointId = found.inodes[len(paths.components(mount.path))].id
         form.accessPrecisionMs = self._master.access_times.due_ms(0)
         needs_inodes = look.file.pinned or any(folder.ttl_ms != NO_TTL for folder in found.inodes)
         form.lengthMax = 0 if needs_inodes else min(OWNED_BYTES_MAX, self._options.block_size_bytes)

@@ -15,6 +15,7 @@ from pyalluxio.errors import AlluxioError, InvalidPath, NotLeader, ResourceExhau
 from pyalluxio.fairness.token_bucket import TokenBucket
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.leases import statuses
+from pyalluxio.master.leases.history import bypassed_trees
 from pyalluxio.master.leases.id_stock import CONTAINER_MAX, RANGE_CONTAINERS
 from pyalluxio.master.leases.ledger import HOLDERS_MAX, Holder
 from pyalluxio.master.leases.recalls import Recalls, new_number
@@ -142,6 +143,10 @@ class LeaseService:
             with self._master.view() as context:
                 self._cluster_id = ledger.leadership, cluster_id(context)
         reply.clusterId, reply.holderCount = self._cluster_id[1], len(ledger.holders)
+        with self._master.view() as context:
+            if bypassed := bypassed_trees(context.tx):
+                reply.bypassed.extend(top for number, top in bypassed if number > request.lastBypass)
+                reply.lastBypass, reply.ownersVersion = bypassed[-1][0], self._supply.owners.version
         await fence.confirm()
         renewal = ledger.renew(holder, arrived_s)._replace(
             settings=self._settings, first_sequence=recalls.first_sequence, sequence=recalls.sequence()
