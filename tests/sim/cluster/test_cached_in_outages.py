@@ -10,6 +10,9 @@ import pytest
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.errors import NotFound, StorageUnavailable
 from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
+from pyalluxio.worker.leases import catalog
+from pyalluxio.worker.leases.catalog import Catalog
+from pyalluxio.worker.objects import owner_service
 from tests.sim.cluster import leaks
 from tests.sim.cluster.bucket import SCHEME
 from tests.sim.cluster.cluster import Cluster
@@ -80,12 +83,27 @@ class Site(Cluster):
     async def own(self, paths: list[str]) -> None:
         """Make the workers own some objects, and save their catalogs."""
         assert await self.read(paths) == [path.encode() for path in paths]
-        assert not any(map(self.serving_master().file_system.inode_at, paths))
+        assert not self.inode_count()
         await asyncio.sleep(2.5)
 
     def owned_by(self, worker: Worker, paths: list[str]) -> list[str]:
-        assert (owned := [path for path in paths if worker.catalog.get(path)])
+        owned = [path for path in paths if worker.catalog.get(path)]
+        assert owned
         return owned
+
+    async def load(self) -> None:
+        assert (await self.fs.jobs.ended(await self.fs.jobs.load(TOP))).is_complete
+        await asyncio.sleep(2.5)  # the workers save their catalogs
+
+    async def listed(self, top: str, **options: bool) -> list[str] | None:
+        """Return the paths in a listing, those of folders with a slash; None for a refusal."""
+        try:
+            return sorted(each.path + "/" * each.is_directory for each in await self.fs.list_status(top, **options))
+        except StorageUnavailable:
+            return None
+
+    def inode_count(self) -> int:
+        return sum(self.serving_master().file_system.inode_at(path) is not None for path in PATHS)
 
     async def take_away(self, worker: Worker, end: str) -> None:
         """End a worker. After a stop the other one has its paths, and after a crash the leader answers for them."""
@@ -173,5 +191,72 @@ def test_no_object_of_an_earlier_mount_returns():
         absent.start()
         await site.fail_over()
         assert await site.read([deleted]) in ([None], [b""])
+
+    Site(script).run()
+
+
+@pytest.mark.parametrize(("event", "age"), [("power cut", "60s"), full("fail-over", "immutable"), full("keys", "60s")])
+def test_a_loaded_tree_can_be_listed(event, age, monkeypatch):
+    """Jobs load a data set to be independent of its bucket, and begin each run with a listing."""
+    monkeypatch.setattr(owner_service, "STEP_ROWS", 3)  # so that the names take several calls and pages
+    monkeypatch.setattr(Catalog.rows, "__kwdefaults__", {"recursive": True, "count_max": 3})
+    monkeypatch.setattr(catalog, "STEP_ROWS", 3)
+
+    async def script(site: Site) -> None:
+        fs = site.fs
+        for key in ("empty/", "a/_SUCCESS"):
+            site.bucket.preload(key_of(f"{TOP}/{key}"), b"", age_s=3600)
+        await site.load()
+        await fs.write_bytes(f"{TOP}/out/mine", b"any", recursive=True, write_type="CACHE_THROUGH")
+        await fs.write_bytes(PATHS[0], b"new", overwrite=True, write_type="CACHE_THROUGH")
+        await fs.delete(PATHS[1])
+        await fs.rename(PATHS[2], f"{TOP}/b/moved")
+        expected, inode_count = await site.listed(TOP, recursive=True, with_ids=False), site.inode_count()
+        assert len(expected) == 14 and inode_count == 1
+        if event == "keys":
+            await fs.update_mount("/far")
+        site.bucket.is_away = True
+        if event == "power cut":
+            await asyncio.sleep(1.5)
+            await site.crash(*site.workers.values())
+        if event != "keys":
+            await site.fail_over()
+        assert await site.listed(TOP, recursive=True, with_ids=False) == expected
+        assert await site.listed(f"{TOP}/empty", with_ids=False) == []
+        assert site.inode_count() == inode_count
+        assert await site.listed(OTHER) is None
+        assert await site.read([f"{TOP}/a/none", PATHS[1]]) == [None, None]
+        assert await site.listed(f"{TOP}/b/deep") == PATHS[-2:]
+        assert await site.listed(TOP, recursive=True) == expected
+        assert await site.read(PATHS[3:]) == [path.encode() for path in PATHS[3:]]
+
+    Site(script, age).run()
+
+
+@pytest.mark.parametrize("loss", ["worker", full("record"), full("inode"), full("later object")])
+def test_no_listing_in_an_outage_lacks_files(loss):
+    """A job would take a part of its data set for all of it."""
+
+    async def script(site: Site) -> None:
+        worker = site.workers["w1"]
+        await site.load()
+        if loss == "worker":
+            worker.kill()
+        elif loss == "record":
+            worker.catalog.remove(worker.catalog.rows(TOP, count_max=1))
+        elif loss == "inode":
+            await site.fs.delete(PATHS[0], alluxio_only=True)
+        else:
+            site.bucket.store(key_of(f"{TOP}/a/later"), b"any")
+            await site.fs.needs_sync(TOP)
+            assert f"{TOP}/a/later" in await site.listed(f"{TOP}/a", with_ids=False)
+        site.bucket.is_away = True
+        site.crashed(site.leader(), is_power_cut=False)
+        await asyncio.sleep(10.0)
+        assert await site.listed(TOP, recursive=True, with_ids=False) is None
+        if loss == "worker":
+            worker.start()
+            await site.until_available()
+            assert {*PATHS} < {*await site.listed(TOP, recursive=True, with_ids=False)}
 
     Site(script).run()

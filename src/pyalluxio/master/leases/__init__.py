@@ -19,6 +19,7 @@
 | `pages` | listings for those workers, and what they have seen first |
 | `owner_calls` | the leader's calls to them |
 | `owned_objects` | gives inodes to their objects when a call needs that |
+| `loaded_trees` | lists a loaded tree in an outage, from the workers' catalogs |
 | `cached_objects` | finds and frees their blocks, without inodes |
 | `path_owners` | the worker of a path, and file ids whose first block it owns. Pure |
 

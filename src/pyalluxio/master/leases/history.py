@@ -31,7 +31,7 @@ from pyalluxio.journal.entries import DeleteFileEntry, Entry, RenameEntry, Updat
 from pyalluxio.master.state import tree_marks
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at, lookup
-from pyalluxio.master.state.intents import LENT_TREES, BYPASSED_TREES, REMOVED_TREES
+from pyalluxio.master.state.intents import BYPASSED_TREES, LENT_TREES, REMOVED_TREES
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.mount_table import MountTable
 from pyalluxio.master.state.tx import INODES, MOUNTS, ReadTx

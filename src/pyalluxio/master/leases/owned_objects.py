@@ -12,7 +12,7 @@ object proves that the folders above it exist.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Coroutine, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import takewhile
@@ -28,23 +28,28 @@ from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.leases.cached_objects import CachedObjects
 from pyalluxio.master.leases.history import bypass_entry, removal_of_missing, was_never_removed
 from pyalluxio.master.leases.ledger import Recall
+from pyalluxio.master.leases.loaded_trees import LoadedTrees
 from pyalluxio.master.leases.loans import Claim
 from pyalluxio.master.leases.owner_calls import OwnerCalls
 from pyalluxio.master.leases.pages import add_rows
 from pyalluxio.master.leases.recalls import Recalls
+from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, Span
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Wanted, found_status
+from pyalluxio.master.namespace.sync.key_lookups import Bucket
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.context import Chunks, OpContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.sync_tree import Area
+from pyalluxio.master.state import tree_marks
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.ufs import UfsStatus
+from pyalluxio.ufs.interface import PAGE_ENTRIES
 from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.wire.gen import lease_pb2 as pb
 
@@ -65,6 +70,7 @@ class OwnedObjects:
         self._recalls = recalls
         self._calls = calls
         self.caches = CachedObjects(recalls, calls)
+        self.loaded = LoadedTrees(master, metadata, self._objects_below)
         # The records that were handed over, but have got no inode, each with the time of that call.
         self._void: BoundedMap[str, tuple[Any, float]] = BoundedMap(VOID_MAX, self._dropped_void)
         self._options = load_metadata.LoadOptions(block_size_bytes)
@@ -158,6 +164,37 @@ class OwnedObjects:
         replies = await asyncio.gather(*(self._calls.call(each.holder, "HandOver", each) for each in requests))
         objects = (each for reply in filter(None, replies) for each in reply.objects)
         return next((each.path for each in objects if self._counts(each, sent_s)), None)
+
+    async def _objects_below(self, top: str) -> AsyncIterator[tuple[Bucket, list[tuple[str, UfsStatus]]]]:
+        """Yield the objects in a tree that count in an outage; see `loaded_trees.Objects`. The workers keep them."""
+        inside, after, budget = top.rstrip("/") + "/", "", LoopBudget()
+        with self._master.view() as context:
+            mount_id, others = context.mounts.mount_of(top).mount_id, [each.path for each in context.mounts.below(top)]
+        while after != END:
+            listing, sent_s = _listing(Area(top, recursive=True), after, END), self._master.freshness.now_s()
+            holders = self._keepers(top, is_tree=True)
+            asks = [pb.HandOverRequest(holder=one, range=listing, isPreview=True, previewsAll=True) for one in holders]
+            replies = [
+                *filter(None, await asyncio.gather(*(self._calls.call(one.holder, "HandOver", one) for one in asks)))
+            ]
+            await self._wait(lambda other: paths.has_prefix(other, top) or paths.has_prefix(top, other))
+            upto = min((reply.objects[-1].path[len(inside) :] for reply in replies if reply.hasMore), default=END)
+            youngest: dict[str, tuple[Any, float]] = {}
+            low, high, after = inside + after, inside + upto, upto
+            for record in [*((each, sent_s) for reply in replies for each in reply.objects), *self._void.values()]:
+                if low < (path := record[0].path) <= high and not tree_marks.contains(others, path):
+                    await budget.spend(path)
+                    if self._counts(*record) and _asked_s(*record) >= _asked_s(*youngest.get(path, record)):
+                        youngest[path] = record
+            records = [youngest[path][0] for path in sorted(youngest)]
+            for start in range(0, len(records), PAGE_ENTRIES):
+                if (bucket := self._bucket_of(mount_id, records[start])) is not None:
+                    some = records[start : start + PAGE_ENTRIES]
+                    yield bucket, [(each.path, _status_of(each, bucket.folder)) for each in some]
+
+    def _bucket_of(self, mount_id: int, owned: Any) -> Bucket | None:
+        shared = Permissions(owned.permissions.owner, owned.permissions.group, owned.permissions.mode)
+        return self._metadata.keys.bucket_with(mount_id, shared)
 
     async def load_in_outage(self, path: str) -> None:
         if path not in self._void and (below := await self._object_in(path)) is not None:
@@ -280,14 +317,13 @@ class OwnedObjects:
     def _load(self, context: OpContext, owned: Any, sent_s: float, *, is_outage: bool) -> FoundStatus | None:
         path, times, found = owned.path, self._metadata.times, lookup(context.tx, owned.path)
         ufs_path, mount = context.mounts.resolve(path)
-        shared = Permissions(owned.permissions.owner, owned.permissions.group, owned.permissions.mode)
-        bucket = self._metadata.keys.bucket_with(mount.mount_id, shared)
+        bucket = self._bucket_of(mount.mount_id, owned)
         if bucket is None or found.is_complete or ufs_path != owned.ufsPath or self._master.locks.blocks(path):
             return None
         new = [found.path_of(depth) for depth in range(len(found.inodes), len(found.names) + 1)]
         if (not is_outage and times.may_be_outdated(path, sent_s)) or self._master.published.below(new[:1]):
             return None
-        status = found_status(bucket.ufs, _status_of(owned.version, bucket.folder), paths.name(path))
+        status = found_status(bucket.ufs, _status_of(owned, bucket.folder), paths.name(path))
         listed = times.entry(path, mount.path)
         is_listed = listed and listed.status and listed.status.fingerprint == status.fingerprint
         asked_s = _asked_s(owned, sent_s)
@@ -312,10 +348,12 @@ def _listing(area: Area, after: str, upto: str) -> Any:
     return pb.Listing(folder=area.path, after=after, upto=upto, isRecursive=area.recursive)
 
 
-def _status_of(version: Any, folder: UfsStatus) -> UfsStatus:
-    """Return a Version, which has the owner and mode of any `folder` in its bucket."""
+def _status_of(owned: Any, folder: UfsStatus) -> UfsStatus:
+    """Return an OwnedObject, which has the owner and mode of any `folder` in its bucket."""
+    version = owned.version
     return replace(
         folder,
+        name=paths.name(owned.path),
         is_directory=False,
         length_bytes=version.lengthBytes,
         last_modified_ms=version.modifiedMs,

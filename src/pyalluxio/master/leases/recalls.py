@@ -26,7 +26,7 @@ from pyalluxio.master.leases.changes import (
 from pyalluxio.master.leases.history import History
 from pyalluxio.master.leases.ledger import Ledger, Recall
 from pyalluxio.master.leases.moved_ids import MovedIds
-from pyalluxio.master.state import features
+from pyalluxio.master.state import features, name_sums
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, LEASES, NEXT_SEQUENCE, Store
 
@@ -142,6 +142,11 @@ class Recalls:
         """Journal the ends of holders, and what stopped ones miss, so that no later leader trusts their tables."""
         for marks in self.history.removing(batch.tx, batch.entries):
             batch.emit(marks)
+        if removals := name_sums.removals_in(batch.entries):
+            with self._store.read() as tx:
+                corrections = name_sums.corrections(tx, batch.tx, removals)
+            for entry in corrections:
+                batch.emit(entry)
         granted = (entry.holder for entry in batch.entries if type(entry) is LeaseEntry and entry.is_held)
         for lease in self.ledger.unjournaled(granted):
             batch.emit(LeaseEntry(*lease))

@@ -32,6 +32,7 @@ from pyalluxio.errors import (
 from pyalluxio.ids import first_block_id
 from pyalluxio.journal.entries import (
     LOST,
+    PERSISTED,
     TO_BE_PERSISTED,
     DeleteBlockEntry,
     DeleteFileEntry,
@@ -55,7 +56,7 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsStep,
 )
 from pyalluxio.master.state import acl as acls
-from pyalluxio.master.state import ttl
+from pyalluxio.master.state import name_sums, ttl
 from pyalluxio.master.state.effects import DeleteGivenUp, UploadDeleted
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, lookup
@@ -369,6 +370,9 @@ def run(context: OpContext, request: DeleteRequest, outcome: UfsOutcome = NO_UFS
     _, top = check(context, request)
     deletion = _Deletion(request, top, outcome)
     walk = TreeWalk(top, request.path, children_first=True)
+    if request.alluxio_only and top.persistence_state == PERSISTED:  # the names that are left no longer prove a listing
+        for stored in name_sums.stored_above(context.tx, request.path):
+            context.emit(name_sums.entry_of(stored.folder_id, None))
     while not walk.is_done:
         for path, inode in walk.take(context.tx, CHUNK_INODES):
             deletion.delete(context, path, inode)

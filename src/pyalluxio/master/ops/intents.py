@@ -71,6 +71,7 @@ _OF_FILES = {
     intents.VERSION_OF,
     intents.EXTENDS,
     intents.LOADED_IN_DOUBT,
+    intents.LOADED_NAMES,
 }
 _WITHOUT_PERMISSION_OPTIONS = {"permissions_of": "", "unmasked_mode": None, "sticky": None, "is_expiry": False}
 _NAMES = {kind: name for name, kind in _KINDS.items()}

@@ -35,6 +35,8 @@ BYPASSED_TREES = f"{FOLDER}.bypassed-trees"
 CACHE_SETTINGS = f"{FOLDER}.cache-settings"
 # Set on folders in buckets: the default ACL under which unread objects were loaded (`inherited_acls.py`).
 LOADED_IN_DOUBT = f"{FOLDER}.loaded-in-doubt"
+# Set on folders in buckets that were loaded: a checksum of the names in them (`name_sums.py`).
+LOADED_NAMES = f"{FOLDER}.loaded-names"
 # Set on folders with a TTL, and on hidden files (`ops/acting_user.py`).
 ACTING_USER = f"{FOLDER}.acting-user"
 # Set on the next version of a file whose name does not fit into a temporary one: that name (`ops/new_permissions.py`).

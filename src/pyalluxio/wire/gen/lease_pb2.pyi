@@ -378,16 +378,18 @@ class FolderSums(_message.Message):
     def __init__(self, mounts: _Optional[_Mapping[str, int]] = ..., folders: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class HandOverRequest(_message.Message):
-    __slots__ = ("holder", "path", "range", "isPreview")
+    __slots__ = ("holder", "path", "range", "isPreview", "previewsAll")
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     RANGE_FIELD_NUMBER: _ClassVar[int]
     ISPREVIEW_FIELD_NUMBER: _ClassVar[int]
+    PREVIEWSALL_FIELD_NUMBER: _ClassVar[int]
     holder: int
     path: str
     range: Listing
     isPreview: bool
-    def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., range: _Optional[_Union[Listing, _Mapping]] = ..., isPreview: _Optional[bool] = ...) -> None: ...
+    previewsAll: bool
+    def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., range: _Optional[_Union[Listing, _Mapping]] = ..., isPreview: _Optional[bool] = ..., previewsAll: _Optional[bool] = ...) -> None: ...
 
 class OwnerResponse(_message.Message):
     __slots__ = ("objects", "hasMore", "vacated", "confirmedCount", "forgotten")

@@ -4,8 +4,8 @@ Rule 1: an id stands for one version of one object. Masters hear of its block on
 Rule 2: a claimed name loses its row. The rows in a claimed tree become void, and keep their bytes until a release.
 Rule 3: all rows are void when the holder changes, since it may have missed claims.
 Rule 4: a row outlives its block for a while, so that the eviction policy recognizes an object that returns.
-Rule 5: where others have asked the bucket while this worker was away, its rows are *overtaken*: they are void, and do not
-        count even in an outage.
+Rule 5: where others have asked the bucket while this worker was away, its rows are *overtaken*: they are void, and
+        do not count even in an outage.
 """
 
 from __future__ import annotations

@@ -61,8 +61,10 @@ class OwnerService:
             folder = paths.parse(wanted.folder)
             rows = catalog.rows(folder, wanted.after, wanted.upto, recursive=wanted.isRecursive)
             reply.hasMore = len(rows) == STEP_ROWS
-            if request.isPreview:  # of the best proof that the folder exists
-                for path, row in nlargest(1, rows, key=lambda each: (not catalog.is_void(*each), each[1].confirmed_s)):
+            if request.isPreview:
+                if not request.previewsAll:
+                    rows = nlargest(1, rows, key=lambda each: (not catalog.is_void(*each), each[1].confirmed_s))
+                for path, row in rows:
                     self._describe(reply.objects.add(path=path), row)
                 return reply
         else:

@@ -3,14 +3,19 @@
 An inode takes the leader thirty times as long as all else that it does for a loaded file. So a bucket is read like a
 recursive listing without ids, whose pages it shares. Only the objects that no worker can own get inodes on the way.
 Other storages, and trees under a pin, a sync interval or a very short age, are loaded directory by directory.
+
+At its end, the walk stores a checksum of all names, so that an outage leaves the tree listable (`state/name_sums.py`).
 """
 
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import aclosing
 from functools import partial
 
+from pyalluxio import path as paths
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.master.jobs import cursor as cursors
@@ -20,13 +25,18 @@ from pyalluxio.master.jobs.walk import LIST_RETRIES, Step, Walk, leads_again
 from pyalluxio.master.namespace.calls.listings import Listing
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.owners import LoadedNames
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.list_children import NAMESPACE, Children, Folder, Unlisted
-from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.master.state.name_sums import is_summed, sum_of
 from pyalluxio.parallel import in_parallel
 
+log = logging.getLogger(__name__)
+
+EMPTY_FOLDERS_MAX = 10_000
 INODES_AT_ONCE = 16  # they share their commits
 TRIED_MAX = 10_000  # more than the objects of one step
 
@@ -98,18 +108,76 @@ class BucketWalk:
         self._tried: BoundedMap[str, None] = BoundedMap(TRIED_MAX)
         self._failure_count = 0  # in a row
         self._page = Page([])
+        self._names: dict[str, LoadedNames] | None = None  # by tree; None unless the walk has seen all names so far
+        self._empty: set[str] = set()  # folders without inodes in which it has found nothing
 
-    def steps(self, cursor: Cursor, has_copy: Callable[[int], bool]) -> AsyncGenerator[Step, None]:
+    async def steps(self, cursor: Cursor, has_copy: Callable[[int], bool]) -> AsyncGenerator[Step, None]:
         """Yield all files from a cursor on; see `Walk.steps`."""
+        is_whole, loads = cursor == Cursor(), self._length_max is not None
+        async with aclosing(self._steps(cursor, has_copy, sums_names=is_whole and loads)) as steps:
+            async for step in steps:
+                yield step
+        if loads and not is_whole:  # an earlier leader has begun this walk
+            again = BucketWalk(self._master, self._metadata, self._walk, self._top, None)
+            async for _ in again._steps(Cursor(), lambda _: True, sums_names=True):
+                pass
+            await again._store_names()
+        else:
+            await self._store_names()
+
+    def _steps(
+        self, cursor: Cursor, has_copy: Callable[[int], bool], *, sums_names: bool
+    ) -> AsyncGenerator[Step, None]:
+        self._names = {} if sums_names else None
 
         def read(context: ReadContext, position: Cursor) -> Page:
             may_lack_children = partial(self._may_lack_children, context)
             self._page = cursors.read(context, self._top, position, has_copy, may_lack_children, self)
             if self._page.unlisted is not None:
                 self._page.directory = self._tree_of(context.mounts.mount_of(self._page.directory).path)
+            self._sum_files(context)
             return self._page
 
         return self._walk.steps(self._top, read, cursor, self._prepare)
+
+    def _sum_folder(self, context: ReadContext, folder: Folder) -> None:
+        path, tree = folder.path, self._tree_of(folder.mount.path)
+        if self._names is None or context.terms.names_in(path) is not None or len(self._empty) > EMPTY_FOLDERS_MAX:
+            self._names = None
+        elif path == tree:
+            self._names[tree] = self._metadata.owners().loaded.begin(tree)
+        elif tree in self._names:
+            self._names[tree].total += sum_of([f"{path}/"]) * is_summed(context.tx, folder.inode.id)
+            self._empty.discard(paths.parent(path))
+            self._empty.update([path] * (folder.inode.id == STAND_IN_ID))
+
+    def _sum_files(self, context: ReadContext) -> None:
+        for part in self._page.parts if self._names else ():
+            if isinstance(part, list):
+                times_ms = {each.path: each.modified_ms for each in part}
+            elif part.problem or (inode := inode_at(context.tx, part.path)) is None:
+                self._names = None
+                return
+            elif part.is_last and is_summed(context.tx, inode.id):
+                times_ms = {part.path: inode.last_modified_ms}
+            else:
+                continue
+            self._empty.discard(paths.parent(path := next(iter(times_ms))))
+            if self._names and (names := self._names.get(self._tree_of(context.mounts.mount_of(path).path))):
+                names.total += sum_of(times_ms)
+                names.youngest_ms = max(names.youngest_ms, *times_ms.values())
+
+    async def _store_names(self) -> None:
+        listed = [
+            names for tree, names in (self._names or {}).items() if self._sources.get(tree, NAMESPACE) is not NAMESPACE
+        ]
+        if listed:
+            await give_inodes(self._master, self._metadata, sorted(self._empty))  # no worker knows these
+        for names in listed:
+            try:
+                await self._metadata.owners().loaded.store(names)
+            except AlluxioError as error:
+                log.warning("%s may not be listable in an outage until it is loaded again: %s", names.top, error)
 
     def _tree_of(self, mount_point: str) -> str:
         return max(self._top, mount_point, key=len)
@@ -124,7 +192,7 @@ class BucketWalk:
         return Listing(self._master, self._metadata, tree, Wanted(), recursive=True, with_ids=False, counts=False)
 
     def _may_lack_children(self, context: ReadContext, path: str, inode: Inode) -> bool:
-        folder = Folder.at(context, inode, path)
+        self._sum_folder(context, folder := Folder.at(context, inode, path))
         if self.source_of(context, folder) is not NAMESPACE or self._tree_of(folder.mount.path) in self._given_up:
             return False
         return self._walk.may_lack_children(path, inode)

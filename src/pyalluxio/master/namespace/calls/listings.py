@@ -8,7 +8,8 @@ A storage that cannot begin a listing at a key has no pages to keep, so what it 
 never expire, each directory is loaded as a whole when the reader enters it.
 
 If a storage fails, the listing continues with pages of any age, or with a directory whose names were all loaded once.
-Where there is neither, it waits for the storage and then fails: a part that was never listed must not look empty.
+In a tree that was loaded, the workers may know all names (`leases/loaded_trees.py`). Otherwise it waits for the storage
+and then fails: a part that was never listed must not look empty.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import NEVER_S, Segment, Span, SyncTimes, segment_of
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading, StorageFailed, Wanted, found_status
+from pyalluxio.master.namespace.sync.owners import CollectedPages
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import load_metadata, sync_tree
 from pyalluxio.master.ops.context import ReadContext
@@ -63,6 +65,7 @@ class _Tree(Struct):
     oldest_s   pages must be younger; decided where the reader begins
     is_synced  a sync interval has just compared all of it
     directory  the status of any directory in a bucket, once it was needed
+    collected  the pages of the loaded tree that the listing has reached, after it `has_failed`
     """
 
     path: str
@@ -76,6 +79,7 @@ class _Tree(Struct):
     is_synced: bool = False
     has_failed: bool = False
     directory: FoundStatus | None = None
+    collected: CollectedPages | None = None
 
 
 class Listing(Children):
@@ -271,7 +275,7 @@ class Listing(Children):
             return segment
         if tree.has_failed and self._metadata.absences.knows_all_names(context, folder.path):
             return None
-        raise Unlisted(partial(self._fetch, tree, _prefix(tree.path, folder.path) + after, loads=loads))
+        raise Unlisted(partial(self._fetch, tree, folder.path, after, loads=loads))
 
     def _known(self, context: ReadContext, tree: _Tree, folder: Folder, after: str) -> Segment | None:
         """Return the page behind a position in a folder, if there is one that this call may use."""
@@ -285,11 +289,12 @@ class Listing(Children):
                 )
         since_s = self._times.since_s(folder.path, Descendants.ONE, NEVER_S if tree.has_failed else tree.oldest_s)
         is_compared = not (tree.only_new or tree.has_failed)
-        segment = self._times.segment(
-            folder.path, tree.top, after, since_s, is_compared=is_compared, skips_content=not self._recursive
-        )
-        if segment is not None:
-            return segment
+        for times in (self._times, tree.collected.times) if tree.collected else (self._times,):
+            segment = times.segment(
+                folder.path, tree.top, after, since_s, is_compared=is_compared, skips_content=not self._recursive
+            )
+            if segment is not None:
+                return segment
         for path, span in reversed(self._own):
             if path == tree.path and span.after <= prefix + after < span.upto and self._times.is_usable(span):
                 return segment_of(path, span, prefix, recursive=self._recursive)
@@ -297,8 +302,8 @@ class Listing(Children):
 
     # --- requests --------------------------------------------------------------------------------------------------
 
-    async def _fetch(self, tree: _Tree, after: str, *, loads: bool) -> None:
-        self._count_attempt(tree.path, after)
+    async def _fetch(self, tree: _Tree, folder: str, after: str, *, loads: bool) -> None:
+        self._count_attempt(tree.path, after := _prefix(tree.path, folder) + after)
         if not self._is_directory(tree.path):
             with suppress(FileDoesNotExist, InvalidPath):
                 await self._look_up(tree)
@@ -306,8 +311,19 @@ class Listing(Children):
         assert tree.oldest_s is not None
         fetch = partial(self._revalidation.list_page, area, after, self.wanted, tree.oldest_s)
         health = self._master.under_storages.health(tree.mount_id)
+
+        async def fetch_or_collect() -> list[Span]:
+            try:
+                return await fetch()
+            except StorageFailed as error:
+                pages = await self._metadata.owners().loaded.pages_at(folder, error)
+                if pages is None or pages is tree.collected:
+                    raise
+                tree.collected, tree.directory = pages, tree.directory or pages.directory
+                return []
+
         try:
-            spans = await (health.insist(fetch, now_s()) if tree.has_failed else fetch())
+            spans = await (health.insist(fetch_or_collect, now_s()) if tree.has_failed else fetch())
         except (StorageFailed, DiskFull) as error:
             if tree.has_failed:
                 raise

@@ -109,7 +109,7 @@ class SyncTimes:
     """The evidence of one leadership. It keeps up to `capacity` checks, as many spans, and pages up to a size."""
 
     def __init__(self, capacity: int, page_bytes_max: int = 0) -> None:
-        self._page_bytes_max = page_bytes_max
+        self.page_bytes_max = page_bytes_max
         self._capacity = capacity
         self._stamp_s = NEVER_S
         # Increases whenever evidence becomes invalid before its time, for callers that cache answers.
@@ -169,7 +169,7 @@ class SyncTimes:
         for page in (each.page for each in (*covered, span)):
             if page is not None and page in self._pages and not self._indexes_of(page):
                 self._drop(page)
-        while self.page_bytes > self._page_bytes_max:
+        while self.page_bytes > self.page_bytes_max:
             self._drop(next(iter(self._pages)))
 
     def _indexes_of(self, page: ListedPage) -> list[int]:

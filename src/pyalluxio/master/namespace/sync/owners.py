@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
-from pyalluxio.master.namespace.freshness.sync_times import Span
+from msgspec import Struct
+
+from pyalluxio.master.namespace.freshness.sync_times import Span, SyncTimes
+from pyalluxio.master.namespace.storage.storage_findings import StorageFailed
+from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.sync_tree import Area
 
 
@@ -25,11 +29,51 @@ class Caches(Protocol):
         """Free the objects in a tree, or only the selected ones. Raises NotLeader."""
 
 
+class LoadedNames(Struct, eq=False, weakref=True):
+    """What a load has found in a tree so far.
+
+    total, youngest_ms  see `state/name_sums.py`
+    listed_ms           the same time for all listings meanwhile; if it is later, the load has missed an object
+    """
+
+    top: str
+    total: int = 0
+    youngest_ms: int = 0
+    listed_ms: int = 0
+
+
+class CollectedPages(Struct):
+    """The workers' objects in a loaded tree, which make its inodes complete. directory  the status of any folder"""
+
+    times: SyncTimes
+    asked_s: float
+    directory: FoundStatus | None = None
+
+
+class Loaded(Protocol):
+    """Keeps loaded trees listable in an outage. The coroutines raise NotLeader and Busy."""
+
+    def begin(self, top: str) -> LoadedNames:
+        """Return the record for a walk through a whole tree, to which the walk adds each name."""
+
+    async def store(self, names: LoadedNames) -> None:
+        """Journal that record at the end of the walk. Raises DiskFull."""
+
+    async def note_listed(self, youngest_ms: Mapping[str, int]) -> None:
+        """End the records that a new page outdates, given the time of its youngest unloaded object in each folder."""
+
+    async def pages_at(self, folder: str, failure: StorageFailed) -> CollectedPages | None:
+        """Return the pages of a loaded tree around a folder, if all its names are known and its bucket stays away."""
+
+
 class Owners(Protocol):
     """Each method returns at once where no worker may own anything. They raise NotLeader and Busy."""
 
     @property
     def caches(self) -> Caches: ...
+
+    @property
+    def loaded(self) -> Loaded: ...
 
     async def has_any_in(self, folder: str) -> bool:
         """Return whether a worker has an object below a folder."""

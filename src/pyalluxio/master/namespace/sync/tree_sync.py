@@ -296,7 +296,7 @@ class TreeSync:
                 part = Part(entries, after, None if is_last else upto, unreadable.keys(), begun)
                 await asyncio.sleep(0)  # the request for the next page begins
                 needs_page = spans is not None or (listing.is_current and self._times.page_bytes)
-                kept = await self._packed(entries) if needs_page else None
+                kept = await self.packed(entries) if needs_page else None
                 span = Span(
                     after, part.upto or END, asked_s, int(len(page.entries) >= FULL_PAGE), listing.waited_s, kept
                 )
@@ -344,7 +344,7 @@ class TreeSync:
         except AlluxioError as error:
             raise StorageFailed(f"{ufs_path} cannot be listed: {error}", may_pass=False) from error
 
-    async def _packed(self, entries: ListedEntries) -> ListedPage:
+    async def packed(self, entries: ListedEntries) -> ListedPage:
         """Return the entries that can be loaded."""
         page = ListedPage(entries.statuses[0], entries.convert, self._master.clock.now_ms())
         budget = LoopBudget(_CONVERTED_AT_ONCE)
@@ -376,7 +376,15 @@ class TreeSync:
         has_page = spans is not None or span.page is not None or (listing.is_current and not part.found)
         differences, new = await self._compare_part(area, part, wanted, listing, has_page=has_page)
         # First, since loading a new path invalidates the older pages that lack it.
-        relisted_count, changed_ids = await self._compare_names(area, span, new, part) if has_page else (0, set())
+        youngest = part.found.youngest_files(new) if has_page else {}
+        relisted_count, changed_ids = (
+            await self._compare_names(area, span, new, youngest, part) if has_page else (0, set())
+        )
+        if youngest and not area.loads:
+            times_ms = {
+                path_of(area, at): part.found.statuses[index].last_modified_ms or 0 for at, index in youngest.items()
+            }
+            await self._owners().loaded.note_listed(times_ms)
         await self._apply_part(area, part, differences, wanted, tally, listing)
         await self._touch(changed_ids, began_ms)
         if part.unreadable or tally.failed_count > failed_count or (area.only_new and spans is None):
@@ -405,16 +413,17 @@ class TreeSync:
         listing.loaded = list(self._loading.values())
 
     async def _compare_names(
-        self, area: Area, span: Span, new: Collection[str], part: Part[ListedEntries]
+        self, area: Area, span: Span, new: Collection[str], youngest: Mapping[str, int], part: Part[ListedEntries]
     ) -> tuple[int, set[int]]:
         """Compare a span with the older ones that it replaces.
 
         Names that come and go without inodes change the time of their directory, too; see `load_metadata.add`.
 
+        youngest  see `ListedEntries.youngest_files`
+
         Returns:  how many of its `new` paths were in their pages, and the ids of the directories that have changed.
         """
         times, relisted_count, changed_ids, budget = self._times, 0, set(), LoopBudget()
-        youngest = part.found.youngest_files(new)
         empty = part.found.directories if area.recursive else ()  # or in the page's folders
         for folder in dict.fromkeys(("", *(span.page.folders if span.page else ()), *empty)):
             path, now = path_of(area, folder), segment_of(area.path, span, folder, recursive=area.recursive)

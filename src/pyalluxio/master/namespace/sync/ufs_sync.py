@@ -74,7 +74,7 @@ class Metadata:
         )
         self.in_use, self.begin_loading = trees.in_use, trees.begin_loading
         self.keys, self.take_over = KeyLookups(master, trees), trees.take_over
-        self.load_entry = trees.load_entry
+        self.load_entry, self.packed, self.options_of = trees.load_entry, trees.packed, options_of
         self.absences = Absences(master, trees, self._known)
         self.loader = Loader(master, trees, self.keys, self.absences)
         self.path_sync: PathSync = PathSync(master, conf, trees, self.loader)
@@ -304,6 +304,13 @@ class Metadata:
                     return
             await self.load_missing(directory, Wanted(), even_if_absent=False)
 
+    async def _load_has_lacked(self, path: str, failure: StorageFailed) -> bool:
+        """Return whether a path is missing in a loaded tree whose names are all known."""
+        if (pages := await self.owners().loaded.pages_at(paths.parent(path), failure)) is None:
+            return False
+        listed = pages.times.entry(path, paths.ROOT)
+        return listed is not None and listed.status is None and self._master.inode_at(path) is None
+
     async def load_missing(self, path: str, wanted: Wanted, *, even_if_absent: bool) -> None:
         """Load a path that an operation did not find, so that it can be repeated.
 
@@ -323,7 +330,8 @@ class Metadata:
                     if (found := lookup(context.tx, path)).is_complete:
                         return True  # a worker has it, or a client has created it meanwhile
                     was_lacking = self.absences.was_lacking(found, context.mounts.mount_of(path).path)
-                if not (was_lacking or self.absences.is_known_absent(path)):
+                was_lacking = was_lacking or self.absences.is_known_absent(path)
+                if not (was_lacking or await self._load_has_lacked(path, error)):
                     raise
                 wanted.note(error)
                 return False
