@@ -8,13 +8,15 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from pyalluxio.client import AsyncFileSystem
-from pyalluxio.errors import NotFound, StorageUnavailable
+from pyalluxio.errors import FailedPrecondition, NotFound, StorageUnavailable
+from pyalluxio.master.namespace.sync.loader import Loader
+from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
 from pyalluxio.worker.leases import catalog
 from pyalluxio.worker.leases.catalog import Catalog
 from pyalluxio.worker.objects import owner_service
-from tests.sim.cluster import leaks
-from tests.sim.cluster.bucket import SCHEME
+from tests.sim.cluster import leaks, system
+from tests.sim.cluster.bucket import SCHEME, SimObjects
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.servers import Worker
 from tests.sim.cluster.workload import Client, key_of
@@ -260,3 +262,29 @@ def test_no_listing_in_an_outage_lacks_files(loss):
             assert {*PATHS} < {*await site.listed(TOP, recursive=True, with_ids=False)}
 
     Site(script).run()
+
+
+def test_a_fail_over_does_not_hide_that_objects_were_loaded_in_doubt(monkeypatch):
+    """The repeated change would find nothing left to load, and a later denial would leave them open without a word."""
+    load_children = Loader.load_children
+
+    async def script(site: Site) -> None:
+        async def load_and_crash(*arguments, **options) -> None:
+            await load_children(*arguments, **options)
+            monkeypatch.undo()
+            site.after(0.0, lambda: site.crashed(site.leader(), is_power_cut=False))
+            await asyncio.sleep(1.0)
+
+        await site.own(OTHERS[:1])
+        await site.fail_over()
+        monkeypatch.setattr(Loader, "load_children", load_and_crash)
+        await site.fs.set_acl(OTHER, "MODIFY", ["default:user:bob:rwx"])
+        assert Loader.load_children is load_children
+        with pytest.raises(FailedPrecondition, match="would not close them"):
+            await site.fs.set_acl(OTHER, "MODIFY", ["default:user:ann:---"])
+
+    async def readable(_: SimObjects) -> Permissions:
+        return Permissions("alluxio", "alluxio", 0o755)
+
+    with system.changed((SimObjects, "permissions", readable)):
+        Site(script).run()

@@ -57,7 +57,7 @@ class InheritedAcls:
             await self._settle_doubt(folder, record)
         await self._master.change(self._user, self._request)
         if record is not None and self._request.recursive:
-            await self._record(b"", XAttrStrategy.DELETE_KEYS)
+            await self._record(None)
 
     async def _settle_doubt(self, folder: Inode, record: bytes | None) -> None:
         if not (in_doubt := self._metadata.owners().missed_around(self._path)) and record is None:
@@ -82,9 +82,11 @@ class InheritedAcls:
                 "objects were read under the old one. First remove rights and then add some, in two changes, or change "
                 "all objects with `setfacl -R`. Nothing was changed."
             )
-        await self._load_in_doubt(folder, in_doubt)
+        await self._load_in_doubt(folder, in_doubt, record)
 
-    async def _load_in_doubt(self, folder: Inode, in_doubt: list[str]) -> None:
+    async def _load_in_doubt(self, folder: Inode, in_doubt: list[str], record: bytes | None) -> None:
+        """The record comes first: after a fail-over, the repeated change may find nothing left to load."""
+        await self._record(msgpack.encode(folder.default_acl))
         wanted = Wanted()
         try:
             if tree_marks.contains(in_doubt, self._path):
@@ -92,8 +94,8 @@ class InheritedAcls:
             else:
                 await self._load_toward(in_doubt)
         finally:
-            if (now := self._master.inode_at(self._path)) is not None and now.child_count != folder.child_count:
-                await self._record(msgpack.encode(folder.default_acl), XAttrStrategy.UNION_REPLACE)
+            if (now := self._master.inode_at(self._path)) is not None and now.child_count == folder.child_count:
+                await self._record(record)
         if wanted.unanswered:
             raise StorageFailed(f'"{self._path}" has to be listed for this change; try again. {wanted.unanswered[0]}')
 
@@ -121,10 +123,12 @@ class InheritedAcls:
 
         return any(permits_more(acl_under(default_acl, kind), acl_under(other, kind)) for kind in (False, True))
 
-    async def _record(self, value: bytes, strategy: XAttrStrategy) -> None:
+    async def _record(self, value: bytes | None) -> None:
+        strategy = XAttrStrategy.DELETE_KEYS if value is None else XAttrStrategy.UNION_REPLACE
+
         def emit(context: OpContext) -> None:
             if (folder := inode_at(context.tx, self._path)) is not None:
-                xattr = {LOADED_IN_DOUBT: value}
+                xattr = {LOADED_IN_DOUBT: value or b""}
                 context.emit(UpdateInodeEntry(id=folder.id, xattr=xattr, xattr_update_strategy=strategy))
 
         await self._master.write(None, emit)
