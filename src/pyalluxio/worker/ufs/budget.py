@@ -11,7 +11,7 @@ BYTES_PER_USE_MAX = 128 << 20  # so that no two uses can starve the third
 
 
 class Use(Enum):
-    SMALL_OBJECT = "small object"
+    SMALL_OBJECT = "small object"  # or the first bytes of a larger one, which its lookup has brought
     HINT = "hint"
     UNCACHED_RANGE = "uncached range"
 

@@ -17,7 +17,6 @@ from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.page_file import Pages
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.store import CommittedBlock, PartialBlock
-from pyalluxio.worker.ufs.budget import Budget
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock, StoredRanges
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.whole_objects import WholeObjects
@@ -55,7 +54,7 @@ class FetchTable:
         self._report_soon = report_soon
         self.metrics = metrics
         self.running: dict[BlockId, object] = {}  # a MemoryFetch, PageFetch or Load
-        self.budget = Budget()
+        self.budget = ufs_blocks.budget
         self.borrowed_count = 0  # connections; see rule 5 of `shared_fetch`
         self.refused: dict[BlockId, list[Any]] = {}  # the Followers of blocks that were not admitted
         self.remembered: BoundedMap[BlockId, tuple[PartialBlock, Pages]] = BoundedMap(REMEMBERED_MAX)

@@ -15,9 +15,9 @@ from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.patience import briefly
+from pyalluxio.worker.ufs.budget import Budget, Use
 
 HELD_S = 30.0  # for a reader that takes the object in several ranges, or whose lookup is slow as well
-HELD_BYTES_MAX = 64 << 20
 
 ObjectPlace = tuple[int, str]  # the id of a mount, and a path in its storage
 
@@ -35,15 +35,15 @@ class _Held:
     def __init__(self) -> None:
         self.has_arrived = asyncio.Event()
         self.late = LateObject()
-        self.read_until = 0
+        self.read_until = self.counted_bytes = 0
 
 
 class LateObjects:
-    """Those of one worker. `Lookups` bounds the number of requests that are under way."""
+    """Those of one worker. They give way to newer small objects; `Lookups` bounds the requests that are under way."""
 
-    def __init__(self) -> None:
+    def __init__(self, budget: Budget) -> None:
         self._objects: dict[ObjectPlace, _Held] = {}
-        self._held_bytes = 0
+        self._budget = budget
 
     def expect(self, place: ObjectPlace) -> Callable[[LateObject], None]:
         """Let readers wait for a request that is under way. Call the result once, however that ends."""
@@ -61,17 +61,19 @@ class LateObjects:
         def expire() -> None:
             if count_unread is not None and (unread_bytes := len(held.late.content) - held.read_until) > 0:
                 count_unread(unread_bytes)
+            self._budget.reclaimable[Use.SMALL_OBJECT].pop(expire, None)
             self._forget(place, held)
 
         held.late = late
         held.has_arrived.set()
-        self._held_bytes += len(late.content)
-        is_held = late.content and self._held_bytes <= HELD_BYTES_MAX
-        asyncio.get_running_loop().call_later(HELD_S if is_held else 0, expire)
+        if late.content and self._budget.take(Use.SMALL_OBJECT, len(late.content)):
+            held.counted_bytes = len(late.content)
+            self._budget.reclaimable[Use.SMALL_OBJECT][expire] = None
+        asyncio.get_running_loop().call_later(HELD_S if held.counted_bytes else 0, expire)
 
     def _forget(self, place: ObjectPlace, held: _Held) -> None:
-        self._held_bytes -= len(held.late.content)
-        held.late = LateObject()
+        self._budget.give_back(Use.SMALL_OBJECT, held.counted_bytes)
+        held.late, held.counted_bytes = LateObject(), 0
         if self._objects.get(place) is held:
             del self._objects[place]
 

@@ -21,6 +21,7 @@ from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk.block_io import ReadFile
+from pyalluxio.worker.ufs.budget import Budget
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 from pyalluxio.worker.ufs.known_files import Checked, KnownFiles
 from pyalluxio.worker.ufs.late_objects import LateObjects, ObjectPlace
@@ -47,7 +48,8 @@ class UfsBlocks:
         attributes: FetchedAttributes | None = None,
         open_hosted: OpenHosted | None = None,
     ) -> None:
-        self.late = LateObjects()
+        self.budget = Budget()
+        self.late = LateObjects(self.budget)
         self._open_hosted = open_hosted
         self.attributes = attributes
         self._mounts = mounts
