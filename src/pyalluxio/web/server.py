@@ -13,6 +13,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.proxy.credentials import CERTIFICATE_KEY
 from pyalluxio.proxy.slow_readers import PatientProtocol
+from pyalluxio.shielding import wait_for_event
 from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.wire.auth.tls import Tls, server_context
 from pyalluxio.wire.server import open_files
@@ -82,13 +83,14 @@ class _Connection(PatientProtocol, H11Protocol):
 
 
 class _Server(uvicorn.Server):
-    """Limits its connections, and leaves signals to its process; setting `should_exit` stops it."""
+    """Limits its connections, and leaves signals to its process; setting `is_stopping` stops it."""
 
     def __init__(self, config: uvicorn.Config, connections_max: int, idle_s: float) -> None:
         super().__init__(config)
         self.capture_signals = nullcontext  # type: ignore[assignment, method-assign]
         self._connections_max = connections_max
         self._idle_s = idle_s
+        self.is_stopping = asyncio.Event()
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         assert sockets, "the process binds its ports itself"
@@ -96,6 +98,12 @@ class _Server(uvicorn.Server):
         self._listener = Listener(
             sockets, self._connection, connections_max=self._connections_max, idle_s=self._idle_s, tls=self.config.ssl
         )
+
+    async def main_loop(self) -> None:
+        """Renew the Date header each second. Uvicorn's own loop would wake an idle process ten times as often."""
+        while not self.is_stopping.is_set():
+            await self.on_tick(0)
+            await wait_for_event(self.is_stopping, 1.0)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         self._listener.close()
@@ -142,7 +150,7 @@ class WebServer:
     async def stop(self) -> None:
         if self._watching is not None:
             self._watching.cancel()
-        self._server.should_exit = True
+        self._server.is_stopping.set()
         if self._task is not None:
             done, _ = await asyncio.wait([self._task], timeout=STOP_TIMEOUT_S + 1)
             if not done:
