@@ -6,7 +6,9 @@ workers' disks. The committed namespace only says which blocks make up a file, a
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Iterator, Sequence
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
@@ -76,6 +78,7 @@ class DataChecker:
         self._cached: dict[int, bytes] = {}  # by file id; complete files never change
         self._held: dict[str, bytes | None] = {}  # by path, what it had after the last step
         self._objects: dict[str, bytes | None] = {}
+        self._equal = cache(operator.eq)  # the same long contents are compared after most steps
         self._lost: set[tuple[int, str]] = set()  # file ids and paths: a rename under way moves the older version
 
     def inode(self, path: str) -> Inode | None:
@@ -204,7 +207,8 @@ class DataChecker:
                 self._check_departure(path, held_before)
             return
         cluster.count(SURVIVES)
-        if any(each.data == stored or (each.data == cached and not each.is_stored) for each in allowed):
+        equal = self._equal
+        if any(equal(each.data, stored) or (equal(each.data, cached) and not each.is_stored) for each in allowed):
             return
         # A file that only the cache is to have replaces a stored one in two steps, with a journaled intent.
         is_replaced = any(each.kind in CACHE_ONLY and each.outcome is Outcome.UNKNOWN for each in self._current(path))

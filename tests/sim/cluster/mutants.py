@@ -10,7 +10,7 @@ import random
 import re
 import sys
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
@@ -585,8 +585,12 @@ def _run_until(cluster: Cluster, end_s: float) -> None:
             raise
 
 
-def find(name: str, first: Iterable[int] = (), runs_max: int = RUNS_MAX) -> tuple[int, str] | None:
+def find(
+    name: str, first: Iterable[int] = (), runs_max: int = RUNS_MAX, proven: Container[int] = ()
+) -> tuple[int, str] | None:
     """Return the first seed that shows a bug, and its report; None if none does. `first` are tried before the others.
+
+    proven  seeds that are known to pass without the bug, so that they need no second run
 
     Raises:  Violation: that seed fails without the bug, too, so it proves nothing.
     """
@@ -599,7 +603,8 @@ def find(name: str, first: Iterable[int] = (), runs_max: int = RUNS_MAX) -> tupl
         except Violation as violation:
             report, cause = str(violation), str(violation.__cause__)
         if re.search(bug.symptom, cause):
-            _run_until(bug.cluster(seed), cluster.now_s)
+            if seed not in proven:
+                _run_until(bug.cluster(seed), cluster.now_s)
             return seed, report.replace(f"{bug.run.module} {seed}", f"tests.sim.cluster.mutants {name}")
         print(f"{name}: another symptom, {report.splitlines()[0][:200]}", flush=True)
     return None

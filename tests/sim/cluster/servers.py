@@ -11,18 +11,22 @@ import gc
 import itertools
 import math
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 from unittest.mock import NonCallableMock
 
 from pyalluxio import schemes, system_calls
 from pyalluxio.client.masters import session
+from pyalluxio.client.ownership import PATH_SLOTS
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.ids import Index
 from pyalluxio.master.auth.credentials import Credentials
 from pyalluxio.master.cluster.level_rise import LevelRise
+from pyalluxio.master.leases import path_owners
+from pyalluxio.master.leases.path_owners import Ring
 from pyalluxio.master.master import Master
 from pyalluxio.master.rpc.meta_service import MasterStatus
 from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
@@ -50,6 +54,7 @@ from pyalluxio.worker.hits import hit_log
 from pyalluxio.worker.leases import catalog, renewals, saved_catalog
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
 from pyalluxio.worker.uploads import early_uploads
+from tests.sim import node
 from tests.sim.cluster.bucket import SCHEME
 from tests.sim.cluster.disks import SimThreads, WorkerDisk
 from tests.sim.cluster.process import CURRENT, Process, current
@@ -124,6 +129,8 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         *((module, "memfd_create", memory_for_leases) for module in (renewals, catalog, saved_catalog)),
         *((module, "os", StandIn(os, close=_nothing)) for module in (renewals, catalog, saved_catalog)),
         (worker_process, "Catalog", _CountingCatalog),
+        (path_owners, "Ring", _RememberingRing),
+        (node, "BEAT_S", 0.25),  # as in the product
         (grpc_after_fork, "keep_in_children", _nothing),
         (tls_trouble, "may_be_tls", lambda text: False),
         (groups, "system_groups", lambda user: (user,)),
@@ -153,6 +160,23 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
 
 def _nothing(*_: object) -> None:
     pass
+
+
+class _RememberingRing:
+    """Every leader computes the owners of all slots, although many runs have the same workers under other ids."""
+
+    def __init__(self, members: Sequence[path_owners.Member]) -> None:
+        self._ids = [0, *(member.worker_id for member in members)]
+        self._place_of = _owners(tuple(member._replace(worker_id=place) for place, member in enumerate(members, 1)))
+
+    def owner(self, number: int) -> int:
+        return self._ids[self._place_of(number)]
+
+
+@lru_cache(32)
+def _owners(members: tuple[path_owners.Member, ...]) -> Callable[[int], int]:
+    ring = Ring(members)
+    return ring.owner if len(members) < 2 else lru_cache(2 * PATH_SLOTS)(ring.owner)
 
 
 class _CountingCatalog(catalog.Catalog):

@@ -16,7 +16,8 @@ QUICK = [name for name in MUTANTS if name in SHOWN_BY]
 @pytest.mark.parametrize("name", MUTANTS if "ALL_MUTANTS" in os.environ else QUICK)
 def test_a_bug_is_found(name: str) -> None:
     """A simulator that never fails could be one that never looks."""
-    found = find(name, first_seeds(name))
+    first = first_seeds(name)  # `shown_by.py` has run them without their bugs, as `make full` does again
+    found = find(name, first, proven=() if "ALL_MUTANTS" in os.environ else first)
     assert found is not None, f"{name} is not found"
     print(found[1].splitlines()[0])
 
