@@ -58,9 +58,9 @@ def azure(tmp_path_factory: pytest.TempPathFactory) -> Iterator[AzureServer]:
         yield server
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def hdfs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HdfsServer]:
-    """An HDFS that all tests of the run share; each makes its own folder. They have the marker `hdfs`."""
+    """An HDFS for one file, since its servers never rest. Each test makes its own folder, and has the marker `hdfs`."""
     with hdfs_server(tmp_path_factory.mktemp("hdfs")) as server:
         yield server
 
