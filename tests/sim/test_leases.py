@@ -59,7 +59,7 @@ OBJECT_BUGS = {
     "successor has no loans": ("Loans(loans.tops)", "Loans()"),
     "ended holder gets a tree": ("in sorted(ended))", "in sorted(self.ended))"),
     "leader forgets earlier slots": ("joined_slots(self._slots, slots)", "slots"),
-    "new borrower is overlooked": ("self._borrowers = {}\n        return self.loans", "return self.loans"),
+    "new borrower is overlooked": ("self._borrowers, loans = {}, ", "loans = "),
     "claim is not awaited": ("recalls.append(claim.wait)", "pass"),
     "earlier claim is not awaited": ("recalls.append(earlier.wait)", "pass"),
     "claim outlasts a later loan": (" and claim.number > max(numbers)", ""),
