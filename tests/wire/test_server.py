@@ -406,7 +406,7 @@ async def test_a_write_fails_if_its_channel_ends_before_it(
     channel = open_channel()
     stream = await channel.stream(WRITE, 60)
     await stream.write(block_worker_pb2.WriteRequest())
-    await until(lambda: server._gate.has_streams)
+    await until(lambda: server._gate._streams)
     server.registry.forget(channel.channel_id)
     await stream.done_writing()
     with pytest.raises(Unauthenticated):
@@ -455,7 +455,7 @@ async def test_a_write_that_ends_while_the_server_stops_is_committed(
     stream = await channel.stream(WRITE, 60)
     message = block_worker_pb2.WriteRequest(chunk=block_worker_pb2.Chunk(data=b"x"))
     await stream.write(message)
-    await until(lambda: server._gate.has_streams)
+    await until(lambda: server._gate._streams)
     stopping = asyncio.ensure_future(server.stop(60))
 
     async def is_refusing() -> bool:

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
 
 SERVICE = "pyalluxio.quota.QuotaService"
 UNSET = "none"
-PRIORITIES = ("low", "normal", "high")
 _BYTES_MAX = 1 << 62
 
 Folder = str | os.PathLike[str]

@@ -145,11 +145,6 @@ class Gate:
             if self._streams == 0:
                 self._is_idle.set()
 
-    @property
-    def has_streams(self) -> bool:
-        """Whether a request stream is open."""
-        return self._streams > 0
-
     async def until_idle(self) -> None:
         """Wait until no request stream is open."""
         await self._is_idle.wait()

@@ -195,11 +195,6 @@ class Link:
         connection.setblocking(False)
         self._loop.add_reader(connection.fileno(), self._read)
 
-    @property
-    def may_queue(self) -> bool:
-        """Whether there is memory for messages that nobody waits for."""
-        return self._unsent_bytes < UNSENT_BYTES_MAX // 2
-
     def begin(self, opening: bytes) -> Exchange:
         """Return a new exchange; close it. Raises Unavailable: the main process does not read."""
         if self._unsent_bytes > UNSENT_BYTES_MAX:
