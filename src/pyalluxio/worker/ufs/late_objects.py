@@ -48,18 +48,16 @@ class LateObjects:
     def expect(self, place: ObjectPlace) -> Callable[[LateObject], None]:
         """Let readers wait for a request that is under way. Call the result once, however that ends."""
         held = self._objects[place] = _Held()
-        return lambda late: self._keep(place, held, late, None)
+        return lambda late: self._keep(place, held, late, lambda unread_bytes: None)
 
     def add(self, place: ObjectPlace, late: LateObject, count_unread: Callable[[int], None]) -> None:
         """Keep bytes that have arrived. Readers count what they take as fetched, and `count_unread` gets the rest."""
         held = self._objects[place] = _Held()
         self._keep(place, held, late, count_unread)
 
-    def _keep(
-        self, place: ObjectPlace, held: _Held, late: LateObject, count_unread: Callable[[int], None] | None
-    ) -> None:
+    def _keep(self, place: ObjectPlace, held: _Held, late: LateObject, count_unread: Callable[[int], None]) -> None:
         def expire() -> None:
-            if count_unread is not None and (unread_bytes := len(held.late.content) - held.read_until) > 0:
+            if (unread_bytes := len(held.late.content) - held.read_until) > 0:
                 count_unread(unread_bytes)
             self._budget.reclaimable[Use.SMALL_OBJECT].pop(expire, None)
             self._forget(place, held)
