@@ -157,7 +157,9 @@ def compile_libraries(environment: Path, log: Path, lock: int) -> None:
     (packages,) = environment.glob("lib/python*/site-packages")
     names, cores = sorted(map(str, packages.iterdir())), os.cpu_count() or 1
     # What cannot be compiled is for another Python, and is not imported.
-    command = [str(environment / "bin/python"), "-m", "compileall", "-q", "-q", "-x", "site-packages/.*/tests/"]
+    # The named tools are a quarter of all text in an environment for tests, and only a few of their files are imported.
+    left_out = "site-packages/(.*/tests|moto|mypy|mypyc|backrefs)/"
+    command = [str(environment / "bin/python"), "-m", "compileall", "-q", "-q", "-x", left_out]
     with ThreadPoolExecutor(cores) as several:
         for core in range(cores):
             several.submit(run, [*command, *names[core::cores]], log, lock)

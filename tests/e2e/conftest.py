@@ -15,12 +15,23 @@ from tests.support.browser import DESKTOP, PHONE, Window
 from tests.support.e2e.patient import sitecustomize
 from tests.support.scale import IS_FULL
 
+_STARTED_SHELLS: list[OfficialShells] = []
+
 
 @pytest.fixture(scope="session")
 def shells(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OfficialShells]:
     """The official shells; only for tests marked `java`."""
     with official_shells(tmp_path_factory.mktemp("shells")) as running:
+        _STARTED_SHELLS.append(running)
         yield running
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _without_idle_shells(request: pytest.FixtureRequest) -> None:
+    """End the JVM after the files that need Java, which come first. It never rests, and a command would restart it."""
+    tests = (item for item in request.session.items if item.path == request.path)
+    if _STARTED_SHELLS and not any(item.get_closest_marker("java") for item in tests):
+        _STARTED_SHELLS.pop().close()
 
 
 @pytest.fixture(scope="module")

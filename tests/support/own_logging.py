@@ -20,7 +20,8 @@ def restored() -> Iterator[None]:
     try:
         yield
     finally:
-        logging.disable(disabled_to)
+        if logging.root.manager.disable != disabled_to:
+            logging.disable(disabled_to)
         for logger in _loggers():
             level, handlers, propagates, is_disabled = before.get(logger, (logging.NOTSET, [], True, False))
             for handler in logger.handlers:

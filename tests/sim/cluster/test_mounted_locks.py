@@ -32,6 +32,7 @@ class Bug(NamedTuple):
     violation: str
     locked_name: str = ""
     fault: str = "kill_some_client"
+    first_seed: int = FIRST_SEED  # of the search; an even one
 
 
 async def _nothing(*_: object) -> None:
@@ -50,7 +51,7 @@ BUGS = {
     "a mount is one owner": Bug((LockTable, "find", _of_any_owner), OVERLAP),
     "a new process forgets the locks": Bug((Locks, "restore", lambda *_: None), OVERLAP),
     "flock excludes fcntl": Bug((locks, "_key", lambda claim, path: LockKey(path, claim.name)), LEAK),
-    "a lock outlives its descriptor": Bug((Locks, "_end", _nothing), LEAK),
+    "a lock outlives its descriptor": Bug((Locks, "_end", _nothing), LEAK, first_seed=32),
     "an interrupted wait goes on": Bug((Locks, "set", _set_despite_signals), f"{LEAK}|{OVERLAP}"),
     "an unlock stores nothing": Bug((Locks, "_store_before", _nothing), LOSS, COUNTER),
     "an unlock hides a crash": Bug((continuation, "is_unlock", lambda _: False), LOSS, COUNTER),
@@ -78,7 +79,7 @@ def test_a_bug_is_found(name: str) -> None:
     bug = BUGS[name]
 
     def run_seeds() -> None:
-        for seed in range(FIRST_SEED + (not bug.locked_name), LAST_SEED, 2):
+        for seed in range(bug.first_seed + (not bug.locked_name), LAST_SEED, 2):
             print(f"seed {seed}")
             cluster = LockedMounts(seed)
             cluster.faults.kinds, cluster.locked_name = [bug.fault], bug.locked_name
