@@ -329,7 +329,7 @@ class Lookups:
         with suppress(AlluxioError, TimeoutError), briefly():  # it may also be a new folder
             async with asyncio.timeout(HEAD_TIMEOUT_S):
                 ufs = await versions.bucket_of(self._mounts, lease.form.mount_id)
-                if not await ufs.may_exist(lease.form.ufs_path(path)):
+                if not (await ufs.may_exist(ufs_path := lease.form.ufs_path(path)) and await ufs.status(ufs_path)):
                     self.pages.note_missing(lease, path)
                     return Answer(None)  # as it was when the reader asked
         self.pages.drop(paths.parent(path))
