@@ -224,6 +224,20 @@ async def test_any_failure_to_connect_leaves_the_read_to_grpc(host):
         assert await asyncio.wait_for(links.take(), 30) is None
 
 
+@pytest.mark.parametrize("has_worked", [False, True])
+async def test_only_a_port_that_has_never_worked_is_reported_as_blocked(has_worked):
+    """For minutes after a host had lost its power, `status` advised opening a port."""
+    async with worker() as (links, _):
+        links._on_blocked = (blocked := []).append
+        assert not has_worked or await links.take() is not None
+        with socket.socket() as refusing:
+            refusing.bind(("127.0.0.1", 0))
+            links._port, links._places = refusing.getsockname()[1], []
+            for _ in range(2):
+                await links._open()
+    assert blocked == ([] if has_worked else ["127.0.0.1:1"])
+
+
 async def test_links_leave_descriptors_to_the_program(monkeypatch):
     monkeypatch.setattr(read_links, "_ALL", set())
     monkeypatch.setattr(read_links, "LINKS_MAX", 2)

@@ -82,7 +82,7 @@ class ReadLinks:
         local_sockets: bool = True,
         on_blocked: Callable[[str], None] | None = None,
     ) -> None:
-        """on_blocked  gets the address whenever links have failed twice in a row"""
+        """on_blocked  gets the address whenever links have failed twice in a row, unless one has ever worked"""
         self._on_blocked = on_blocked
         self.idle: list[ReadLink] = []  # the latest last
         self._address = address
@@ -161,6 +161,7 @@ class ReadLinks:
                         await link.greet(b"", self._greeting, None, "")
             link.release()
             link, self._pause_s, self._open_at_s = None, 0.0, 0.0
+            self._on_blocked = None  # later failures mean that the worker's host is down
             if self._idle_check is None:
                 self._close_unused()
         except Exception as error:  # without a pause, `take` would try again for ever
