@@ -417,6 +417,26 @@ async def test_masters_that_a_recovery_has_replaced_are_left(
                 assert not running.done()
 
 
+async def test_a_worker_outlasts_the_replacement_of_all_masters(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nobody: str
+) -> None:
+    """The hour that it waits for a master must not count from its own start."""
+    monkeypatch.setattr(reporting_module, "FOLLOW_SOON_S", INTERVAL_S)
+    now_s, old, readings = 1.0, OneOfMany(True), list[str]()
+    async with masters_of(old, others=(nobody,)) as cluster:
+        (listed,) = cluster.masters
+        changes = {"listed": lambda: readings.append(listed) or [listed], "clock": lambda: now_s}
+        async with a_worker(tmp_path, cluster, **changes) as (reporting, _, _):
+            await reporting.register()
+            async with in_background(reporting.run()) as running:
+                for now_s in (3000.0, 6000.0):
+                    await until(lambda now_s=now_s: reporting._heard_s == now_s)
+                old.leads, listed = False, nobody
+                await until(lambda: [each["address"] for each in reporting.masters()] == [nobody])
+                await more(readings, 4)
+                assert not running.done()
+
+
 async def more(items: list[Any], count: int = 2) -> None:
     """Return when the list has grown, so that what began before is over."""
     wanted = len(items) + count

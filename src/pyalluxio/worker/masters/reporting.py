@@ -102,6 +102,7 @@ class Reporting:
         self._runs: dict[str, int] = {}  # of the masters' processes, by the addresses at which they have answered
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._started_s: float | None = None
+        self._heard_s = float("-inf")  # also from masters that have been removed since
         self._is_running = False
         self._new_reporter = partial(
             MasterReporter,
@@ -468,8 +469,8 @@ class Reporting:
         self._tasks[address] = asyncio.create_task(self._reporters[address].run(), name=f"report-{address}")
 
     def _check_silence(self, started_s: float) -> None:
-        heard_s = max(reporter.last_contact_s or started_s for reporter in self._reporters.values())
-        if self._clock() - heard_s > self._settings.give_up_after_s:
+        self._heard_s = max(self._heard_s, *(each.last_contact_s or started_s for each in self._reporters.values()))
+        if self._clock() - self._heard_s > self._settings.give_up_after_s:
             errors = "; ".join(str(r.last_error) for r in self._reporters.values() if r.last_error is not None)
             raise Unavailable(f"No master answered for {self._settings.give_up_after_s:g} s; the last errors: {errors}")
 
