@@ -100,7 +100,7 @@ def test_recovery_page(network: Network) -> None:
         "Add new masters": lambda: [network[name].power_on() for name in ("h2", "h3")],
     }
     for block in pages.blocks(page):
-        if block.mark != "console" or block.heading.startswith("A shared cache"):  # see test_sharing_recovery.py
+        if block.mark != "console" or block.heading.startswith("A shared cache"):  # see test_sharing_events.py
             continue
         events.pop(block.heading, list)()
         for typed in pages.typed(block):

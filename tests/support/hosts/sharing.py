@@ -14,6 +14,11 @@ from tests.support.storage.s3_server import S3Server
 
 PAGE = (Path(__file__).parents[3] / "docs/operate/sharing.md").read_text()
 START, REPLACE = ([*pages.typed(block)] for block in pages.blocks(PAGE) if block.mark == "console")
+FORCE, BACKUP, RESTORE = (
+    [*pages.typed(block)]
+    for block in pages.blocks((Path(__file__).parents[3] / "docs/operate/recovery.md").read_text())
+    if block.heading.startswith("A shared cache")
+)
 PORTS = [int(port) for cell in re.findall(r"^\| ([\d, ]+) \|", PAGE, re.MULTILINE) for port in cell.split(",")]
 FOLDER = ".local/state/pyalluxio/up"
 FILES = {f"images/{number}": bytes([number]) * (3_000_000 if number == 0 else 50_000) for number in range(12)}
@@ -62,3 +67,16 @@ def age_certificate(site: Site, name: str, master: str, days: float) -> None:
     file = f"{FOLDER}/conf/tls/node.pem"
     site.run(master, f"echo '{site.run(name, f'cat {file}')}' > old.pem")
     site.run(name, f"echo '{site.python(master, AGED.format(days=days))}' > aged && mv aged {file}")
+
+
+def write_only_copy(site: Site, name: str, file: str = "") -> None:
+    """Write a file that only one host has, with that host's name in it, and by default as its own name."""
+    path, address = f"/lake/{file or name}", site.host(name).address
+    policy = (
+        "alluxio.user.file.copyfromlocal.block.location.policy.class=alluxio.client.block.policy.SpecificHostPolicy"
+    )
+    only = f"-Dalluxio.user.file.writetype.default=MUST_CACHE -D{policy} -Dalluxio.worker.hostname={address}"
+    where = site.run(
+        name, f"echo {name} > only && alluxio fs copyFromLocal only {path} {only} && alluxio fs location {path}"
+    )
+    assert re.findall(r"10\.77\.0\.\d+", where) == [address]

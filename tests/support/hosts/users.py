@@ -46,12 +46,16 @@ _FUSE_DEVICE = "mknod -m 666 /run/fuse c 10 229 && mount --bind /run/fuse /dev/f
 
 
 class Site:
-    """`gets` has the path of each GET of an object that a host has sent to the S3 server."""
+    """`gets` has the path of each GET of an object that a host has sent to the S3 server.
+
+    That server does not know the ids in `revoked_keys`.
+    """
 
     def __init__(self, network: Network, ports: Iterable[int]) -> None:
         self.network = network
         self.ports = sorted(ports)
         self.gets: list[str] = []
+        self.revoked_keys: set[str] = set()
         self.profile = _SHELL  # runs before each line of shell
 
     def host(self, name: str) -> Host:
@@ -84,6 +88,12 @@ class Site:
         source, target = (self.host(each).root / HOME[1:] for each in (name, copy))
         # Files of a running cache come and go.
         subprocess.run(["cp", "-a", source / ".local", target], check=False, timeout=120)
+
+    def name_everywhere(self, name: str, alias: str) -> None:
+        """Let a further name lead to a host's address, on all running hosts."""
+        for host in self.network.hosts.values():
+            if host.process is not None:
+                host.run_as_root(f"echo '{self.host(name).address} {alias}' >> /etc/hosts")
 
     def share_home(self, name: str) -> None:
         """Let a host have the same state folder as the others for which this is called."""
@@ -121,7 +131,7 @@ def site_before(endpoint: str, ports: Iterable[int], more: Mapping[str, Path] | 
     more  further folders that the hosts can read, by their names below /mnt
     """
     with site_and_listener(ports, more or {}) as (site, listener):
-        threading.Thread(target=_relay, args=(listener, urlsplit(endpoint).port, site.gets), daemon=True).start()
+        threading.Thread(target=_relay, args=(listener, urlsplit(endpoint).port, site), daemon=True).start()
         yield site
 
 
@@ -154,11 +164,13 @@ def _listener_in(network: Network) -> socket.socket:
     return socket.create_server(S3_ADDRESS)
 
 
-def _relay(listener: socket.socket, port: int, gets: list[str]) -> None:
+def _relay(listener: socket.socket, port: int, site: Site) -> None:
     def carry(source: socket.socket, target: socket.socket) -> None:
         with source, contextlib.suppress(OSError):
             while data := source.recv(1 << 18):
-                gets.extend(path.decode() for path in re.findall(rb"\AGET (/[^/? ]+/[^? ]+)", data))
+                for key in tuple(site.revoked_keys):
+                    data = data.replace(f"Credential={key}/".encode(), f"Credential=!{key[1:]}/".encode())
+                site.gets.extend(path.decode() for path in re.findall(rb"\AGET (/[^/? ]+/[^? ]+)", data))
                 target.sendall(data)
         with contextlib.suppress(OSError):
             target.shutdown(socket.SHUT_RDWR)

@@ -1,4 +1,4 @@
-"""Several machines that see one folder; `tests/e2e/install/test_sharing_machines.py` has real ones."""
+"""Several machines that see one folder; `tests/e2e/install/test_sharing_events.py` has real ones."""
 
 from __future__ import annotations
 
