@@ -55,6 +55,7 @@ async def test_the_rest_is_served_without_a_new_status(finds_leader: bool, folde
         await fail_over(cluster)
         if finds_leader:
             await cluster.delete(paths.pop())
+            await until(lambda: not cluster.master.leases._changed)  # or its folder would get a new status
         count = cluster.master.recalls.counts.statuses
         await holder.start_again(folder)
         assert all(map(holder.find, paths))
