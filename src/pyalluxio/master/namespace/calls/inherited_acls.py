@@ -11,7 +11,9 @@ which that has happened, and refuses a later one that is narrower, until a recur
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from contextlib import suppress
+from itertools import islice
 
 from msgspec import msgpack
 from msgspec.structs import replace
@@ -23,14 +25,16 @@ from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import LOADED_AT_ONCE, Metadata, StorageFailed, Wanted
 from pyalluxio.master.ops import checks, load_metadata, set_acl
-from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.set_acl import SetAclRequest
 from pyalluxio.master.state import tree_marks
 from pyalluxio.master.state.acl import Acl, permits_more
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.master.state.inode_tree import children, inode_at, lookup
 from pyalluxio.master.state.intents import LOADED_IN_DOUBT
 from pyalluxio.parallel import for_each
+
+STEP_NAMES = 2000
 
 _decode = msgpack.Decoder(Acl | None).decode
 
@@ -85,8 +89,12 @@ class InheritedAcls:
         await self._load_in_doubt(folder, in_doubt, record)
 
     async def _load_in_doubt(self, folder: Inode, in_doubt: list[str], record: bytes | None) -> None:
-        """The record comes first: after a fail-over, the repeated change may find nothing left to load."""
-        await self._record(msgpack.encode(folder.default_acl))
+        """The record comes first: after a fail-over, the repeated change may find nothing left to load.
+
+        It stays unless the folder ends with the very same children, even if another call has taken it back meanwhile.
+        """
+        before = await self._sum_of_children(folder)
+        await self._record(new_record := msgpack.encode(folder.default_acl))
         wanted = Wanted()
         try:
             if tree_marks.contains(in_doubt, self._path):
@@ -94,10 +102,21 @@ class InheritedAcls:
             else:
                 await self._load_toward(in_doubt)
         finally:
-            if (now := self._master.inode_at(self._path)) is not None and now.child_count == folder.child_count:
-                await self._record(record)
+            await self._record(record if await self._sum_of_children(folder) == before else new_record)
         if wanted.unanswered:
             raise StorageFailed(f'"{self._path}" has to be listed for this change; try again. {wanted.unanswered[0]}')
+
+    async def _sum_of_children(self, folder: Inode) -> int:
+        """Return the sum of their ids. Their number would hide a load beside a deletion."""
+
+        def add_up(context: ReadContext) -> Generator[None, ReadContext, int]:
+            total, first = 0, ""
+            while named := list(islice(children(context.tx, folder.id, first), STEP_NAMES)):
+                total, first = total + sum(inode_id for _, inode_id in named), named[-1][0] + "\0"
+                context = yield
+            return total
+
+        return int(await self._master.read_in_parts(None, add_up))
 
     async def _load_toward(self, below: list[str]) -> None:
         """Load the children of the folder that lead to some paths."""
@@ -106,8 +125,8 @@ class InheritedAcls:
             with suppress(FileDoesNotExist, InvalidPath):
                 await self._metadata.load_missing(path, Wanted(), even_if_absent=False)
 
-        children = {paths.join(self._path, paths.relative(each, self._path).partition("/")[0]) for each in below}
-        await for_each([each for each in sorted(children) if not self._master.inode_at(each)], load, LOADED_AT_ONCE)
+        leading = {paths.join(self._path, paths.relative(each, self._path).partition("/")[0]) for each in below}
+        await for_each([each for each in sorted(leading) if not self._master.inode_at(each)], load, LOADED_AT_ONCE)
 
     async def _permits_more(self, folder: Inode, default_acl: Acl | None, other: Acl | None) -> bool:
         """Return whether one default ACL gives some user more than another on the new objects and subfolders."""
