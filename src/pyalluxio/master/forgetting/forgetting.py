@@ -31,7 +31,7 @@ from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.forget_unused import forgettable_path
 from pyalluxio.master.ops.step_budget import StepBudget
-from pyalluxio.master.state import inode_tree
+from pyalluxio.master.state import inode_tree, name_sums
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, LOADED, SYNC_POINTS
 
 log = logging.getLogger(__name__)
@@ -192,6 +192,10 @@ class Forgetting:
                     self._used.ids.note(inode_id)
                 else:
                     leaving.append(path)
+                    inode = inode_tree.inode(context.tx, inode_id)
+                    if not inode.is_directory or inode.direct_children_loaded:  # no worker's object shows this name
+                        for entry in name_sums.ends_above(context.tx, path):
+                            context.emit(entry)
                     context.emit(ForgetEntry(inode_id))
 
         with self._metadata.in_use.forgetting() as leaving:

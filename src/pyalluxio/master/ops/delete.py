@@ -371,8 +371,8 @@ def run(context: OpContext, request: DeleteRequest, outcome: UfsOutcome = NO_UFS
     deletion = _Deletion(request, top, outcome)
     walk = TreeWalk(top, request.path, children_first=True)
     if request.alluxio_only and top.persistence_state == PERSISTED:  # the names that are left no longer prove a listing
-        for stored in name_sums.stored_above(context.tx, request.path):
-            context.emit(name_sums.entry_of(stored.folder_id, None))
+        for entry in name_sums.ends_above(context.tx, request.path):
+            context.emit(entry)
     while not walk.is_done:
         for path, inode in walk.take(context.tx, CHUNK_INODES):
             deletion.delete(context, path, inode)

@@ -6,7 +6,8 @@ of its folder. If the workers' objects and the inodes together give the same one
 
 The checksum is a sum with one term for each file and folder from the bucket. What clients have created has inodes that
 are never forgotten, and is left out. A deletion or rename through the cluster corrects the sum. Any other difference
-makes it fail, until the next load.
+makes it fail, until the next load. A name may have only its inode to show such a difference, so the sum ends when the
+namespace drops a name that the bucket still has. It also ends when a folder comes from outside, with unknown names.
 """
 
 from __future__ import annotations
@@ -80,6 +81,11 @@ def entry_of(folder_id: int, names: NameSum | None) -> UpdateInodeEntry:
     return UpdateInodeEntry(id=folder_id, xattr={LOADED_NAMES: msgpack.encode(names)}, xattr_update_strategy=strategy)
 
 
+def ends_above(tx: ReadTx, path: str) -> list[UpdateInodeEntry]:
+    """Return the entries that remove all sums which a path counts for."""
+    return [entry_of(stored.folder_id, None) for stored in stored_above(tx, path)]
+
+
 def removals_in(batch: Sequence[Entry]) -> list[DeleteFileEntry | RenameEntry]:
     return [entry for entry in batch if isinstance(entry, (DeleteFileEntry, RenameEntry))]
 
@@ -88,10 +94,13 @@ def corrections(
     committed: ReadTx, tx: ReadTx, removals: Iterable[DeleteFileEntry | RenameEntry]
 ) -> list[UpdateInodeEntry]:
     """Return the entries that have to follow the deletions and renames of a batch, which `tx` has applied."""
-    by_folder = Counter[str]()
+    by_folder, ended = Counter[str](), set[int]()
     for entry in removals:
+        slash = "/" * (sequence_number(entry.id) != SEQUENCE_MAX)
+        if slash and isinstance(entry, RenameEntry) and entry.path and entry.new_path:
+            above = stored_above(tx, paths.parent(entry.new_path))
+            ended |= {stored.folder_id for stored in above if not paths.is_below(entry.path, stored.top)}
         if entry.path and is_summed(committed, entry.id):
-            slash = "/" * (sequence_number(entry.id) != SEQUENCE_MAX)
             by_folder[paths.parent(entry.path)] -= sum_of([entry.path + slash])
             if isinstance(entry, RenameEntry) and entry.new_path:
                 by_folder[paths.parent(entry.new_path)] += sum_of([entry.new_path + slash])
@@ -100,4 +109,4 @@ def corrections(
         for stored in stored_above(tx, folder):
             names = sums.get(stored.folder_id, stored.names)
             sums[stored.folder_id] = replace(names, total=names.total + difference)
-    return [entry_of(folder_id, names) for folder_id, names in sums.items()]
+    return [entry_of(folder_id, names) for folder_id, names in (sums | dict.fromkeys(sorted(ended))).items()]
