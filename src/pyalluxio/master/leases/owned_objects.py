@@ -212,6 +212,8 @@ class OwnedObjects:
         """Return whether the cluster has certainly not changed an object since its worker has asked the bucket."""
         if owned.HasField("ageS"):
             return True
+        if owned.formerHolder and self._calls.answering_holder(owned.path) in (0, owned.formerHolder):
+            return False  # only the worker that has taken its path could say whether readers have seen a newer version
         if self._metadata.times.may_be_superseded(owned.path, asked_s := sent_s - owned.voidAgeS):
             return False
         with suppress(InvalidPath), self._master.view() as context:

@@ -77,6 +77,13 @@ class OwnerCalls:
                 loans.claimed(reply.vacated, Claim(number, None), is_tree=True)
         return reply if holder in self._recalls.ledger.holders else None
 
+    def answering_holder(self, path: str) -> int:
+        """Return the holder of a path's present worker; 0 if that has ended or fallen silent."""
+        ledger, outbox = self._recalls.ledger, self._supply.outboxes.get(self._supply.owners.of(path))
+        if outbox is None or (state := ledger.holders.get(outbox.holder)) is None or outbox.holder in ledger.parked:
+            return 0
+        return 0 if self._silent.get(outbox.holder) == state.heard_s else outbox.holder
+
     async def _send(self, holder: int, name: str, request: Any, timeout_s: float) -> Any:
         until_s = now_s() + UNHEARD_S
         while (worker := self._registry.worker(self._supply.worker_ids.get(holder, 0))) is None:

@@ -147,6 +147,11 @@ class Supply:
             self.resume()
         return outbox
 
+    async def slots_of(self, worker_id: int) -> bytes:
+        while (slots := self.owners.slots_of(worker_id)) is None:  # noqa: ASYNC110 - each call does a part of the work
+            await asyncio.sleep(0)
+        return slots
+
     def container_for(self, path: str, draw: Callable[[], int | None]) -> int | None:
         return self.owners.container_for(path, draw)
 

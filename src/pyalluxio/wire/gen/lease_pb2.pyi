@@ -406,7 +406,7 @@ class OwnerResponse(_message.Message):
     def __init__(self, objects: _Optional[_Iterable[_Union[OwnedObject, _Mapping]]] = ..., hasMore: _Optional[bool] = ..., vacated: _Optional[str] = ..., confirmedCount: _Optional[int] = ..., forgotten: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class OwnedObject(_message.Message):
-    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions", "mountPointId")
+    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions", "mountPointId", "formerHolder")
     PATH_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -416,6 +416,7 @@ class OwnedObject(_message.Message):
     VOIDAGES_FIELD_NUMBER: _ClassVar[int]
     PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINTID_FIELD_NUMBER: _ClassVar[int]
+    FORMERHOLDER_FIELD_NUMBER: _ClassVar[int]
     path: str
     ufsPath: str
     fileId: int
@@ -425,10 +426,11 @@ class OwnedObject(_message.Message):
     voidAgeS: float
     permissions: BucketPermissions
     mountPointId: int
-    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ..., mountPointId: _Optional[int] = ...) -> None: ...
+    formerHolder: int
+    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ..., mountPointId: _Optional[int] = ..., formerHolder: _Optional[int] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
-    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "awayMounts", "nowS", "heldS", "objectSettings", "holderCount", "bypassed", "lastBypass", "ownersVersion")
+    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "awayMounts", "nowS", "heldS", "objectSettings", "holderCount", "bypassed", "lastBypass", "ownersVersion", "slots")
     RENEWAL_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     LISTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -445,6 +447,7 @@ class RenewResponse(_message.Message):
     BYPASSED_FIELD_NUMBER: _ClassVar[int]
     LASTBYPASS_FIELD_NUMBER: _ClassVar[int]
     OWNERSVERSION_FIELD_NUMBER: _ClassVar[int]
+    SLOTS_FIELD_NUMBER: _ClassVar[int]
     renewal: Renewal
     statuses: _containers.RepeatedCompositeFieldContainer[Status]
     listings: _containers.RepeatedCompositeFieldContainer[Listing]
@@ -461,7 +464,8 @@ class RenewResponse(_message.Message):
     bypassed: _containers.RepeatedScalarFieldContainer[str]
     lastBypass: int
     ownersVersion: int
-    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., awayMounts: _Optional[_Iterable[int]] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., objectSettings: _Optional[int] = ..., holderCount: _Optional[int] = ..., bypassed: _Optional[_Iterable[str]] = ..., lastBypass: _Optional[int] = ..., ownersVersion: _Optional[int] = ...) -> None: ...
+    slots: bytes
+    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., awayMounts: _Optional[_Iterable[int]] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., objectSettings: _Optional[int] = ..., holderCount: _Optional[int] = ..., bypassed: _Optional[_Iterable[str]] = ..., lastBypass: _Optional[int] = ..., ownersVersion: _Optional[int] = ..., slots: _Optional[bytes] = ...) -> None: ...
 
 class Renewal(_message.Message):
     __slots__ = ("holder", "leadership", "number", "recalled", "lease_s", "settings", "first_sequence", "sequence", "predecessor")

@@ -6,6 +6,7 @@ Rule 3: all rows are void when the holder changes, since it may have missed clai
 Rule 4: a row outlives its block for a while, so that the eviction policy recognizes an object that returns.
 Rule 5: where others have asked the bucket while this worker was away, its rows are *overtaken*: they are void, and
         do not count even in an outage.
+Rule 6: once others have asked the bucket, the rows in the slots that this worker has lost are void, too.
 """
 
 from __future__ import annotations
@@ -300,6 +301,15 @@ class Catalog:
         if last_bypass != self.state.last_bypass:
             self.state.overtaken_ms, self.state.last_bypass = dict(overtaken), last_bypass
             self._log([(HEAD, msgpack.encode(self.head))] * (self.row_count > 0))  # the state is saved with any change
+
+    def note_slots(self, present: bytes) -> None:
+        """Apply rule 6 after a bypass. A new leader that does not count this worker yet gives it no slots at all."""
+        kept = int.from_bytes(present, "little")
+        if kept and (lost := int.from_bytes(self.state.slots, "little") & ~kept):
+            self.leases.end_all()
+            moved_slots = joined_slots(self.head.moved_slots, lost.to_bytes(len(self.state.slots), "little"))
+            self._write_head(replace(self.head, moved_slots=moved_slots, moved_s=self.now_s()))
+            self._log([(HEAD, msgpack.encode(self.head))])
 
     def claim(self, path: str, *, is_tree: bool) -> None:
         if len(path.encode()) > PATH_BYTES_MAX:

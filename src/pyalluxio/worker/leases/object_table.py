@@ -19,12 +19,14 @@ from typing import Any, Final
 from msgspec import Struct, msgpack
 
 from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.client.ownership import slot_of
 from pyalluxio.ids import SEQUENCE_MAX, BlockId
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.stored_etag import ETAG, etag_of
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.gen.grant_pb2 import Grant
+from pyalluxio.wire.leases import has_slot
 
 HEAD: Final = b"#"
 IDS, FORMS = b"@", b"%"
@@ -59,14 +61,22 @@ class ObjectsHead(Struct, array_like=True, gc=False):
     """void_trees, void_stamps  prefixes of paths, and up to which stamp their rows are void
     places                   for each directory, a serialized BlockLocation, and whether it is in the top tier
     shift_s                  grows by years with each reboot, which ends all maximum ages
+    moved_slots, moved_s     slots that other workers have had; their rows are void unless confirmed after that time
     """
 
     void_trees: tuple[bytes, ...] = ()
     void_stamps: tuple[int, ...] = ()
     places: tuple[tuple[bytes, bool], ...] = ()
     shift_s: float = 0.0
+    moved_slots: bytes = b""
+    moved_s: float = -math.inf
+
+    def has_moved(self, path: bytes, row: Row) -> bool:
+        return row.confirmed_s <= self.moved_s and has_slot(self.moved_slots, slot_of(path))
 
     def is_void(self, path: bytes, row: Row) -> bool:
+        if self.moved_slots and self.has_moved(path, row):
+            return True
         if row.stamp > (self.void_stamps[-1] if self.void_stamps else 0):
             return False
         trees = zip(self.void_trees, self.void_stamps, strict=True) if path.startswith(self.void_trees) else ()

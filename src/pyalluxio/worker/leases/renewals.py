@@ -295,6 +295,7 @@ class Renewals:
             log.info("Keeping the saved table of leases; %d paths have changed", len(reply.renewal.recalled))
         self.catalog.renewed(tenure.last, reply.clusterId, reply.objectSettings, is_void=is_void)
         self.catalog.note_bypassed(reply.bypassed if tenure.last.holder != last.holder else (), reply.lastBypass)
+        self.catalog.note_slots(reply.slots)
         # A new leader may find another owner or mode in a bucket's ACL. And a worker that takes the paths of another
         # for a second time has to ask for them again, so that the journal records it.
         if tenure.last.leadership != last.leadership or self._owners_version not in (0, reply.ownersVersion):

@@ -96,6 +96,8 @@ class OwnerService:
         age_s = (catalog.now_s() - row.confirmed_s) / CLOCK_RATE_MIN
         if catalog.is_void(owned.path, row):
             owned.voidAgeS = math.inf if catalog.is_overtaken(owned.path, row) else age_s
+            if catalog.head.has_moved(owned.path.encode(), row):
+                owned.formerHolder = self._renewals.last.holder
         else:
             owned.ageS = age_s
 
@@ -125,6 +127,8 @@ class OwnerService:
             for path, row in rows:
                 version = page.versions.get(after := paths.relative(path, folder))
                 if version is not None and versions.is_unchanged(row, version):
+                    if catalog.head.has_moved(path.encode(), row):
+                        continue  # its present worker may see a newer version at any time
                     reply.confirmedCount += 1
                     row.confirmed_s, row.is_listed = max(row.confirmed_s, confirmed_s), True
                     row.xattr = versions.attributes_after(row, version)

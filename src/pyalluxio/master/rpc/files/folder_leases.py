@@ -125,9 +125,8 @@ class FolderLeases:
         self, reply: Any, offers: dict[str, Offer], holder: int, worker_id: int, moved_version: int
     ) -> None:
         """Add the leases to an OpenResponse. Raises NotLeader; Busy; DiskFull."""
-        ledger, owners, size_bytes = self._recalls.ledger, self._supply.owners, 0
-        while (slots := owners.slots_of(worker_id)) is None:  # noqa: ASYNC110 - each call does a part of the work
-            await asyncio.sleep(0)
+        ledger, size_bytes = self._recalls.ledger, 0
+        slots = await self._supply.slots_of(worker_id)
         folders = [paths.parent(top) if offer.is_name else top for top, offer in offers.items()]
         for folder in folders:
             await self._metadata.owners().note_bypass(folder)

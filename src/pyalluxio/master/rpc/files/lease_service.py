@@ -147,6 +147,8 @@ class LeaseService:
             if bypassed := bypassed_trees(context.tx):
                 reply.bypassed.extend(top for number, top in bypassed if number > request.lastBypass)
                 reply.lastBypass, reply.ownersVersion = bypassed[-1][0], self._supply.owners.version
+        if reply.bypassed and holder in ledger.loans:
+            reply.slots = await self._supply.slots_of(request.reads.workerId)
         await fence.confirm()
         renewal = ledger.renew(holder, arrived_s)._replace(
             settings=self._settings, first_sequence=recalls.first_sequence, sequence=recalls.sequence()
