@@ -3,130 +3,28 @@
 from __future__ import annotations
 
 import asyncio
+import random
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 
 import pytest
 
-from pyalluxio.client import AsyncFileSystem
-from pyalluxio.errors import FailedPrecondition, NotFound, StorageUnavailable
+from pyalluxio.errors import AlluxioError, FailedPrecondition
+from pyalluxio.master.forgetting.forgetting import BUDGET, GRACE
 from pyalluxio.master.namespace.sync.loader import Loader
 from pyalluxio.ufs.objects.objects import Permissions
-from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
 from pyalluxio.worker.leases import catalog
 from pyalluxio.worker.leases.catalog import Catalog
 from pyalluxio.worker.objects import owner_service
-from tests.sim.cluster import leaks, system
+from tests.sim.cluster import system
 from tests.sim.cluster.bucket import SCHEME, SimObjects
-from tests.sim.cluster.cluster import Cluster
+from tests.sim.cluster.data_set import AGE, OTHER, OTHERS, PATHS, TOP, Site
 from tests.sim.cluster.servers import Worker
-from tests.sim.cluster.workload import Client, key_of
-
-AGE = "alluxio.underfs.metadata.max.age"
-TOP, OTHER = "/far/set", "/far/other"
-PATHS = [f"{TOP}/{name}" for name in ("0", "1", "2", "a-1", "a/0", "a/1", "b/deep/0", "b/deep/1")]
-OTHERS = [f"{OTHER}/{number}" for number in range(4)]
+from tests.sim.cluster.workload import key_of
 
 
 def full(*values: object) -> object:
     return pytest.param(*values, marks=pytest.mark.full)
-
-
-class Site(Cluster):
-    """One master and two workers. Each object of the data set contains its path."""
-
-    master_counts, worker_counts, quotas = (1,), (2,), (8_000_000,)
-    fs: AsyncFileSystem
-
-    def __init__(self, script: Callable[[Site], Awaitable[None]], age: str = "60s") -> None:
-        super().__init__(1)
-        self.properties |= {AGE: age}
-        self._script = script
-        for path in (*PATHS, *OTHERS):
-            self.bucket.preload(key_of(path), path.encode(), age_s=3600)
-
-    async def _prepare(self, admin: Client) -> None:
-        await admin.fs.mount("/far", f"{SCHEME}://bucket/far")
-        await asyncio.sleep(5.0)  # for the workers to get their slots, and their first renewals
-
-    async def _make_trouble(self) -> None:
-        await self.with_new_client(self._script)
-
-    async def _settle(self) -> None:
-        """The scripts end in an outage."""
-
-    async def with_new_client(self, work: Callable[[Site], Awaitable[None]]) -> None:
-        """A new client has no old answers, and knows the present workers."""
-
-        async def run(admin: Client) -> None:
-            earlier, self.fs = getattr(self, "fs", admin.fs), admin.fs
-            await work(self)
-            self.fs = earlier
-
-        await self._as_admin(run)
-
-    async def read(self, paths: list[str]) -> list[bytes | None]:
-        """Return what a new client reads; None for a missing file, and b"" for a refusal."""
-        contents: list[bytes | None] = []
-
-        async def read(_: Site) -> None:
-            for path in paths:
-                for _attempt in range(3):  # until it has a link to the worker, a client asks the leader
-                    if await self.fs.context.hits.look_up(path, FETCHES | ONLY_WHOLE, 0, 100):
-                        break
-                    await asyncio.sleep(0.5)
-                try:
-                    contents.append(await self.fs.read_bytes(path))
-                except (NotFound, StorageUnavailable) as error:
-                    contents.append(None if isinstance(error, NotFound) else b"")
-
-        await self.with_new_client(read)
-        return contents
-
-    async def own(self, paths: list[str]) -> None:
-        """Make the workers own some objects, and save their catalogs."""
-        assert await self.read(paths) == [path.encode() for path in paths]
-        assert not self.inode_count()
-        await asyncio.sleep(2.5)
-
-    def owned_by(self, worker: Worker, paths: list[str]) -> list[str]:
-        owned = [path for path in paths if worker.catalog.get(path)]
-        assert owned
-        return owned
-
-    async def load(self) -> None:
-        assert (await self.fs.jobs.ended(await self.fs.jobs.load(TOP))).is_complete
-        await asyncio.sleep(2.5)  # the workers save their catalogs
-
-    async def listed(self, top: str, **options: bool) -> list[str] | None:
-        """Return the paths in a listing, those of folders with a slash; None for a refusal."""
-        try:
-            return sorted(each.path + "/" * each.is_directory for each in await self.fs.list_status(top, **options))
-        except StorageUnavailable:
-            return None
-
-    def inode_count(self) -> int:
-        return sum(self.serving_master().file_system.inode_at(path) is not None for path in PATHS)
-
-    async def take_away(self, worker: Worker, end: str) -> None:
-        """End a worker. After a stop the other one has its paths, and after a crash the leader answers for them."""
-        self.faults.kill_worker = Worker.kill  # type: ignore[method-assign]  # without the restart
-        (worker.kill if end == "crash" else worker.stop)()
-        await asyncio.sleep(10.0)
-
-    async def crash(self, *workers: Worker) -> None:
-        for worker in workers:
-            worker.kill()
-        for worker in workers:
-            worker.start()
-        await self.until_available()
-
-    async def fail_over(self) -> None:
-        self.crashed(self.leader(), is_power_cut=False)
-        await self.until_available()
-
-    async def until_available(self) -> None:
-        await self._until_none(leaks.unavailable, "the cluster does not return")
-        await asyncio.sleep(3.0)
 
 
 @pytest.mark.parametrize(
@@ -159,6 +57,41 @@ def test_no_object_returns_in_an_older_version_than_a_reader_has_seen(end, chang
         assert await site.read(others) == [path.encode() for path in others]
 
     Site(script).run()
+
+
+@pytest.mark.parametrize(
+    ("end", "is_outage"), [("stop", False), ("crash", True), full("stop", True), full("crash", False), full("", True)]
+)
+def test_no_object_returns_from_the_worker_that_has_lost_it_to_a_new_host(end, is_outage):
+    """The former worker has lived all the time, and its record is still within the maximum age."""
+
+    async def script(site: Site) -> None:
+        await site.own(PATHS)
+        joined = site.workers["w3"] = Worker(site, "w3", site.disks.add("w3", is_in_memory=False), 8_000_000)
+        joined.start()
+        await site.until_available()
+        supply = site.serving_master().leases
+        joined_id = supply.worker_ids[joined.catalog.state.holder]
+        changed, unread = [path for path in PATHS if supply.owners.of(path) == joined_id]
+        site.bucket.store(key_of(changed), latest := site.new_version(10))
+        assert await site.read([changed]) == [latest]
+        assert site.owned_by(joined, PATHS) == [changed]
+        await asyncio.sleep(2.0)  # for a renewal
+        if end:
+            await site.take_away(joined, end)
+        site.bucket.is_away = is_outage
+        is_refused = is_outage and end
+        assert await site.read([changed, unread]) == ([b"", b""] if is_refused else [latest, unread.encode()])
+        others = [path for path in PATHS if path not in (changed, unread)]
+        assert await site.read(others) == [path.encode() for path in others]
+        if end == "stop" and not is_outage:  # what the bucket has confirmed since counts like any other object
+            await asyncio.sleep(2.5)
+            site.bucket.is_away = True
+            del site.workers["w3"]
+            await site.crash(site.workers["w1"], site.workers["w2"])
+            assert await site.read([changed, unread]) == [latest, unread.encode()]
+
+    Site(script, "1h").run()
 
 
 @pytest.mark.parametrize("has_new_leader", [False, full(True)])
@@ -235,7 +168,7 @@ def test_a_loaded_tree_can_be_listed(event, age, monkeypatch):
     Site(script, age).run()
 
 
-@pytest.mark.parametrize("loss", ["worker", full("record"), full("inode"), full("later object")])
+@pytest.mark.parametrize("loss", ["worker", "renamed folder", full("record"), full("inode"), full("later object")])
 def test_no_listing_in_an_outage_lacks_files(loss):
     """A job would take a part of its data set for all of it."""
 
@@ -246,6 +179,8 @@ def test_no_listing_in_an_outage_lacks_files(loss):
             worker.kill()
         elif loss == "record":
             worker.catalog.remove(worker.catalog.rows(TOP, count_max=1))
+        elif loss == "renamed folder":
+            await site.fs.rename(OTHER, f"{TOP}/other")
         elif loss == "inode":
             await site.fs.delete(PATHS[0], alluxio_only=True)
         else:
@@ -262,6 +197,75 @@ def test_no_listing_in_an_outage_lacks_files(loss):
             assert {*PATHS} < {*await site.listed(TOP, recursive=True, with_ids=False)}
 
     Site(script).run()
+
+
+@pytest.mark.parametrize("event", ["new version", full("later object")])
+def test_no_listing_in_an_outage_lacks_a_forgotten_file(event):
+    """Its name is not in the checksum of the load, which only its inode has shown to be outdated."""
+
+    async def script(site: Site) -> None:
+        await site.load()
+        await site.fs.list_status(TOP, recursive=True)
+        site.bucket.store(key_of(path := PATHS[0] if event == "new version" else f"{TOP}/later"), b"any")
+        await site.fs.needs_sync(TOP)
+        await site.fs.list_status(TOP, recursive=True)
+        await asyncio.sleep(15.0)
+        assert site.serving_master().file_system.inode_at(path) is None
+        site.bucket.is_away = True
+        await site.fail_over()
+        assert await site.listed(TOP, recursive=True, with_ids=False) is None
+
+    site = Site(script)
+    site.properties |= {BUDGET: "1", GRACE: "200ms", "alluxio.master.worker.connect.wait.time": "1s"}
+    site.run()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(24))
+def test_a_loaded_tree_is_listed_completely_or_not_at_all_after_any_changes(seed):
+    """Only the cluster adds and removes names, so the bucket says what a listing has to show."""
+    rng = random.Random(seed)
+
+    def stored(top: str) -> list[str]:
+        return sorted(f"/{key}" for key in site.bucket.objects if key.startswith(key_of(top) + "/") and key[-1] != "/")
+
+    async def script(site: Site) -> None:
+        fs = site.fs
+        await site.load()
+        for number in range(rng.randint(1, 2)):
+            change = rng.choice(["delete", "rename", "move in", "write", "rewrite", "list"])
+            path = rng.choice(stored(OTHER if change == "move in" else TOP) or PATHS)
+            new = f"{rng.choice([TOP, OTHER]) if change == 'rename' else TOP}/n{number}"
+            if "write" not in change and rng.random() < 0.5 and (folder := path.rpartition("/")[0]) != TOP:
+                path = folder
+            site.trace("admin", f"{change} {path} {new}")
+            with suppress(AlluxioError):
+                if change == "delete":
+                    await fs.delete(path, recursive=True, alluxio_only=rng.random() < 0.3)
+                elif change in ("rename", "move in"):
+                    await fs.rename(path, new)
+                elif change == "write":
+                    await fs.write_bytes(rng.choice([path, new]), b"new", overwrite=True, write_type="CACHE_THROUGH")
+                else:
+                    await fs.list_status(TOP, recursive=True)
+                if change == "rewrite" and site.bucket.content(key_of(path)):
+                    site.bucket.store(key_of(path), site.new_version(10))
+                    await fs.get_status(path, sync_interval_ms=0)
+        await asyncio.sleep(8.0)
+        site.bucket.is_away = True
+        await site.fail_over()
+        if (listed := await site.listed(TOP, recursive=True, with_ids=rng.random() < 0.5)) is not None:
+            assert [path for path in listed if path[-1] != "/"] == stored(TOP)
+
+    site = Site(script)
+    if seed % 2:
+        site.properties |= {BUDGET: "1", GRACE: "200ms", "alluxio.master.worker.connect.wait.time": "1s"}
+    site.run()
+
+
+async def _readable(_: SimObjects) -> Permissions:
+    """Those of a bucket in which a default ACL can add rights."""
+    return Permissions("alluxio", "alluxio", 0o755)
 
 
 def test_a_fail_over_does_not_hide_that_objects_were_loaded_in_doubt(monkeypatch):
@@ -283,8 +287,45 @@ def test_a_fail_over_does_not_hide_that_objects_were_loaded_in_doubt(monkeypatch
         with pytest.raises(FailedPrecondition, match="would not close them"):
             await site.fs.set_acl(OTHER, "MODIFY", ["default:user:ann:---"])
 
-    async def readable(_: SimObjects) -> Permissions:
-        return Permissions("alluxio", "alluxio", 0o755)
+    with system.changed((SimObjects, "permissions", _readable)):
+        Site(script).run()
 
-    with system.changed((SimObjects, "permissions", readable)):
+
+@pytest.mark.parametrize("seed", [0, *map(full, range(1, 6))])
+def test_no_other_call_hides_that_objects_were_loaded_in_doubt(seed):
+    """While a default ACL gets wider, its caller may give up and try again, and other files may leave the folder."""
+    rng, folders = random.Random(seed), [f"{OTHER}/in-{number}" for number in range(12)]
+
+    async def disturb(site: Site, folder: str) -> None:
+        async def grant(timeout_s: float) -> None:
+            with suppress(TimeoutError, AlluxioError):
+                async with asyncio.timeout(timeout_s):
+                    await site.fs.set_acl(folder, "MODIFY", ["default:user:bob:rwx"])
+
+        async def later(call: Callable[[], Awaitable[object]]) -> None:
+            await asyncio.sleep(rng.random() * 0.5)
+            await call()
+
+        calls = [
+            lambda: grant(rng.random() * 0.5),
+            lambda: site.fs.delete(f"{folder}/mine"),
+            lambda: site.fs.rename(f"{folder}/yours", f"{folder}-yours"),
+        ]
+        await asyncio.gather(*map(later, [lambda: grant(30.0), *rng.sample(calls, rng.choice([1, 1, 2]))]))
+
+    async def script(site: Site) -> None:
+        await site.own(OTHERS[:1])
+        for folder in folders:
+            site.bucket.preload(key_of(f"{folder}/unread"), b"any", age_s=3600)
+            for name in ("mine", "yours"):
+                await site.fs.write_bytes(f"{folder}/{name}", b"any", write_type="MUST_CACHE")
+        await site.fail_over()
+        site.bucket.delay_s = 0.5
+        await asyncio.gather(*(disturb(site, folder) for folder in folders))
+        for folder in folders:
+            assert site.serving_master().file_system.inode_at(f"{folder}/unread") is not None
+            with pytest.raises(FailedPrecondition, match="would not close them"):
+                await site.fs.set_acl(folder, "MODIFY", ["default:user:ann:---"])
+
+    with system.changed((SimObjects, "permissions", _readable)):
         Site(script).run()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pyalluxio.fsspec.reads import type_of
 from tests.sim.cluster.bucket import SimObjects
-from tests.sim.cluster.test_cached_in_outages import OTHER, OTHERS, Site
+from tests.sim.cluster.data_set import OTHER, OTHERS, Site
 
 
 def test_workers_answer_where_one_request_cannot_show_an_absence(monkeypatch):
