@@ -56,7 +56,7 @@ class InheritedAcls:
         await metadata.bring_back(path, Descendants.ONE)
         await self._load_toward(metadata.owners().void_below(path))
         folder = self._master.inode_at(path)
-        record = folder.xattr.get(LOADED_IN_DOUBT) if folder is not None and folder.xattr else None
+        record = self._recorded()
         if folder is not None and folder.is_directory and not self._request.recursive:
             await self._settle_doubt(folder, record)
         await self._master.change(self._user, self._request)
@@ -86,14 +86,15 @@ class InheritedAcls:
                 "objects were read under the old one. First remove rights and then add some, in two changes, or change "
                 "all objects with `setfacl -R`. Nothing was changed."
             )
-        await self._load_in_doubt(folder, in_doubt, record)
+        await self._load_in_doubt(folder, in_doubt)
 
-    async def _load_in_doubt(self, folder: Inode, in_doubt: list[str], record: bytes | None) -> None:
+    async def _load_in_doubt(self, folder: Inode, in_doubt: list[str]) -> None:
         """The record comes first: after a fail-over, the repeated change may find nothing left to load.
 
         It stays unless the folder ends with the very same children, even if another call has taken it back meanwhile.
         """
         before = await self._sum_of_children(folder)
+        record = self._recorded()  # only now, since the sum may include what another call has just loaded
         await self._record(new_record := msgpack.encode(folder.default_acl))
         wanted = Wanted()
         try:
@@ -141,6 +142,10 @@ class InheritedAcls:
                 return load_metadata.acls_of(context, parent, bucket.implied, mount, is_directory=is_directory)[0]
 
         return any(permits_more(acl_under(default_acl, kind), acl_under(other, kind)) for kind in (False, True))
+
+    def _recorded(self) -> bytes | None:
+        folder = self._master.inode_at(self._path)
+        return folder.xattr.get(LOADED_IN_DOUBT) if folder is not None and folder.xattr else None
 
     async def _record(self, value: bytes | None) -> None:
         strategy = XAttrStrategy.DELETE_KEYS if value is None else XAttrStrategy.UNION_REPLACE
