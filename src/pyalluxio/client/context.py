@@ -197,8 +197,8 @@ class Context:
         return found
 
     def override(self, properties: Mapping[str, str]) -> None:
-        """Change the settings of later calls, and of files that are opened later."""
-        self._configuration = self._configuration.with_overrides(properties)
+        """Change the settings of later calls, and of files that are opened later. Paths keep their own defaults."""
+        self._configuration = self._configuration.with_options(properties)
         self._settings_at, self._defaults_at = {}, {}
 
     def _configuration_at(self, prefix: str | None) -> Configuration:

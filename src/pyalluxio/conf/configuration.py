@@ -187,6 +187,12 @@ class Configuration:
             (Written(name, value, "set by the program") for name, value in properties.items()), Source.RUNTIME
         )
 
+    def with_options(self, properties: Mapping[str, str]) -> Configuration:
+        """Return a configuration as if these values had been given with `-D`: the defaults of paths still win."""
+        return self._with(
+            (Written(name, value, f"-D{name}") for name, value in properties.items()), Source.SYSTEM_PROPERTY
+        )
+
     def with_mount_options(self, options: Mapping[str, str]) -> Configuration:
         """Return a configuration as one mount sees it: its options win over everything."""
         return self._with(

@@ -31,7 +31,6 @@ from pyalluxio.client.masters.session import client_name
 from pyalluxio.client.read import fallback_rules
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
-from pyalluxio.conf.sources import Source
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailable
 from pyalluxio.fuse.inodes.local_users import LocalUsers
 from pyalluxio.fuse.inodes.tree import Tree
@@ -126,8 +125,7 @@ async def _run(
             _report_alive(channel, options.hang_timeout)
         handing_over = asyncio.create_task(_hand_over_when_asked(channel, requests, connection))
         watching = asyncio.create_task(report_busy_loop(fs.context.moved.busy_mount))
-        own_keys = {key for key, setting in conf.settings().items() if setting.source is not Source.SITE_PROPERTY}
-        following = asyncio.create_task(live_settings.follow(conf, fs.context.override, own_keys))
+        following = asyncio.create_task(live_settings.follow(conf, fs.context.override, is_started_by_user=True))
         try:
             async with asyncio.timeout(KERNEL_TIMEOUT_S):
                 await connection.started

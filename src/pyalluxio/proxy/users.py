@@ -104,7 +104,7 @@ class Users:
             if not connecting.cancelled() and connecting.exception() is None:
                 connecting.result().context.override(properties)
 
-        self.conf = self.conf.with_overrides(properties)
+        self.conf = self.conf.with_options(properties)
         for client in self._clients.values():
             client.connecting.add_done_callback(apply)
 

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from pyalluxio import conf
+from pyalluxio.client.context import Context
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import masters_in
 from pyalluxio.errors import AccessDenied, InvalidArgument, RemovedFromQuorum
@@ -35,6 +36,7 @@ from pyalluxio.processes.share.recovery_record import RecoveryRecord
 from pyalluxio.processes.up import recovery
 from pyalluxio.raft.messages import Configuration, LogPosition, Peer
 from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen.recovery_pb2 import Quorum
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.options import server_options
@@ -199,7 +201,8 @@ async def test_a_running_mount_follows_the_settings_that_its_user_has_not_fixed(
     (tmp_path / "up.json").touch()
     site, changes = "conf/alluxio-site.properties", list[Any]()
     settings.write_settings(tmp_path, site, own)
-    async with in_background(live_settings.follow(conf.Configuration().with_overrides(own), changes.append, [read])):
+    of_mount = conf.load("fuse", overrides={read: "CACHE"}, environ={"ALLUXIO_CONF_DIR": str(tmp_path / "conf")})
+    async with in_background(live_settings.follow(of_mount, changes.append, is_started_by_user=True)):
         settings.write_settings(tmp_path, up_cluster.CACHE_SETTINGS, of_cache := {write: "THROUGH", read: "NO_CACHE"})
         await until(lambda: changes)
         settings.write_settings(tmp_path, site, own | of_cache)
@@ -207,6 +210,35 @@ async def test_a_running_mount_follows_the_settings_that_its_user_has_not_fixed(
         settings.write_settings(tmp_path, site, own | {write: "CACHE_THROUGH"})  # for this host only
         await until(lambda: len(changes) > 1)
     assert changes == [{write: "THROUGH"}, {write: "CACHE_THROUGH"}]
+
+
+async def test_a_mount_keeps_the_write_type_of_its_users_own_file(tmp_path: Path) -> None:
+    """Files that the user wants in the bucket would silently stay in the cache."""
+    write, read = "alluxio.user.file.writetype.default", "alluxio.user.file.readtype.default"
+    up, changes = tmp_path / "up", list[Any]()
+    of_cache = {"alluxio.master.rpc.addresses.file": str(up / settings.MASTERS_FILE), write: "MUST_CACHE"}
+    settings.write_settings(up, "conf/alluxio-site.properties", of_cache | {read: "NO_CACHE"})
+    (up / "up.json").touch()
+    announcement = up_cluster.Announcement(str(up), of_cache | {read: "CACHE"})
+    settings.write_settings(tmp_path, "conf/alluxio-site.properties", {write: "THROUGH"})
+    (tmp_path / "pyalluxio").mkdir()
+    Path(up_cluster.file_in(str(tmp_path / "pyalluxio"))).write_text(announcement.text())
+    variables = {"XDG_STATE_HOME": str(tmp_path), "HOME": str(tmp_path), "ALLUXIO_HOME": str(tmp_path)}
+    of_mount = conf.load("fuse", environ=variables)
+    assert of_mount.text(write) == "THROUGH"
+    async with in_background(live_settings.follow(of_mount, changes.append, is_started_by_user=True)):
+        await until(lambda: changes)
+    assert changes == [{read: "NO_CACHE"}]
+
+
+async def test_a_folders_write_type_wins_over_a_changed_one_of_the_cache() -> None:
+    """Running mounts would keep checkpoints only in the cache, although their folder is to be written through."""
+    write = "alluxio.user.file.writetype.default"
+    given = conf.Configuration().with_options({write: "ASYNC_THROUGH"})
+    master: Any = SimpleNamespace()
+    context = Context(master, ChannelOptions(), given.with_path_defaults({"/models": {write: "CACHE_THROUGH"}}))
+    context.override({write: "MUST_CACHE"})
+    assert [context.defaults_at(path).write_type for path in ("/models/a", "/a")] == ["CACHE_THROUGH", "MUST_CACHE"]
 
 
 def test_the_page_cache_of_java_clients_stays_on_its_host() -> None:

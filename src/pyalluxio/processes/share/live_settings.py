@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -26,17 +26,20 @@ INTERVAL_S: Final = 2.0
 _SITE_FILE: Final = "conf/alluxio-site.properties"
 
 
-async def follow(conf: Configuration, apply: Callable[[Mapping[str, str]], None], fixed: Container[str] = ()) -> None:
+async def follow(
+    conf: Configuration, apply: Callable[[Mapping[str, str]], None], *, is_started_by_user: bool = False
+) -> None:
     """Pass on changed settings of clients until this task is cancelled. It returns at once outside a shared cache.
 
-    apply  may raise ConfigurationError
-    fixed  properties that the user has given to this process
+    apply               may raise ConfigurationError
+    is_started_by_user  its options and variables are the user's choice, and stay; those of the endpoint are from `up`
     """
     if (masters_file := conf.text_or_none(RPC_ADDRESSES_FILE)) is None:
         return
     folder, refusal = str(Path(masters_file).parent.parent), ""
     if not await asyncio.to_thread(Path(folder, "up.json").exists):
         return
+    fixed = await asyncio.to_thread(_chosen_by_user, conf, folder) if is_started_by_user else set()
     while True:
         try:
             current = await asyncio.to_thread(_current, folder)
@@ -53,6 +56,16 @@ async def follow(conf: Configuration, apply: Callable[[Mapping[str, str]], None]
             if refusal != (refusal := str(error)):
                 log.warning("The cache's settings cannot be applied: %s", error)
         await asyncio.sleep(INTERVAL_S)
+
+
+def _chosen_by_user(conf: Configuration, folder: str) -> set[str]:
+    """Return the properties that come from elsewhere than the cache's files, such as the user's own site file."""
+    site, announcement = Path(folder, _SITE_FILE).resolve(), Path(up_cluster.file_in(folder)).name
+
+    def is_of_cache(file: Path) -> bool:
+        return file.name == announcement or file.resolve() == site
+
+    return {key for key, setting in conf.settings().items() if not (setting.file and is_of_cache(Path(setting.file)))}
 
 
 def _current(folder: str) -> dict[str, str]:
