@@ -236,6 +236,7 @@ class LostFileWatch:
                 self._undecided.add(file_id)
             else:
                 self._locations.missing.add(block_id)
+                self._judged = ((0, 0), [])  # another block may have returned, so that the number stays the same
 
 
 def _is_dispensable(inode: Inode) -> bool:
