@@ -94,12 +94,14 @@ def force_quorum(invocation: Invocation, yes: bool) -> None:
     from pyalluxio.processes import installation
     from pyalluxio.processes.setup import force_quorum as forcing
 
+    cache = invocation.meant().cache
+
     def agree(plan: Plan) -> None:
-        click.echo(forced_recovery.explanation(plan), err=True)
+        click.echo(forced_recovery.explanation(plan, is_shared=cache is not None and cache.share is not None), err=True)
         if not yes:
             require_consent(f"Make {plan.own_address} the only member?")
 
-    if (cache := invocation.meant().cache) is not None:
+    if cache is not None:
         from pyalluxio.cli import journal_recovery
 
         journal_recovery.force_quorum(cache.folder, agree)

@@ -58,6 +58,7 @@ def force_quorum(folder: Path, agree: Callable[[Plan], None]) -> None:
         _start(folder, done)
     if cache.share is not None:
         click.echo(f"Revocations that only the lost masters had are undone. {_REVOKE_AGAIN} of their last hours.")
+        click.echo("Within half a minute, `alluxio status` names any files that only the lost hosts had.")
 
 
 @click.command(context_settings=HELP_NAMES)

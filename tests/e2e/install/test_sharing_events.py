@@ -280,6 +280,7 @@ def machines_are_cloned(cache: Cache) -> None:
     assert cache.status("g2")["problems"] == []
     cache.run("g2", f"alluxio leave && test -e {FOLDER}/up.json && rm -r .local")
     cache.site.clone("h2", "g2")
+    cache.names("g2", "foreign-folder", "alluxio invite worker", "the key of the cache")
     assert "still runs" in cache.run("g2", "! alluxio up --host g2")
     cache.run("g2", "rm -r .local")
 
@@ -401,7 +402,9 @@ def one_worker_has_old_keys(cache: Cache) -> None:
     old = cache.renew_key()
     for name in MASTERS:
         cache.run(name, "alluxio up")
+    assert "cannot use" not in cache.run("h2", "alluxio info doctor")
     cache.site.revoked_keys.add(old)
+    assert f"The worker at {cache.address('g1')}:29999 cannot use s3://lake" in cache.run("h2", "alluxio info doctor")
     cache.names("h1", "workers-without-access", cache.address("g1"))
     cache.run("g1", "alluxio up")
 

@@ -73,6 +73,8 @@ def test_the_plan_reports_what_is_at_stake(tmp_path: Path) -> None:
     assert "No answer from m2:19200, m3:19200" in text
     assert "the last 9 entries count as committed" in text
     assert "journal format" in text
+    of_shared_cache = forced_recovery.explanation(plan, is_shared=True)
+    assert "alluxio join" in of_shared_cache and "journal format" not in of_shared_cache
 
 
 @pytest.mark.parametrize(

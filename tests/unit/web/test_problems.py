@@ -259,3 +259,13 @@ def test_the_hosts_of_a_shared_cache_are_started_by_up(kind: str) -> None:
     conf = conf_of({"alluxio.master.hostname": "h1", "alluxio.master.share.folder": "/up"}, role="master")
     [problem] = master(facts(**CASES[kind][0], conf=conf)).problems
     assert ": alluxio up." in problem.fix
+
+
+@pytest.mark.parametrize(
+    ("kind", "step"), [("silent-masters", "its journal at h3:19200"), ("workers-without-access", "`alluxio up` there")]
+)
+def test_the_next_step_names_the_port_and_the_command(kind: str, step: str) -> None:
+    """An operator would open the RPC port, by which a master is named, or not know how to restart a worker."""
+    conf = conf_of({"alluxio.master.hostname": "h1", "alluxio.master.share.folder": "/up"}, role="master")
+    [problem] = master(facts(**CASES[kind][0], conf=conf)).problems
+    assert step in problem.fix

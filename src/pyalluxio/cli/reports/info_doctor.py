@@ -43,6 +43,8 @@ def doctor(invocation: Invocation, category: str, form: str, defaults: bool, str
     Then it lists every property that is set and not the same everywhere, with each value and the servers that have it.
     Properties of a single host, such as names and folders, may differ. Run it after a rolling change to verify it.
 
+    On a master or a worker of a shared cache, it also has every worker try each storage with its own keys.
+
     \b
     Examples:
       alluxio info doctor
@@ -51,6 +53,8 @@ def doctor(invocation: Invocation, category: str, form: str, defaults: bool, str
     """
     wants_defaults = category != "storage" and (defaults or form != "text")
     found = asyncio.run(_findings(invocation, category, form, wants_defaults))
+    if category in ("all", "storage") and (faults := _storage_faults(invocation.configuration())) is not None:
+        found["storageFaults"] = faults
     show(form, found, lambda: as_text(found))
     return 1 if strict and not _is_well(found) else 0
 
@@ -84,6 +88,20 @@ def _of_this_host(conf: Configuration) -> list[dict[str, Any]]:
     from pyalluxio.processes.up import host_cache
 
     return list(facts.of_this_host(host_cache.used_by(conf), conf)["problems"])
+
+
+def _storage_faults(conf: Configuration) -> list[str] | None:
+    """Have the workers of a shared cache probe its storages: an idle one does not notice that its keys were revoked."""
+    from pyalluxio.client.admin.storage_checks import warnings_of_all_storages
+    from pyalluxio.processes.share.settings import CLIENT
+    from pyalluxio.processes.up import host_cache
+
+    if (cache := host_cache.used_by(conf)) is None or cache.share is None or cache.share.role == CLIENT:
+        return None
+    try:
+        return cache.call(lambda fs: warnings_of_all_storages(fs.context))
+    except AlluxioError as error:
+        return [f"The workers' access to the storages was not checked. {error}"]
 
 
 async def _examine(client: MasterClient, category: str, defaults: bool) -> dict[str, Any]:
@@ -128,5 +146,6 @@ def as_text(found: dict[str, Any]) -> Iterable[str]:
         for each in found["lostStorage"]:
             yield f"Worker {each['worker']} has lost these storage paths: "
             yield from (f"    {path} ({tier})" for tier, paths in each["paths"].items() for path in paths)
+    yield from (f"WARNING: {printable(fault)}" for fault in found.get("storageFaults", ()))
     if "ownDefaults" in found:
         yield from words.own_defaults_as_text(found["ownDefaults"])

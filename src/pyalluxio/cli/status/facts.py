@@ -57,8 +57,8 @@ LEADER, STANDBY, NO_VOTE, RUNNING, SILENT = "leader", "standby", "without a vote
 HEALTHY = (LEADER, STANDBY, RUNNING)
 # The kinds of problems whose servers answer, but cannot stand in for others; and the words for their rows.
 _FAULTS = {
-    UNREACHED_MASTERS: "not reached by all",
-    UNREACHED_WORKERS: "not reached by all",
+    UNREACHED_MASTERS: "unreachable for some hosts",
+    UNREACHED_WORKERS: "unreachable for some hosts",
     "journal-disk-full": "disk full",
     "metastore-disk-full": "disk full",
     WITHOUT_ACCESS: "without access to a storage",

@@ -32,7 +32,7 @@ def lines(status: Data) -> Iterator[str]:
         "waits": [f"for {waits.text(each)}" for each in cache["waits"]] if cache else [],
         "writes": ["; ".join(filter(None, writes))] if any(writes) else [],
         "folder": [up["folder"]] if up else [],
-        "page": [up["page"]] if up and status["masters"] else [],
+        "page": [up["page"]] if up and up["page"] and status["masters"] else [],
         "restarts": [_restarts(each) for each in processes if each["crashes"]],
         "problems": [Problem.of(each).line() for each in status["problems"]] or ["none"],
     }

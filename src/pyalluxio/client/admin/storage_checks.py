@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from pyalluxio.errors import AlluxioError
 from pyalluxio.parallel import in_parallel
 from pyalluxio.passwords import without_passwords
+from pyalluxio.schemes import scheme_of
 from pyalluxio.wire.gen.problems_pb2 import CheckStorageRequest
 from pyalluxio.wire.methods import method
 
@@ -21,6 +22,7 @@ SERVICE: Final = "pyalluxio.problems.StorageCheckService"
 ANSWER_TIMEOUT_S: Final = 8.0
 AT_ONCE_MAX: Final = 64
 WARNINGS_MAX: Final = 5
+STORAGES_AT_ONCE_MAX: Final = 16
 
 
 async def fault_at(worker: Channel, mount_id: int) -> str | None:
@@ -29,6 +31,14 @@ async def fault_at(worker: Channel, mount_id: int) -> str | None:
     with suppress(AlluxioError):
         return str((await worker.unary(method(SERVICE, "CheckStorage"), request, ANSWER_TIMEOUT_S)).fault)
     return None
+
+
+async def warnings_of_all_storages(context: Context) -> list[str]:
+    """Like `warnings_of_workers`, for each storage that is not a folder of the hosts."""
+    table = await context.master.mount_table(check_ufs=False)
+    paths = [path for path, point in table.items() if scheme_of(point.ufs_uri) not in ("", "file")]
+    checks = [partial(warnings_of_workers, context, path) for path in paths]
+    return [text for texts in await in_parallel(checks, STORAGES_AT_ONCE_MAX) for text in texts]
 
 
 async def warnings_of_workers(context: Context, path: str) -> list[str]:

@@ -118,8 +118,8 @@ def plan(folder: Path, own_address: str, state: State = NO_STATE, witnesses: Wit
         return _plan(journal, own_address, state, witnesses)
 
 
-def explanation(plan: Plan) -> str:
-    """Return what the user must know before confirming."""
+def explanation(plan: Plan, *, is_shared: bool = False) -> str:
+    """Return what the user must know before confirming. is_shared  old masters stop when they meet the new leader"""
     lines = [
         f"The quorum of this journal is {', '.join(plan.members)}. No answer from "
         f"{', '.join(plan.asked) or 'any other master'}."
@@ -129,15 +129,16 @@ def explanation(plan: Plan) -> str:
         lines.append(f"This member's log {end}committed.")
     else:
         lines += _what_is_saved(plan, plan.salvage, end)
+    lines += ["", f"If you continue, {plan.own_address} becomes the only member:"]
+    if open_count := plan.last.index - plan.commit_index:
+        lines.append(f"  - the last {open_count} entries count as committed, also those that were never acknowledged;")
     lines += [
-        "",
-        f"If you continue, {plan.own_address} becomes the only member:",
-        f"  - the last {plan.last.index - plan.commit_index} entries count as committed, also those that were "
-        "never acknowledged;",
         "  - acknowledged changes after that entry are lost. If another member survived, run this command there, too,",
         "    answer no, and continue on the member whose log ends with the highest term, then the highest entry;",
-        "  - if the other members start with their old journals, they form a quorum of their own: run",
-        "    `journal format` on each of them before it is started again.",
+        "  - if the other members start with their old journals, they form a quorum of their own:",
+        "    keep them off until they can reach this one, and then bring each back with `alluxio join`."
+        if is_shared
+        else "    run `journal format` on each of them before it is started again.",
     ]
     if plan.is_recovering:
         lines.append(

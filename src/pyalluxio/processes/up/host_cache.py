@@ -263,8 +263,16 @@ class HostCache:
         return (
             f"{self.folder} belongs to the {self.share.role} {self.share.host}, and this machine does not have that "
             f"address. If it has got a new one, `{self.command_to_enroll}` enrolls it again with its data. If the "
-            "folder is a copy, or another host's, `alluxio join TOKEN` makes this machine a new host."
+            "folder is a copy, or another host's, `alluxio join TOKEN` makes this machine a new host. "
+            f"`alluxio invite worker` on a master prints a token.{self.advice_for_clone}"
         )
+
+    @property
+    def advice_for_clone(self) -> str:
+        """A sentence, after a space, for a machine that leaves a master's folder unused; else ""."""
+        if self.share is None or self.share.role != MASTER:
+            return ""
+        return f" On a clone with its own disk, delete {self.folder}: it has the key of the cache's authority."
 
     def why_shut_out(self) -> str:
         """Return the next step for a worker whose certificate has expired; else "". A master renews its own."""

@@ -45,6 +45,7 @@ def folder_to_join(role: str, report: Report) -> Path:
     report(
         f"{cache.folder} belongs to {cache.share.host if cache.share else cache.machine_name}, so this host uses "
         f"{own}. If that was this machine, `join` with --dir continues in the first folder, with its data."
+        + (cache.advice_for_clone if cache.has_moved else "")
     )
     return own
 

@@ -68,7 +68,11 @@ def of_storages(facts: MasterFacts) -> Iterator[Problem]:
             f"{named(servers)} cannot use {mount.ufs_uri} at {mount.path}, so other workers stand in: {reason}"
             for mount, servers, reason in avoided[:NAMED_MAX]
         ]
-        fix = "Give that host the credentials and the network of the others; new variables need a restart there."
+        fix = "Give that host the credentials and the network of the others"
+        if facts.is_shared:
+            fix += ": run `alluxio up` there, in a shell with the new keys."
+        else:
+            fix += "; new variables need a restart there."
         yield _of_mounts(WITHOUT_ACCESS, WARNING, texts, fix, avoided)
 
 

@@ -117,13 +117,14 @@ def _of_quorum(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
             "disks are gone for good, run `alluxio journal force-quorum` on a master that is left.",
         )
     silent = [member.address for member in members.members if member.is_silent]
+    journals = [member.journal for member in members.members if member.is_silent]
     if silent:
         yield Problem(
             "silent-masters",
             WARNING,
             f"{named(silent)} {'does' if len(silent) == 1 else 'do'} not answer the leader.",
             f"Check there: alluxio status. To restart it: {_start(facts, 'master')}. If it runs, see that it "
-            "still has this address, and that the port of its journal is open.",
+            f"still has this address, and that no firewall blocks its journal at {named(journals)}.",
             servers=tuple(silent),
         )
 
