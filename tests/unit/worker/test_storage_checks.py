@@ -86,6 +86,15 @@ async def test_another_worker_gets_no_earlier_success(world: World, monkeypatch)
     assert "denies access" in await world.checks.check(MOUNT_ID)
 
 
+async def test_a_check_does_not_vouch_for_later_requests(world: World, monkeypatch) -> None:
+    """Keys that are revoked just after a check would fail a job, although other workers could stand in."""
+    monkeypatch.setattr(storage_checks, "RESULT_KEPT_S", 3600)
+    assert await world.checks.check(MOUNT_ID) == ""
+    world.fault = DENIED
+    with pytest.raises(WorkerOutOfUse):
+        await world.request(DENIED)
+
+
 @pytest.mark.parametrize("end", ["repair", "unmount"])
 async def test_a_fault_ends_by_itself(world: World, end: str) -> None:
     world.fault = DENIED

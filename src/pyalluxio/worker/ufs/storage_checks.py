@@ -132,6 +132,7 @@ class StorageChecks:
             self._probes.pop(mount_id, None)
             error, _ = await self._probe(mount_id)
         if error is None:
+            self._probes.pop(mount_id, None)  # else a refusal in the next second would count as final
             return ""
         if (watch := self._watch_of(mount_id)).fault is None:
             watch.is_urgent.set()
