@@ -103,11 +103,14 @@ class LostFileWatch:
             parking_count = self._blocks.registry.parking_count
             await self._examine_unpersisted(is_first=True)
             while True:
+                undecided_count = len(self._undecided)
                 if parking_count != self._blocks.registry.parking_count:
                     parking_count = self._blocks.registry.parking_count
                     await self._examine_unpersisted(is_first=False)
                 await self._notice_silence()
                 await self._examine_all(self._to_examine)
+                if len(self._undecided) > undecided_count:  # as many others may be decided in this round
+                    self._judged = ((0, 0), [])
                 undecided, self._undecided = self._undecided, BlockIds()
                 await self._examine_all(undecided)
                 await self._find_needed_workers()

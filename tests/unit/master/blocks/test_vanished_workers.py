@@ -45,11 +45,13 @@ async def test_a_lost_worker_is_forgotten_unless_a_file_needs_it(is_given_up: bo
         assert known_after(cluster, DAY_MS, staying) == {"staying"}
 
 
-async def test_a_lost_worker_is_needed_although_as_many_blocks_are_missing_as_before(monkeypatch) -> None:
+@pytest.mark.parametrize("is_in_doubt", [False, True])
+async def test_a_lost_worker_is_needed_although_as_many_blocks_are_missing_as_before(is_in_doubt, monkeypatch) -> None:
     """Another block has come back in the same second. The worker to start would be forgotten."""
     monkeypatch.setattr(lost_file_watch, "INTERVAL_S", 0.01)
     async with Disk().master() as cluster:
-        registry = cluster.master.block_master.registry
+        registry, watch = cluster.master.block_master.registry, cluster.master.lost_files
+        monkeypatch.setattr(watch._stored, "may_have", lambda block_id: is_in_doubt)
         staying, spot, needed = [await cluster.worker(host) for host in ("staying", "spot", "needed")]
         await cluster.cached_file("/twice", [spot, staying])
         await cluster.cached_file("/only", [needed])
@@ -57,7 +59,7 @@ async def test_a_lost_worker_is_needed_although_as_many_blocks_are_missing_as_be
         for worker_id in (spot, needed):
             lose(cluster, worker_id)
         known_after(cluster, 0, staying)
-        await until(lambda: registry.blocks.missing and registry.named("needed", None).holds_only_copies)
+        await until(lambda: any(watch._judged[0]) and registry.named("needed", None).holds_only_copies)
         registry.heartbeat(staying, Heartbeat(added=[("MEM", "MEM", only)], removed=twice), cluster.clock.ms)
         await until(lambda: registry.named("spot", None).holds_only_copies)
         await until(lambda: not registry.named("needed", None).holds_only_copies)
