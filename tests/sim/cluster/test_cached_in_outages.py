@@ -15,6 +15,7 @@ from pyalluxio.master.namespace.sync.loader import Loader
 from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.worker.leases import catalog
 from pyalluxio.worker.leases.catalog import Catalog
+from pyalluxio.worker.leases.renewals import IDLE_AFTER_S
 from pyalluxio.worker.objects import owner_service
 from tests.sim.cluster import system
 from tests.sim.cluster.bucket import SCHEME, SimObjects
@@ -90,6 +91,27 @@ def test_no_object_returns_from_the_worker_that_has_lost_it_to_a_new_host(end, i
             del site.workers["w3"]
             await site.crash(site.workers["w1"], site.workers["w2"])
             assert await site.read([changed, unread]) == [latest, unread.encode()]
+
+    Site(script, "1h").run()
+
+
+def test_an_idle_worker_learns_at_once_that_it_has_lost_a_path():
+    """It calls the leader only every 20 s. By then the new host may have left, and the path would be its own again."""
+
+    async def script(site: Site) -> None:
+        await site.own(PATHS)
+        await asyncio.sleep(IDLE_AFTER_S + 2.0)
+        joined = site.workers["w3"] = Worker(site, "w3", site.disks.add("w3", is_in_memory=False), 8_000_000)
+        joined.start()
+        await site.until_available()
+        supply = site.serving_master().leases
+        changed = next(
+            path for path in PATHS if supply.owners.of(path) == supply.worker_ids[joined.catalog.state.holder]
+        )
+        site.bucket.store(key_of(changed), latest := site.new_version(10))
+        assert await site.read([changed]) == [latest]
+        await site.take_away(joined, "stop")
+        assert await site.read([changed]) == [latest]
 
     Site(script, "1h").run()
 

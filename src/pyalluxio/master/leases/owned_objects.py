@@ -127,6 +127,8 @@ class OwnedObjects:
             with suppress(DiskFull):  # readers must go on
                 await self._master.write(None, lambda write: write.emit(bypass_entry(write.tx, tops, write.now_ms)))
                 history.marked(tops, absence_count)
+                for holder in self._recalls.ledger.loans:  # an idle one may have its lost slots back before it calls
+                    self._recalls.wake(holder)
 
     def _dropped_void(self, path: str, _: object) -> None:
         self._recalls.ledger.unheard.cover(paths.parent(path))
