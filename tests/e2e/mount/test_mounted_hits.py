@@ -20,6 +20,7 @@ from pyalluxio.cli.status import facts
 from pyalluxio.cli.status.text import lines as status_lines
 from pyalluxio.client import FileSystem
 from pyalluxio.fuse.kernel import mount_table
+from tests.support.configuration import conf_of
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import counting_mount, mounted
 from tests.support.e2e.cluster import HOST, Cluster
@@ -207,9 +208,9 @@ def test_status_names_the_line_that_raises_the_read_ahead(
 ) -> None:
     listed = mount_table.Mount("/", str(mount.here), small_read_ahead.parent.name)
     monkeypatch.setattr(mount_table, "mounts", lambda: [listed])  # it is in another namespace
-    assert f"`echo 4096 | sudo tee {small_read_ahead}`" in "".join(status_lines(facts.of_this_host(None)))
+    assert f"`echo 4096 | sudo tee {small_read_ahead}`" in "".join(status_lines(facts.of_this_host(None, conf_of({}))))
     small_read_ahead.write_text("4096")
-    assert "sudo" not in "".join(status_lines(facts.of_this_host(None)))
+    assert "sudo" not in "".join(status_lines(facts.of_this_host(None, conf_of({}))))
 
 
 def test_two_runs_in_one_descriptor_are_both_read_ahead(mount: Mounted) -> None:
