@@ -11,6 +11,7 @@ import pytest
 
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.master.forgetting.forgetting import BUDGET, GRACE
+from pyalluxio.master.namespace.calls.inherited_acls import InheritedAcls
 from pyalluxio.master.namespace.sync.loader import Loader
 from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.worker.leases import catalog
@@ -306,6 +307,27 @@ def test_a_fail_over_does_not_hide_that_objects_were_loaded_in_doubt(monkeypatch
         monkeypatch.setattr(Loader, "load_children", load_and_crash)
         await site.fs.set_acl(OTHER, "MODIFY", ["default:user:bob:rwx"])
         assert Loader.load_children is load_children
+        with pytest.raises(FailedPrecondition, match="would not close them"):
+            await site.fs.set_acl(OTHER, "MODIFY", ["default:user:ann:---"])
+
+    with system.changed((SimObjects, "permissions", _readable)):
+        Site(script).run()
+
+
+def test_a_slow_call_does_not_take_back_the_record_of_another_one(monkeypatch):
+    """It has begun first, and finds nothing left to load. A later denial would leave the loaded objects open."""
+    add_up = InheritedAcls._sum_of_children
+
+    async def add_up_late(*arguments) -> int:
+        monkeypatch.undo()
+        await asyncio.sleep(3.0)
+        return await add_up(*arguments)
+
+    async def script(site: Site) -> None:
+        await site.own(OTHERS[:1])
+        await site.fail_over()
+        monkeypatch.setattr(InheritedAcls, "_sum_of_children", add_up_late)
+        await asyncio.gather(*(site.fs.set_acl(OTHER, "MODIFY", ["default:user:bob:rwx"]) for _ in range(2)))
         with pytest.raises(FailedPrecondition, match="would not close them"):
             await site.fs.set_acl(OTHER, "MODIFY", ["default:user:ann:---"])
 
