@@ -212,8 +212,8 @@ def _open_local(source: str) -> BinaryIO:
 
 
 def _missing(source: str) -> ConfigurationError:
-    where = "on this host; every master that restores it needs the file" if is_local(source) else "in that storage"
-    return ConfigurationError(f"There is no backup {source} {where}. Check its name.")
+    where = "on this host. Every master that restores it needs the file" if is_local(source) else "in that storage"
+    return ConfigurationError(f"There is no backup {source} {where}. Check the name of the backup.")
 
 
 def is_restoring(tx: ReadTx) -> bool:

@@ -358,7 +358,7 @@ class Reporting:
         return reporter
 
     async def _remove(self, address: str) -> None:
-        log.info("%s is no longer a master; reports to it end", address)
+        log.info("%s has left the masters, so this worker stops reporting to it.", address)
         reporter, channel, task = self._reporters.pop(address), self._channels.pop(address), self._tasks.pop(address)
         self._runs.pop(address, None)
         self._known.forget(address)
