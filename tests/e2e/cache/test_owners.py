@@ -28,7 +28,7 @@ from tests.peer import official
 from tests.support.e2e.cluster import HOST, Cluster, running
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
 needs_java = pytest.mark.skipif(official.jars() is None, reason=official.why_missing())
 
 BLOCK = 256 << 10

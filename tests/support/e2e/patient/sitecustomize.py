@@ -1,6 +1,6 @@
 """Longer waits for all processes of a test that counts requests; see the fixture `patient`.
 
-After each of these short waits, a read takes another way: it asks the leader, or uses gRPC. That is right for users,
+After each of these short waits, a read takes another way: a hedge, the leader, or gRPC. That is right for users,
 but a pause of the machine would change the counts. A process gets the values when it imports their module.
 """
 
@@ -13,9 +13,11 @@ from types import ModuleType
 
 OF_CLIENTS = {
     "pyalluxio.client.hits": {"TIMEOUT_S": 30, "FIRST_LIST_WAIT_S": 30},
+    "pyalluxio.client.silent_workers": {"REPLICA_AFTER_S": 30, "STORAGE_AFTER_S": 60},
     "pyalluxio.wire.links.read_links": {"OPEN_WAIT_S": 30, "OPEN_TIMEOUT_S": 30},
 }
 WAITS = OF_CLIENTS | {
+    "pyalluxio.ufs.objects.hedged_requests": {"TICK_S": 30},
     "pyalluxio.wire.blocks.read_frames": {"STORAGE_WAIT_S": 30},
     "pyalluxio.master.leases.owned_objects": {"HANGING_S": 30.0},
     "pyalluxio.worker.objects.questions": {"TIMEOUT_S": 30},
