@@ -15,7 +15,7 @@ import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.errors import DataLoss
-from pyalluxio.wire.blocks.checksums import crc32c
+from pyalluxio.wire.blocks.checksums import crc32c, record_path
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.support.storage.odd_service import Answer, Matches, Request, odd_service
@@ -81,6 +81,28 @@ def test_a_damaged_only_copy_is_neither_read_nor_persisted(cluster: Cluster, fs:
         assert reader.pread(0, 50_000) == CONTENT[:50_000]
     assert file.exists()
     fs.delete("/only")
+
+
+@pytest.mark.parametrize("short_circuit", ["true", "false"])
+def test_a_power_cut_leaves_zeros_and_an_empty_record(cluster: Cluster, short_circuit: str) -> None:
+    """The disk had the names and the block's length, but no bytes. Such a block must not pass for an older worker's."""
+    with cluster.file_system(user_short_circuit_enabled=short_circuit) as fs:
+        names = {"CACHE_THROUGH": ("whole", "part", "scrubbed"), "MUST_CACHE": ("only",)}
+        for write_type, name in ((key, name) for key in names for name in names[key]):
+            fs.write_bytes(f"/cut/{name}", CONTENT, write_type=write_type, recursive=True)
+            (file := block_file(cluster, fs, f"/cut/{name}")).write_bytes(bytes(len(CONTENT)))
+            Path(record_path(str(file))).write_bytes(b"")
+        cluster.worker.kill()
+        cluster.worker.start()
+        assert fs.read_bytes("/cut/whole") == CONTENT
+        with fs.open_file("/cut/part") as reader:
+            assert reader.pread(5 << 20, 10) == CONTENT[5 << 20 :][:10]
+        cluster.alluxio("fs", "load", "/cut/scrubbed", "--verify")
+        assert fs.read_bytes("/cut/scrubbed") == CONTENT
+        with pytest.raises(DataLoss, match="of /cut/only is damaged"):
+            fs.read_bytes("/cut/only")
+        assert file.exists()
+        fs.delete("/cut", recursive=True)
 
 
 def logs(cluster: Cluster) -> list[str]:

@@ -462,6 +462,21 @@ async def test_the_scrub_adopts_mends_and_keeps_its_rate(workers: Workers, monke
     assert [block.last_use for block in worker.blocks.store.blocks()] == uses
 
 
+async def test_an_adoption_that_fails_leaves_the_block_readable(
+    workers: Workers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Half a record would make an intact only copy count as damaged."""
+    worker = await workers.add()
+    os.removexattr(worker.folder / str(A), ATTRIBUTE)
+    monkeypatch.setattr(os, "setxattr", without_attributes)
+    with monkeypatch.context() as patch, pytest.raises(Unavailable):
+        patch.setattr(os, "pwrite", without_attributes)
+        await scrub.scrub(worker.new_blocks.readers, worker.metrics, A)
+    assert not list((worker.folder / FOLDER).iterdir())
+    for verified_bytes in (0, len(CONTENT)):
+        assert (await scrub.scrub(worker.new_blocks.readers, worker.metrics, A)).verified_bytes == verified_bytes
+
+
 @pytest.mark.parametrize(
     "sample", sorted(Path(__file__).parents[2].glob("e2e/data/*.tar.gz")), ids=lambda file: file.name[:7]
 )

@@ -275,7 +275,7 @@ class Checksums:
 
     @classmethod
     def of_record(cls, record: bytes) -> Checksums | None:
-        """Return the checksums in a record; None if it is damaged itself, which says nothing about the block."""
+        """Return the checksums in a record; None if it is damaged."""
         if len(record) < _LENGTH.size + _CHECKSUM.size:
             return None
         (length_bytes,) = _LENGTH.unpack_from(record)
@@ -307,18 +307,23 @@ def record_path(block_path: str) -> str:
 def stored_checksums(descriptor: int, block_path: str) -> Checksums | None:
     """Return the checksums of an open block; None if it has none, as blocks of official and older workers do.
 
+    A damaged record gives checksums that match no piece. A power cut that has emptied it has probably filled the block
+    with zeros, too.
+
     Raises:   OSError: they cannot be read now.
     """
     try:
-        return Checksums.of_record(os.getxattr(descriptor, ATTRIBUTE))
+        record = os.getxattr(descriptor, ATTRIBUTE)
     except OSError as error:
         if error.errno not in _NO_ATTRIBUTE:
             raise
-    path = record_path(block_path)
-    try:
-        return Checksums.of_record(_read_record(path))
-    except (FileNotFoundError, NotADirectoryError, ValueError):
-        return None
+        try:
+            record = _read_record(record_path(block_path))
+        except (FileNotFoundError, NotADirectoryError):
+            return None
+        except ValueError:
+            record = b""
+    return Checksums.of_record(record) or Checksums(os.fstat(descriptor).st_size)
 
 
 def _read_record(path: str) -> bytes:

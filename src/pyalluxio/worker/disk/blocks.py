@@ -445,18 +445,18 @@ class BlockFiles:
         """Store the checksums of a committed block that had none."""
         path = self.block_path(location, block_id)
         try:
-            self._store_checksums(path, path, checksums)
+            self._store_checksums(path, path, checksums, is_in_use=True)
         except OSError as error:
             raise failed(error, path) from error
 
-    def _store_checksums(self, path: str, block_path: str, checksums: Checksums) -> None:
+    def _store_checksums(self, path: str, block_path: str, checksums: Checksums, *, is_in_use: bool = False) -> None:
         """Store them for the file at `path`, which has or gets the name `block_path`."""
         record = checksums.record()
         if len(record) <= records.ATTRIBUTE_BYTES_MAX:
             with suppress(OSError):  # the file system has no attributes, or the file belongs to another user
                 os.setxattr(path, records.ATTRIBUTE, record)
                 return
-        self.store_beside(block_path, record)
+        self.store_beside(block_path, record, is_in_use=is_in_use)
 
     def detach_checksums(self, location: Location, block_id: BlockId, checksums: Checksums) -> None:
         """Move a block's checksums out of its file's attributes, which all names of that file share; if possible."""
@@ -466,8 +466,11 @@ class BlockFiles:
                 self.store_beside(path, checksums.record())
                 os.removexattr(path, records.ATTRIBUTE)
 
-    def store_beside(self, block_path: str, record: bytes) -> None:
-        """Store the checksums for one name of a file. Raises OSError."""
+    def store_beside(self, block_path: str, record: bytes, *, is_in_use: bool = False) -> None:
+        """Store the checksums for one name of a file. Raises OSError.
+
+        is_in_use  the block is read without them until now; an incomplete record would make it count as damaged
+        """
         beside = record_path(block_path)
         self._make_folder(os.path.dirname(beside))
         self._unlink(beside)
@@ -475,11 +478,17 @@ class BlockFiles:
             with suppress(OSError):  # nor has every file system links
                 os.symlink(record.hex(), beside)
                 return
-        # A reader that comes too early finds an incomplete record, which counts as none.
-        descriptor = self._create(beside)
+        draft = f"{beside}.new" if is_in_use else beside
+        descriptor = self._create(draft)
         try:
             os.fchmod(descriptor, self._permissions & 0o644)
             write_all(descriptor, record, 0)
+            if is_in_use:
+                os.fsync(descriptor)
+                os.rename(draft, beside)
+        except OSError:
+            self._unlink(draft)
+            raise
         finally:
             os.close(descriptor)
 
