@@ -1,4 +1,4 @@
-"""`python tests/hiccups.py COMMAND...` runs a command, and pauses its processes as a busy machine would, but more often.
+"""`python tests/hiccups.py COMMAND...` runs a command, and often pauses its processes, as a busy machine would.
 
 A test that fails under this will fail in the gate one day. It usually counts requests, and needs the fixture `patient`.
 Tests that judge durations, or pause servers themselves, can fail without a fault.

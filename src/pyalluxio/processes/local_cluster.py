@@ -787,10 +787,12 @@ def remove_contents(folder: Path, *, whole: bool) -> None:
 
 
 def write_private(path: Path, text: str) -> None:
-    """Write a file atomically, readable only by its user."""
+    """Write a file atomically and durably, readable only by its user."""
     temporary = path.with_name(path.name + NEW_SUFFIX)
     temporary.unlink(missing_ok=True)
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with os.fdopen(descriptor, "w") as file:
         file.write(text)
+        file.flush()
+        os.fsync(descriptor)
     temporary.replace(path)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.hosts import disks
 from tests.support.hosts.sharing import PORTS, lake_server, token_in, write_only_copy
 from tests.support.hosts.users import Site, site_before
 from tests.support.storage import seaweedfs_server
@@ -72,3 +73,25 @@ def test_the_only_master_is_cloned_and_moves(site: Site) -> None:
     site.run("h1", f"alluxio up --host {address}")
     site.run("g1", f"{join_worker} --via {address}")
     check_only_copies(site, "g1", "h1")
+
+
+def test_hosts_lose_power_seconds_after_their_first_command(site: Site) -> None:
+    """Their disks then have the names of all new files, but only the bytes that were synced."""
+
+    def cut_power(name: str) -> None:
+        site.run(name, "touch .local/any && sync .local/any")  # as any other program's fsync
+        disks.cut_power(site.host(name))
+        site.reboot(name, site.host(name).number)
+        disks.attach(site.host(name))
+
+    for name in ("private", "h1", "g1"):
+        disks.install(site.host(name))
+    site.run("private", f"alluxio up s3://lake --mount ~/lake {SMALL} && echo one > lake/one")
+    cut_power("private")
+    assert site.run("private", "alluxio up && cat lake/one").endswith("one\n")
+    _, join = share(site)
+    cut_power("h1")
+    site.run("h1", "alluxio up")
+    site.run("g1", f"{join} --mount ~/lake && echo g1 > lake/g1")
+    cut_power("g1")
+    assert site.run("g1", "alluxio up && cat lake/g1").endswith("g1\n")
