@@ -22,13 +22,15 @@ PR_SET_CHILD_SUBREAPER = 36
 
 
 def python_descendants() -> list[int]:
-    """Return the running Python processes below this one."""
-    pids, found = [os.getpid()], []
+    """Return the running Python processes below this one. `nsenter` would stop with its child, and never go on."""
+    pids, found, spared = [os.getpid()], [], {os.getpid()}
     for pid in pids:
         with contextlib.suppress(OSError):
-            pids += map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())
+            pids += (children := [*map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())])
             name, _, state = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")
-            if "(python" in name and state[0] in "RS" and pid != os.getpid():
+            if "(nsenter" in name:
+                spared.update(children)
+            elif "(python" in name and state[0] in "RS" and pid not in spared:
                 found.append(pid)
     return found
 

@@ -4,32 +4,43 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.soak.errors import BUCKET, MASTER, MOUNT, WORKER, Event
-from tests.support.soak.resources import Use, excesses
+from tests.support.soak.errors import BUCKET, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event, Step, limit_s
 
 
 @pytest.mark.parametrize(
-    ("failing", "error", "is_allowed"),
+    ("failing", "step", "kind", "is_allowed"),
     [
-        (WORKER, ("c1", "mount", "write", "EIO"), True),
-        (WORKER, ("c1", "mount", "read", "EIO"), False),
-        (WORKER, ("c1", "python", "rename", "UNAVAILABLE"), False),
-        (MASTER, ("c1", "python", "write", "UNAVAILABLE"), False),
-        (MOUNT, ("g1", "mount", "write", "EIO"), True),
-        (MOUNT, ("c1", "mount", "write", "EIO"), False),
-        (BUCKET, ("c1", "endpoint", "read", "503"), True),
-        (WORKER, ("c1", "endpoint", "write", "unanswered"), False),
-        (WORKER, ("c1", "mount", "count", "ESTALE"), False),
-        (BUCKET, ("c1", "mount", "names", "ENOENT"), False),
+        (WORKER, Step("c1", "mount", "write", 0, 5), "EIO", True),
+        (WORKER, Step("h1", "mount", "write", 0, 5, own_worker="h1"), "EIO", False),
+        (WORKER, Step("c1", "python", "write_whole", 0, 5), "UNAVAILABLE", False),
+        (WORKER, Step("c1", "mount", "read", 0, 5), "EIO", False),
+        (WORKER, Step("c1", "python", "rename", 0, 5), "UNAVAILABLE", False),
+        (WORKER, Step("c1", "endpoint", "write", 0, 60), "unanswered", False),
+        (WORKER, Step("c1", "mount", "count", 0, 60), "ESTALE", False),
+        (MASTER, Step("c1", "python", "write", 0, 60), "UNAVAILABLE", False),
+        (MOUNT, Step("g1", "mount", "write", 0, 1), "EIO", True),
+        (MOUNT, Step("c1", "mount", "write", 0, 1), "EIO", False),
+        (BUCKET, Step("c1", "endpoint", "read", 0, 21), "503", True),
+        (BUCKET, Step("c1", "endpoint", "read", 0, 15), "503", False),
+        (BUCKET, Step("c1", "endpoint", "reread", 0, 30), "503", False),
+        (BUCKET, Step("c1", "mount", "names", 0, 30), "ENOENT", False),
+        (SLOW, Step("g1", "python", "write", 0, 60), "DEADLINE_EXCEEDED", False),
     ],
 )
-def test_an_event_explains_only_its_own_errors(failing, error, is_allowed):
-    assert Event("", "g1", (failing,), 0.0).explains(*error) == is_allowed
+def test_an_event_explains_only_its_own_errors(failing, step, kind, is_allowed):
+    assert Event("", "g1", (failing,), 0.0, 70.0).explains(step, kind) == is_allowed
 
 
-def test_steady_growth_is_a_finding_and_a_plateau_is_none():
-    uses = [Use(memory_mb=min(80 + n, 300), descriptors=40 + n // 10, threads=12, logged_kb=1) for n in range(720)]
-    assert [phrase.split()[:2] for phrase in excesses(uses)] == [["descriptors", "grew"]] * 2  # also in its later half
-    assert "memory_mb grew" in next(excesses([Use(max(100, 2 * n - 620), 40, 12, 1) for n in range(720)]))
-    assert next(excesses([Use(100, 40, 12, 1900)] * 720)) == "logged_kb stayed at 1900"
-    assert list(excesses([Use(80, 40, 900, 0)])) == ["threads reached 900"]
+@pytest.mark.parametrize(
+    ("failing", "host", "name", "allowed_s"),
+    [
+        (WORKER, "c1", "write", 30),
+        (MASTER, "c1", "reread", 15),
+        (BUCKET, "c1", "reread", 15),
+        (BUCKET, "c1", "read", 90),
+        (NETWORK, "g1", "reread", 90),
+        (NETWORK, "c1", "read", 30),
+    ],
+)
+def test_only_a_step_that_needs_the_failed_part_waits_for_it(failing, host, name, allowed_s):
+    assert limit_s(Step(host, "python", name, 10, 100), [Event("", "g1", (failing,), 0.0, 70.0)]) == allowed_s

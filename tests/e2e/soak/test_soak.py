@@ -4,12 +4,13 @@
     SEED=7 PYALLUXIO_SOAK_FAULTS=kill,pause bin/test -s ...               a certain schedule, of these faults only
 
 It prints each event, error and slow step as it happens, and keeps the hosts' logs. Without a variable it runs two
-minutes, always from the start of the same schedule.
+minutes, which are enough for `faults.MOST_IMPORTANT`.
 """
 
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import random
 import time
@@ -24,7 +25,20 @@ from tests.support.soak.rest import check_at_rest
 from tests.support.soak.team import TABLES, team_before
 
 MINUTES = rounds("PYALLUXIO_SOAK_MINUTES", 2, 60)
-STEPS = {"read", "names", "query", "write", "rename", "delete", "close_log", "count", "delta", "churn"}
+STEPS = {
+    "read",
+    "reread",
+    "names",
+    "query",
+    "write",
+    "rename",
+    "delete",
+    "close_log",
+    "stored line",
+    "count",
+    "delta",
+    "churn",
+}
 
 pytestmark = [
     pytest.mark.hosts,
@@ -39,7 +53,7 @@ pytestmark = [
 
 def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path):
     """Each feature has its own tests, but most faults lie between two of them."""
-    seed = int(os.environ.get("SEED") or (random.SystemRandom().getrandbits(32) if MINUTES > 2 else 1))
+    seed = int(os.environ.get("SEED") or random.SystemRandom().getrandbits(32))
     only = os.environ.get("PYALLUXIO_SOAK_FAULTS", "").replace(",", " ").split()
     print(f"SEED={seed}; logs in {tmp_path}")
     contents, samples = jobs.fill(seaweedfs, random.Random(seed)), {}
@@ -56,6 +70,7 @@ def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path)
 
     with team_before(seaweedfs, tmp_path) as team:
         asyncio.run(soak())
+    (tmp_path / "uses.json").write_text(json.dumps(list(samples.items())))
     for process, uses in samples.items():
         team.findings += [f"{process}: {phrase}" for phrase in resources.excesses(uses)]
     assert not team.findings, "\n".join(team.findings[:10])

@@ -6,6 +6,7 @@ import compileall
 import contextlib
 import ctypes
 import os
+import random
 import re
 import shlex
 import socket
@@ -41,6 +42,9 @@ chmod -R a+rX /opt/env && chmod 755 /opt/env/bin/alluxio
 # A Python with a shared library may look for it in a closed home folder, and then take that of the distribution.
 mkdir /opt/lib && find /mnt/python/lib -maxdepth 1 -name 'libpython*.so.*' -exec ln -s {{}} /opt/lib ';'
 """
+_REQUEST = re.compile(rb"(GET|HEAD|PUT|POST|DELETE) /\S* HTTP/1")
+_SLOW_DOWN_BODY = b"<Error><Code>SlowDown</Code><Message>Reduce your request rate.</Message></Error>"
+_SLOW_DOWN = b"HTTP/1.1 503 Slow Down\r\nConnection: close\r\nContent-Length: %d\r\n\r\n" % len(_SLOW_DOWN_BODY)
 # With the mode that distributions give it.
 _FUSE_DEVICE = "mknod -m 666 /run/fuse c 10 229 && mount --bind /run/fuse /dev/fuse"
 
@@ -48,7 +52,7 @@ _FUSE_DEVICE = "mknod -m 666 /run/fuse c 10 229 && mount --bind /run/fuse /dev/f
 class Site:
     """`gets` has the path of each GET of an object that a host has sent to the S3 server.
 
-    That server does not know the ids in `revoked_keys`.
+    That server does not know the ids in `revoked_keys`, and answers the `throttled_share` of requests with SlowDown.
     """
 
     def __init__(self, network: Network, ports: Iterable[int]) -> None:
@@ -56,6 +60,7 @@ class Site:
         self.ports = sorted(ports)
         self.gets: list[str] = []
         self.revoked_keys: set[str] = set()
+        self.throttled_share = 0.0
         self.profile = _SHELL  # runs before each line of shell
 
     def host(self, name: str) -> Host:
@@ -168,6 +173,9 @@ def _relay(listener: socket.socket, port: int, site: Site) -> None:
     def carry(source: socket.socket, target: socket.socket) -> None:
         with source, contextlib.suppress(OSError):
             while data := source.recv(1 << 18):
+                if site.throttled_share and _REQUEST.match(data) and random.random() < site.throttled_share:
+                    source.sendall(_SLOW_DOWN + (b"" if data.startswith(b"HEAD") else _SLOW_DOWN_BODY))
+                    break
                 for key in tuple(site.revoked_keys):
                     data = data.replace(f"Credential={key}/".encode(), f"Credential=!{key[1:]}/".encode())
                 site.gets.extend(path.decode() for path in re.findall(rb"\AGET (/[^/? ]+/[^? ]+)", data))

@@ -1,17 +1,27 @@
-"""Which errors docs/operate/guarantees.md allows, and during which events. Every other error is a finding."""
+"""What docs/operate/guarantees.md allows during each event: which errors, and which waits. All else is a finding."""
 
 from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from typing import NamedTuple
 
 # What an event does to the cluster.
 MASTER, WORKER, BUCKET, MOUNT, ENDPOINT, NETWORK = "master", "worker", "bucket", "mount", "endpoint", "network"
 KILLED = "killed"  # the process had no time to abort its uploads
+SLOW = "slow"  # bytes or requests get through, but fewer
 # For so long after an event, processes may still find their connections dead.
 AFTERMATH_S = 10.0
-READS, APPENDS = ("read", "names", "query"), ("log_line", "close_log")
+# The times of Guarantees: a job goes on without a failed part; calls give up in an outage; a log's bytes are stored.
+GOES_ON_S, OUTAGE_S, LOG_S = 30.0, 20.0, 10.0
+# A fail-over, or the leader's notice of an outage, and a busy machine.
+CACHED_S = 15.0
+READS, APPENDS = ("read", "reread", "names", "query"), ("log_line", "close_log")
 WITHOUT_WORKER = ("rename", "delete")
+# Writes without a condition, whose bytes can be sent again.
+STARTING_OVER = ("write_whole",)
+# One of these is many calls, of which several can meet an event.
+ROUNDS = ("churn", "delta")
 # "A reader gets one version of a file, or an error": the one that it has opened is no longer in the bucket.
 REPLACED = ("OUT_OF_RANGE", "ESTALE", "503", "disconnected")
 _IN_PYTHON = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
@@ -21,35 +31,73 @@ FAILED = {
     "fsspec": _IN_PYTHON,
     "mount": ("EIO",),
     "endpoint": ("503",),
-    "bucket": ("disconnected",),
+    "bucket": ("disconnected", "503"),
 }
+
+
+class Step(NamedTuple):
+    """A call of a job that has ended. `reread` reads a cached file.
+
+    own_worker  the host of the worker that takes its writes; "" if any may
+    """
+
+    host: str
+    door: str
+    name: str
+    began_s: float
+    ended_s: float
+    own_worker: str = ""
 
 
 @dataclass(slots=True)
 class Event:
+    """The fault lasts until `over_s`, and at `ended_s` the cluster is whole again."""
+
     name: str
     host: str
     failing: tuple[str, ...]
     began_s: float
+    over_s: float = math.inf
     ended_s: float = math.inf
 
     def overlaps(self, began_s: float, ended_s: float) -> bool:
         return self.began_s <= ended_s and began_s <= self.ended_s + AFTERMATH_S
 
-    def explains(self, host: str, door: str, step: str, kind: str) -> bool:
-        """Return whether a step on some host may fail with this kind of error meanwhile."""
-        own = self.failing if host == self.host else ()
+    def explains(self, step: Step, kind: str) -> bool:
+        """Return whether a step may fail with this kind of error meanwhile."""
+        own, door, name = self.failing if step.host == self.host else (), step.door, step.name
+        if door == "bucket":
+            return kind in FAILED[door] and (BUCKET in self.failing or SLOW in self.failing or NETWORK in own)
+        has_lasted = min(step.ended_s, self.over_s + AFTERMATH_S) - self.began_s >= OUTAGE_S - 1
+        lacks_bucket = BUCKET in self.failing and has_lasted and name != "reread"
+        is_cut_off = NETWORK in own and has_lasted
         if (door, kind) == ("endpoint", "disconnected"):  # an answer that has begun can only be broken off
-            return ENDPOINT in own or NETWORK in own or BUCKET in self.failing
+            return ENDPOINT in own or is_cut_off or lacks_bucket
         if kind == "unanswered":  # the endpoint waits for the bucket longer than its client
-            return BUCKET in self.failing
-        if step in APPENDS and self.failing == (MOUNT,):  # the bytes of a log survive the mount's process
+            return lacks_bucket
+        if name in APPENDS and self.failing == (MOUNT,):  # the bytes of a log survive the mount's process
             return False
-        if (step, kind) == ("count", "ESTALE"):  # the holder of a lock has lost its session
-            return NETWORK in own
-        if kind not in FAILED[door] and not (kind == "ESTALE" and step in APPENDS):  # a failure during a rotation
+        if (name, kind) == ("count", "ESTALE"):  # the holder of a lock has lost its session
+            return is_cut_off
+        if kind not in FAILED[door] and not (kind == "ESTALE" and name in APPENDS):  # a failure during a rotation
             return False
-        if BUCKET in self.failing or (NETWORK in own and door in ("endpoint", "bucket")):
+        if lacks_bucket or (is_cut_off and door == "endpoint"):
             return True
-        has_lost_worker = WORKER in self.failing and step not in WITHOUT_WORKER
-        return step not in READS and (has_lost_worker or NETWORK in own or (MOUNT in own and door == "mount"))
+        has_lost_worker = WORKER in self.failing and step.own_worker in ("", self.host)
+        needs_worker = name not in (*WITHOUT_WORKER, *STARTING_OVER)
+        return name not in READS and (
+            (has_lost_worker and needs_worker) or is_cut_off or (MOUNT in own and door == "mount")
+        )
+
+    def holds_up(self, step: Step) -> bool:
+        """Return whether a step may have to wait until the fault is over."""
+        is_cut_off = NETWORK in self.failing and step.host == self.host
+        return is_cut_off or SLOW in self.failing or (BUCKET in self.failing and step.name != "reread")
+
+
+def limit_s(step: Step, events: list[Event]) -> float:
+    """Return how long a step may take, successful or not, during the events that it has met."""
+    waits_s = [event.over_s - step.began_s for event in events if event.holds_up(step)]
+    if step.name == "reread" and not waits_s and not any(WORKER in event.failing for event in events):
+        return CACHED_S
+    return max([0.0, *waits_s]) + GOES_ON_S * (2 if step.name in ROUNDS else 1)

@@ -11,12 +11,15 @@ import signal
 import subprocess
 import time
 from collections.abc import AsyncIterator, Sequence
+from functools import partial
 
+from tests.support.hosts import disks
 from tests.support.hosts.users import S3_ADDRESS
 from tests.support.soak import errors
-from tests.support.soak.errors import BUCKET, ENDPOINT, MASTER, MOUNT, NETWORK, WORKER, Event
+from tests.support.soak.errors import BUCKET, ENDPOINT, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event
 from tests.support.soak.resources import processes_of
-from tests.support.soak.team import CACHE, COLLEAGUE, HOSTS, MASTERS, OWNER, WORKERS, Team
+from tests.support.soak.team import CACHE, COLLEAGUE, HOSTS, MASTERS, OWNER, USERS, WORKERS, Team
+from tests.support.storage.seaweedfs_server import KEY_IDS
 from tests.support.waiting import pace, until_answered
 
 # After the first rolling restart the processes of these hosts live on, so that a leak has time to show.
@@ -24,11 +27,12 @@ LASTING = ("h1", COLLEAGUE)
 MORTAL = MASTERS[1:]
 DURATIONS_S = (2, 5, 12, 30, 70)  # the last outlasts sessions and the maximum age
 RECOVERY_S = 240.0
+SLOW_MBIT = (10, 20, 50)  # the jobs want about 100
 
 
-async def kill(team: Team, rng: random.Random) -> None:
+async def kill(team: Team, rng: random.Random, role: str = "") -> None:
     """The supervisors of `up` and of the mount start a new process."""
-    role = rng.choice((MASTER, WORKER, WORKER, ENDPOINT, MOUNT))
+    role = role or rng.choice((MASTER, WORKER, WORKER, ENDPOINT, MOUNT))
     host = rng.choice({MASTER: MORTAL, WORKER: (*MORTAL, OWNER)}.get(role, (OWNER,)))
     async with _event(team, f"killed {role}", host, role, *[errors.KILLED] * (role in (MASTER, WORKER))):
         pids = _pids(team, host, role)
@@ -36,8 +40,8 @@ async def kill(team: Team, rng: random.Random) -> None:
         await until_answered(lambda: asyncio.to_thread(lambda: set(_pids(team, host, role)) - {pid, *pids}), RECOVERY_S)
 
 
-async def pause(team: Team, rng: random.Random) -> None:
-    role = rng.choice((MASTER, WORKER))
+async def pause(team: Team, rng: random.Random, role: str = "") -> None:
+    role = role or rng.choice((MASTER, WORKER))
     host = await _leader(team) if role == MASTER else rng.choice(WORKERS)
     async with _event(team, "paused leader" if role == MASTER else "paused worker", host, role):
         for pid in (pids := _pids(team, host, role)):
@@ -49,11 +53,15 @@ async def pause(team: Team, rng: random.Random) -> None:
 
 async def cut_power(team: Team, rng: random.Random) -> None:
     async with _event(team, "power cut", host := rng.choice(MORTAL), MASTER, WORKER, errors.KILLED):
-        await asyncio.to_thread(team.site.host(host).power_off)
-        await pace(_duration_s(team, rng))
-        team.site.host(host).power_on()
-        team.site.open_only(host, team.site.ports)
+        await _reboot(team, rng, host, team.site.host(host).number)
         await team.type(host, "alluxio up")
+
+
+async def move_host(team: Team, rng: random.Random) -> None:
+    """A host comes back from a power cut with another address."""
+    async with _event(team, "new address", host := rng.choice(MORTAL), MASTER, WORKER, errors.KILLED):
+        address = await _reboot(team, rng, host, 20 + len(team.events))
+        await team.type(host, f"alluxio up --host {address}")
 
 
 async def cut_network(team: Team, rng: random.Random) -> None:
@@ -73,14 +81,46 @@ async def fill_disk(team: Team, rng: random.Random) -> None:
         filler.unlink()
 
 
-async def stop_bucket(team: Team, rng: random.Random) -> None:
+async def slow_down(team: Team, rng: random.Random) -> None:
+    """The line of one host becomes slow in both directions, or that from the bucket."""
+    place, switch = rng.choice((*USERS, rng.choice(MASTERS), BUCKET)), team.site.network.enter()
+    ends = [(switch, "switch" if place == BUCKET else team.site.host(place).port)]
+    if place != BUCKET:
+        ends.append((["nsenter", "-t", str(team.site.host(place).pid), "-n"], "eth0"))
+
+    def shape(verb: str, rule: str = "") -> None:
+        for enter, device in ends:
+            subprocess.run([*enter, "tc", "qdisc", verb, "dev", device, "root", *rule.split()], check=True)
+
+    async with _event(team, "slow line", f"{place}, {(mbit := rng.choice(SLOW_MBIT))} Mbit/s", SLOW):
+        shape("add", f"tbf rate {mbit}mbit burst 64k latency 200ms")
+        await pace(_duration_s(team, rng, DURATIONS_S[2:]))
+        shape("delete")
+
+
+async def throttle(team: Team, rng: random.Random) -> None:
+    share = rng.choice((0.2, 0.5, 1.0))
+    async with _event(team, "throttling", f"{share:.0%} of the requests", SLOW):
+        team.site.throttled_share = share
+        await pace(_duration_s(team, rng, DURATIONS_S[1:-1]))
+        team.site.throttled_share = 0.0
+
+
+async def rotate_keys(team: Team, rng: random.Random) -> None:
+    """Another program replaces the files with the bucket's keys, and the old ones end at once."""
+    async with _event(team, "rotated keys", ""):
+        await asyncio.to_thread(team.hand_out_keys)
+        team.site.revoked_keys.add(KEY_IDS[team.key_number - 1])
+
+
+async def stop_bucket(team: Team, rng: random.Random, duration_s: float = 0.0) -> None:
     def filter_with(rules: str) -> None:
         subprocess.run([*team.site.network.enter(), "nft", "-f", "-"], input=rules, text=True, check=True)
 
     rule = f"tcp dport {S3_ADDRESS[1]} {rng.choice(('drop', 'reject with tcp reset'))}"
     async with _event(team, "outage of the bucket", rule, BUCKET):
         filter_with(f"table inet outage {{\nchain input {{\ntype filter hook input priority 0;\n{rule}\n}}\n}}\n")
-        await pace(_duration_s(team, rng))
+        await pace(duration_s or _duration_s(team, rng))
         filter_with("delete table inet outage\n")
 
 
@@ -91,9 +131,7 @@ async def restart_in_turn(team: Team, rng: random.Random) -> None:
     async with _event(team, "rolling restart", ""):
         for host in rng.sample(hosts, len(hosts)):
             async with team.breaks[host].rest():
-                await team.type(
-                    host, "AWS_SECRET_ACCESS_KEY=none; " * (host == COLLEAGUE) + "alluxio down && alluxio up"
-                )
+                await team.type(host, "alluxio down && alluxio up")
 
 
 async def leave_and_join(team: Team, rng: random.Random) -> None:
@@ -103,16 +141,25 @@ async def leave_and_join(team: Team, rng: random.Random) -> None:
 
 
 FAULTS = (kill, kill, kill, pause, pause, cut_power, cut_network, cut_network, fill_disk, stop_bucket)
-FAULTS += (restart_in_turn, leave_and_join)
+FAULTS += (restart_in_turn, leave_and_join, slow_down, throttle, rotate_keys, move_host)
+# What a short run has time for. The outage lasts until calls give up.
+MOST_IMPORTANT = (
+    partial(pause, role=MASTER),
+    partial(stop_bucket, duration_s=errors.OUTAGE_S + 5),
+    cut_power,
+    partial(kill, role=MOUNT),
+    partial(pause, role=WORKER),
+)
 
 
 async def run(team: Team, rng: random.Random, only: Sequence[str]) -> None:
-    """Draw from a shuffled deck of all faults, or of the named ones, until the time is up; then end the jobs."""
-    faults, deck = [fault for fault in FAULTS if not only or fault.__name__ in only], []
+    """Begin with the most important faults; then draw from shuffled decks until the time is up, and end the jobs."""
+    faults = [fault for fault in FAULTS if not only or fault.__name__ in only]
+    first, deck = [] if only else list(MOST_IMPORTANT), []
     await pace(5.0)
-    while time.monotonic() < team.ends_s:
+    while first or time.monotonic() < team.ends_s:
         deck = deck or rng.sample(faults, len(faults))
-        await deck.pop()(team, rng)
+        await (first or deck).pop(0)(team, rng)
         await pace(errors.AFTERMATH_S + rng.uniform(0, 3))
     team.is_over = True
 
@@ -130,14 +177,24 @@ async def _event(team: Team, name: str, host: str, *failing: str) -> AsyncIterat
     team.events.append(event := Event(name, host, failing, time.monotonic()))
     team.note(f"=== {name}: {host}")
     yield
+    event.over_s = time.monotonic()
     team.note("--- over")
     await until_answered(is_whole, RECOVERY_S, f"the recovery from: {name}")
     event.ended_s = time.monotonic()
 
 
-def _duration_s(team: Team, rng: random.Random) -> float:
+async def _reboot(team: Team, rng: random.Random, host: str, number: int) -> str:
+    """Cut a host's power, and after a while boot it with the address of this number, which is returned."""
+    await asyncio.to_thread(disks.cut_power, team.site.host(host))
+    await pace(_duration_s(team, rng))
+    address = await asyncio.to_thread(team.site.reboot, host, number)
+    disks.attach(team.site.host(host))
+    return address
+
+
+def _duration_s(team: Team, rng: random.Random, choices_s: Sequence[float] = DURATIONS_S) -> float:
     """Return how long an outage lasts. In a short run it leaves time for others."""
-    return min(rng.choice(DURATIONS_S), max(DURATIONS_S[0], (team.ends_s - time.monotonic()) / 10))
+    return min(rng.choice(choices_s), max(DURATIONS_S[0], (team.ends_s - time.monotonic()) / 10))
 
 
 async def _leader(team: Team) -> str:

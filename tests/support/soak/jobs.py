@@ -31,6 +31,9 @@ CHECKPOINT_BYTES = (30_000, 700_000, 6_000_000, 18_000_000)
 COMMITS_OF_A_WRITER = 8
 FILE_AGE_S = 60.0 + 1.0  # the default, and the timeout of a mount
 COUNTER, LOG = "counter/number", "logs/job.log"
+# Read so often that they stay cached: one that a worker owns, and one with an inode.
+HOT = {"model/config": 20_000, "model/weights": 5_000_000}
+PUT_KEPT_BYTES = 1_000_000  # the endpoint can send such a body again
 
 
 def fill(s3: S3Server, rng: random.Random) -> dict[str, set[str | None]]:
@@ -46,7 +49,7 @@ def fill(s3: S3Server, rng: random.Random) -> dict[str, set[str | None]]:
         f"samples/{folder}/{number}": SHARD_BYTES if number < SHARDS else rng.randrange(SAMPLE_BYTES_MAX)
         for folder in range(FOLDERS)
         for number in range(SAMPLES)
-    }
+    } | HOT
     with ThreadPoolExecutor(4) as threads:
         list(threads.map(lambda key: put(key, content(key, lengths[key])), lengths))
     for number in range(TABLES):
@@ -72,10 +75,10 @@ async def _turns(team: Team, rng: random.Random, pause_s: float) -> AsyncIterato
         await pace(rng.uniform(0, 2 * pause_s))
 
 
-async def compare(team: Team, host: str, door: str, key: str) -> None:
+async def compare(team: Team, host: str, door: str, key: str, step: str = "read") -> None:
     """Read a file that nobody changes meanwhile."""
     with suppress(StepFailed):
-        found = await team.step(host, "read", door, key)
+        found = await team.step(host, step, door, key)
         team.check(found in team.contents[key], f"{host} read {found} of {key} by {door}, not {team.contents[key]}")
 
 
@@ -95,6 +98,18 @@ async def epochs(team: Team, rng: random.Random) -> None:
 
     remaining: dict[str, list[str]] = defaultdict(list)
     await together(*(load(host, door, remaining[host]) for host in USERS for door in DOORS))
+
+
+async def rereads(team: Team, rng: random.Random) -> None:
+    """Both users load the same model again and again, which needs no bucket."""
+
+    async def load(host: str) -> None:
+        for key in HOT:
+            await compare(team, host, "python", key)
+        async for number in _turns(team, rng, 0.7):
+            await compare(team, host, rng.choice(DOORS), list(HOT)[number % len(HOT)], "reread")
+
+    await together(*map(load, USERS))
 
 
 async def query(team: Team, rng: random.Random) -> None:
@@ -124,7 +139,8 @@ async def checkpoints(team: Team, rng: random.Random) -> None:
     async def write(host: str, door: str, key: str) -> str:
         seed, length = str(rng.random()), rng.choice(CHECKPOINT_BYTES) + rng.randrange(1000)
         written = digest(content(seed, length))
-        await change(host, {key: written}, "write", door, key, seed, length)
+        is_whole = rng.random() < 0.5 if door == "python" else door == "endpoint" and length <= PUT_KEPT_BYTES
+        await change(host, {key: written}, "write_whole" if is_whole else "write", door, key, seed, length)
         return written
 
     async def save(host: str) -> None:
@@ -164,7 +180,7 @@ async def logs(team: Team, rng: random.Random) -> None:
                             await team.step_in_break(host, "log_line", "mount", LOG, line)
                             await pace(0.2)
                     finally:
-                        await team.step_in_break(host, "close_log", "mount")
+                        await team.step_in_break(host, "close_log", "mount", LOG)
                     acknowledged.update(lines)
             if any(event.failing for event in team.events_since(began_s)):
                 disturbed.update(lines)
@@ -188,6 +204,35 @@ async def logs(team: Team, rng: random.Random) -> None:
     team.check(not twice, f"lines are stored twice: {twice}")
     team.check(acknowledged <= places.keys(), f"lines are lost: {sorted(acknowledged - places.keys())}")
     team.check(places.keys() <= written, f"nobody wrote these lines: {sorted(places.keys() - written)}")
+
+
+async def open_logs(team: Team, rng: random.Random) -> None:
+    """Each user keeps a log of its own open, whose lines have to reach the bucket all the same."""
+
+    async def store(host: str, key: str, line: str) -> None:
+        await team.step_in_break(host, "log_line", "mount", key, line)
+        began_s = time.monotonic()
+        while f"{line}\n".encode() not in (await asyncio.to_thread(team.stored, key) or b""):
+            step, events = team.ended(host, "mount", "log_line", began_s), team.events_since(began_s)
+            if step.ended_s - began_s > (errors.limit_s(step, events) if events else 0) + errors.LOG_S:
+                team.check(False, f"{line!r} of {key} is not stored after {step.ended_s - began_s:.0f} s")
+                return
+            await pace(0.5)
+        team.steps["stored line"] += 1
+
+    async def append(host: str) -> None:
+        key = f"logs/open-{host}"
+        async for turn in _turns(team, rng, 0.5):
+            async with team.breaks[host].round():
+                with suppress(StepFailed):
+                    try:
+                        for number in range(2):
+                            await store(host, key, f"{turn} {number}")
+                    finally:
+                        await team.step_in_break(host, "close_log", "mount", key)
+        team.contents[key] = {digest(team.stored(key))}
+
+    await together(*map(append, USERS))
 
 
 async def counter(team: Team, rng: random.Random) -> None:
@@ -275,8 +320,9 @@ async def churn(team: Team, rng: random.Random) -> None:
             began_s = time.monotonic()
             files, team.only_cached, interruptions = await team.step(OWNER, "churn", "python", "churn", seed)
             for call, kind, message in interruptions:
-                team.judge(began_s, OWNER, "python", call.split()[0], kind, f"churn, {call}: {message}")
+                step = team.ended(OWNER, "python", "churn", began_s)._replace(name=call.split()[0])
+                team.judge(step, kind, f"churn, {call}: {message}")
     team.contents |= {key: {found} for key, found in files.items()}
 
 
-JOBS = (epochs, query, checkpoints, logs, counter, delta, outsider, churn)
+JOBS = (epochs, rereads, query, checkpoints, logs, open_logs, counter, delta, outsider, churn)

@@ -52,8 +52,16 @@ class Programs:
     def __init__(self) -> None:
         self.fs, self.spec, self.folder = pyalluxio.FileSystem(), fsspec.filesystem("alluxio"), Path.home() / "lake"
         once = botocore.config.Config(retries={"total_max_attempts": 1}, max_pool_connections=THREADS)
-        self.s3 = botocore.session.Session().create_client("s3", "us-east-1", endpoint_url=ENDPOINT, config=once)
-        self.log: int | None = None
+        self.keys = key_id, secret = os.environ["DIRECT_KEYS"].split(":")
+        self.s3 = botocore.session.Session().create_client(
+            "s3",
+            "us-east-1",
+            endpoint_url=ENDPOINT,
+            aws_access_key_id=key_id,
+            aws_secret_access_key=secret,
+            config=once,
+        )
+        self.logs: dict[str, int] = {}
         self.places: dict[str, Place] = {}
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
@@ -76,6 +84,8 @@ class Programs:
         except (FileNotFoundError, self.s3.exceptions.NoSuchKey):
             return None
 
+    reread = read
+
     def names(self, door, key):
         if door == "endpoint":
             pages = self.s3.get_paginator("list_objects_v2").paginate(Bucket="lake", Prefix=f"{key}/")
@@ -92,6 +102,13 @@ class Programs:
         with self._open(door, key, "rb") as file:
             table = pyarrow.parquet.ParquetFile(file).read(columns, use_threads=False)
         return [digest(table[name].to_numpy().tobytes()) for name in columns]
+
+    def write_whole(self, door, key, seed, length):
+        """Write with one call."""
+        if door == "python":
+            self.fs.write_bytes(f"/lake/{key}", content(seed, length), overwrite=True)
+        else:
+            self.s3.put_object(Bucket="lake", Key=key, Body=content(seed, length))
 
     def write(self, door, key, seed, length):
         data, where = content(seed, length), {"Bucket": "lake", "Key": key}
@@ -130,14 +147,13 @@ class Programs:
             return
 
     def log_line(self, door, key, line):
-        if self.log is None:
-            self.log = os.open(self.folder / key, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o666)
-        os.write(self.log, f"{line}\n".encode())
+        if key not in self.logs:
+            self.logs[key] = os.open(self.folder / key, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o666)
+        os.write(self.logs[key], f"{line}\n".encode())
 
-    def close_log(self, door):
-        descriptor, self.log = self.log, None
-        if descriptor is not None:
-            os.close(descriptor)
+    def close_log(self, door, key):
+        if key in self.logs:
+            os.close(self.logs.pop(key))
 
     def count(self, door, key):
         command = [sys.executable, "-IS", Path(__file__).with_name("counting.py"), self.folder / key]
@@ -148,7 +164,7 @@ class Programs:
 
     def delta(self, door, key, verb, *arguments):
         address = ENDPOINT if door == "endpoint" else os.environ["AWS_ENDPOINT_URL"]
-        table = Delta(address, f"lake/{key}", os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"], "")
+        table = Delta(address, f"lake/{key}", *self.keys, "")
         return getattr(table, verb)(*arguments)
 
     def churn(self, door, key, seed):

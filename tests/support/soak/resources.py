@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shutil
 import statistics
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -32,14 +33,16 @@ ROLES = {
 
 class Use(NamedTuple):
     memory_mb: float  # without mapped files
+    heap_mb: float  # what malloc has handed out
+    objects: float  # Python's small ones, which are not in the heap
     descriptors: float
     threads: float
     logged_kb: float  # since the last sample
 
 
-CEILINGS = Use(1000, 500, 200, 2000)
+CEILINGS = Use(1000, 1000, 5_000_000, 500, 200, 2000)
 USUAL_LOGGED_KB_MAX = 20
-NOISE = Use(10, 8, 4, 1)
+NOISE = Use(10, 2, 5000, 8, 4, 1)
 Samples = dict[tuple[str, str, int], list[Use]]  # by host, role and process
 
 
@@ -59,6 +62,8 @@ async def watch(team: Team, samples: Samples) -> None:
     logs, sizes = dict(ROLES.values()), {}
     while not team.is_over:
         for host in HOSTS:
+            if team.site.host(host).process is None:
+                continue
             files = [Path(at, name) for at, _, names in os.walk(team.disk(host)) for name in names if name[0].isalpha()]
             for pid, role in processes_of(team.site.host(host)):
                 with contextlib.suppress(OSError, KeyError):  # it has just ended
@@ -69,7 +74,11 @@ async def watch(team: Team, samples: Samples) -> None:
                         int(status["RssAnon"].split()[0]),
                         len([*Path(f"/proc/{pid}/fd").iterdir()]),
                     )
-                    use = Use(memory_kb / 1000, descriptors, int(status["Threads"]), logged / 1000)
+                    census = team.site.host(host).root / "tmp/census" / status["NSpid"].split()[-1]
+                    objects, heap = (0, 0) if role == "jobs" else map(int, census.read_text().split())
+                    use = Use(memory_kb / 1000, heap / 1e6, objects, descriptors, int(status["Threads"]), logged / 1000)
+                    if (kinds := census.with_suffix(".kinds")).exists():
+                        shutil.copy(kinds, team.logs / f"{host}-{role}-{pid}.kinds")
                     samples.setdefault((host, role, pid), []).append(use)
         await pace(INTERVAL_S)
 

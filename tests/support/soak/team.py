@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import json
 import re
-import subprocess
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
@@ -15,10 +14,11 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.churn.place import Break
-from tests.support.hosts.network import HOME, UID
+from tests.support.hosts import disks
 from tests.support.hosts.users import Site, site_before
-from tests.support.soak.errors import KILLED, READS, REPLACED, Event
-from tests.support.storage.s3_server import S3Server
+from tests.support.soak.errors import KILLED, READS, REPLACED, Event, Step, limit_s
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.storage.seaweedfs_server import KEY_IDS
 from tests.support.waiting import pace, wait_until
 
 ROOT = Path(__file__).parents[3]
@@ -35,6 +35,10 @@ SETTINGS = (
 )
 # No outage lasts much more than a minute, so a step that takes this long hangs.
 STEP_S = 300.0
+CENSUS = (
+    "cd /opt/env/lib/*/site-packages && printf '/mnt/tests/support/soak/on_hosts\\nimport census\\n' > x.pth && "
+    "chmod 644 x.pth"
+)
 
 
 class StepFailed(Exception):
@@ -47,8 +51,8 @@ class Team:
 
     site: Site
     s3: S3Server
-    master_token: str
     logs: Path
+    master_token: str = ""
     events: list[Event] = field(default_factory=list)
     findings: list[str] = field(default_factory=list)
     contents: dict[str, set[str | None]] = field(default_factory=dict)
@@ -61,9 +65,19 @@ class Team:
     only_cached: list[str] = field(default_factory=list)  # keys that were written with MUST_CACHE
     ends_s: float = 0.0  # no event begins after that
     is_over: bool = False
+    key_number: int = (
+        0  # of the servers' keys for the bucket, in KEY_IDS; programs that bypass the cache keep the first
+    )
 
     def disk(self, host: str) -> Path:
-        return self.site.network.root / "mnt/shared" / host
+        return self.site.host(host).root / disks.PLACE[1:]
+
+    def hand_out_keys(self) -> None:
+        """Replace the file of keys on each host with a worker."""
+        self.key_number += 1
+        keys = f"[default]\\naws_access_key_id={KEY_IDS[self.key_number]}\\naws_secret_access_key={SECRET}\\n"
+        for host in WORKERS:
+            self.site.run(host, f"mkdir -p .aws && printf '{keys}' > .aws/new && mv .aws/new .aws/credentials")
 
     def note(self, text: str) -> None:
         print(time.strftime("%H:%M:%S"), text, flush=True)
@@ -94,8 +108,10 @@ class Team:
             except TimeoutError:
                 raise AssertionError(f"{what} hangs") from None
         events, took_s = self.events_since(began_s), time.monotonic() - began_s
+        step = self.ended(host, door, name, began_s)
         if took_s > 10:
             self.note(f"{what} took {took_s:.0f} s")
+        self.check_time(step, what)
         if name not in READS and any(KILLED in event.failing for event in events):
             self.may_have_uploads.update(arguments[:2])
         shared_s = {each.name: min(each.ended_s, began_s + took_s) - max(each.began_s, began_s) for each in events}
@@ -107,14 +123,23 @@ class Team:
         if name == "read" and reply["kind"] in REPLACED and arguments[0] in self.outdated:
             self.errors["a replaced object"] += 1
         else:
-            self.judge(began_s, host, door, name, reply["kind"], f"{what}: {reply['message']!r}\n{reply['text']}")
+            self.judge(step, reply["kind"], f"{what}: {reply['message']!r}\n{reply['text']}")
         await pace(1.0)
         raise StepFailed(what)
 
-    def judge(self, began_s: float, host: str, door: str, step: str, kind: str, text: str) -> None:
+    def ended(self, host: str, door: str, name: str, began_s: float) -> Step:
+        """Return a step that ends now. Programs write to their host's worker, but for those of `churn`."""
+        return Step(host, door, name, began_s, time.monotonic(), host if host in WORKERS and name != "churn" else "")
+
+    def check_time(self, step: Step, what: str) -> None:
+        events, took_s = self.events_since(step.began_s), step.ended_s - step.began_s
+        names, allowed_s = [event.name for event in events], limit_s(step, events)
+        self.check(took_s <= allowed_s, f"{what} took {took_s:.0f} s during {names}, instead of {allowed_s:.0f} s")
+
+    def judge(self, step: Step, kind: str, text: str) -> None:
         """Count an error for the event that explains it; without one it is a finding."""
-        events = self.events_since(began_s)
-        reasons = [event.name for event in events if event.explains(host, door, step, kind)]
+        events = self.events_since(step.began_s)
+        reasons = [event.name for event in events if event.explains(step, kind)]
         self.errors.update(reasons[:1])
         self.note(f"{kind}: {text.splitlines()[0][:400]}")
         self.check(reasons, f"{kind} during {[event.name for event in events]}: {text}")
@@ -140,6 +165,8 @@ class Team:
         }
 
     def keep_logs(self, host: str) -> None:
+        if self.site.host(host).process is None:
+            return
         for file in (*self.disk(host).rglob("*.log"), *self.disk(host).rglob("*.out")):
             with (self.logs / f"{host}-{file.name}").open("ab") as kept:
                 kept.write(file.read_bytes())
@@ -150,26 +177,26 @@ def team_before(s3: S3Server, logs: Path) -> Iterator[Team]:
     """Provide a running cluster in front of the bucket `lake`. At the end, its logs are in `logs`."""
     exposed = {"tests": ROOT / "tests", "tables": next(TABLES.glob("lib/*/site-packages"))}
     with site_before(s3.endpoint, PORTS, exposed) as site:
-        for name in HOSTS:  # disks that can fill up one by one
-            disk = ["-t", "tmpfs", "-o", f"X-mount.mkdir,size=1g,mode=700,uid={UID}", "tmpfs", f"/mnt/shared/{name}"]
-            subprocess.run([*site.network.enter(), "mount", *disk], check=True)
-            site.host(name).mount_at(f"{HOME}/.local", f"/mnt/{name}")
+        for name in HOSTS:
+            disks.install(site.host(name))
+            site.host(name).run_as_root(CENSUS)
+        site.profile += "unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY\n"
+        team = Team(site, s3, logs)
+        team.hand_out_keys()
         printed = site.run("h1", f"alluxio up s3://lake --share {CACHE} {SETTINGS}")
         printed += site.run("h1", "alluxio invite client ann --path /lake --writable")
         tokens = {role: token for token, role in re.findall(r"(alxj_([a-z]+)_[\w-]+)", printed)}
-        team = Team(site, s3, tokens["master"], logs)
+        team.master_token = tokens["master"]
         try:
             for name in MASTERS[1:]:
                 site.run(name, f"alluxio join {tokens['master']} --master {CACHE}")
             start = (
                 "MALLOC_MMAP_THRESHOLD_=2000000 "  # or each thread would keep the largest buffers that it has freed
-                "PYTHONPATH=/mnt:/mnt/libraries:/mnt/tables "
+                f"DIRECT_KEYS={KEY_ID}:{SECRET} PYTHONPATH=/mnt:/mnt/libraries:/mnt/tables "
                 "setsid -f python -m tests.support.soak.programs .local/programs > .local/programs.log 2>&1"
             )
             site.run(OWNER, f"alluxio join {tokens['worker']} --mount ~/lake {CACHE} && {start}")
-            site.run(
-                COLLEAGUE, f"AWS_SECRET_ACCESS_KEY=none; alluxio join {tokens['client']} --mount ~/lake && {start}"
-            )
+            site.run(COLLEAGUE, f"alluxio join {tokens['client']} --mount ~/lake && {start}")
             wait_until(lambda: all((team.disk(name) / "programs").exists() for name in USERS), 120, "the programs")
             yield team
         finally:
