@@ -16,6 +16,7 @@ from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, 
 from pyalluxio.master.namespace.sync import revalidation, tree_sync
 from pyalluxio.master.rpc.files.file_service import SERVICE
 from pyalluxio.master.rpc.files.used_paths import with_paths_in_use
+from pyalluxio.ufs.patience import Throttled
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import Bits
 from pyalluxio.wire.server.handlers import handlers_of
@@ -194,6 +195,23 @@ async def test_many_new_files_can_be_opened_at_once(opens: dict[str, Any]) -> No
         stored = [bucket.store(key).length_bytes for key in keys]
         assert await asyncio.gather(*(length(master, f"/{key}", **opens) for key in keys)) == stored
         assert bucket.store("d/last").length_bytes == await length(master, "/d/last", **opens)
+
+
+@pytest.mark.parametrize("refused_count", [1, 6])
+@pytest.mark.parametrize("listed_ms_ago", [0, 10_000])
+async def test_a_bucket_that_throttles_hides_no_new_file(refused_count: int, listed_ms_ago: int) -> None:
+    """Without the cache, the program's library would repeat its request, and get the file."""
+    bucket = MemoryBucket(["d/old"])
+
+    def throttle() -> None:
+        if len(bucket.requests) <= refused_count:
+            raise Throttled("SlowDown")
+
+    async with bucket.disk(**{"alluxio.master.ufs.outage.wait": "60s"}).master() as master:
+        await master.names("/d")
+        master.clock.ms += listed_ms_ago
+        bucket.requests, bucket.on_request = [], throttle
+        assert bucket.store("d/new").length_bytes == await length(master, "/d/new", **OPENS[0])
 
 
 async def test_opens_of_missing_names_cost_one_request_until_they_are_many() -> None:

@@ -81,6 +81,11 @@ class StorageHealth:
     def is_away(self) -> bool:
         return self.away_since_s is not None
 
+    @property
+    def is_down(self) -> bool:
+        """Whether it is away for another reason than its own throttling."""
+        return self.is_away and not self._is_busy
+
     def check(self, what: str) -> None:
         """Raise StorageFailed if the storage is away; `what` says what cannot be done."""
         if self.away_since_s is not None:
