@@ -19,6 +19,7 @@ from pyalluxio.client import AsyncFileSystem, silent_workers
 from pyalluxio.client.file_info import WorkerInfo
 from pyalluxio.client.policy import Locality, Policy
 from pyalluxio.client.write import small
+from pyalluxio.errors import Unavailable
 from pyalluxio.fsspec import AlluxioFileSystem
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
@@ -238,6 +239,26 @@ async def test_it_is_the_last_resort_when_the_other_worker_fails(
         assert await is_on_first(served, fs, "/after")
     finally:
         served.workers[1].start()
+
+
+async def test_a_write_returns_to_a_worker_whose_fault_has_passed(
+    served: Cluster, fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """In an outage of the bucket, all others fail. The write must not then wait minutes for the silent one."""
+    put, faults, second = small.put_block, [Unavailable("S3 cannot be reached.")], FirstWorker(served)
+    second.port = int(served.workers[1].properties["alluxio.worker.rpc.port"])
+
+    async def fail_once(*arguments: Any, **options: Any) -> Any:
+        if faults:
+            raise faults.pop()
+        return await put(*arguments, **options)
+
+    monkeypatch.setattr(small, "put_block", fail_once)
+    with paused(served):
+        async with asyncio.timeout(WITHIN_S):
+            await fs.write_bytes("/passed", SMALL, write_type="MUST_CACHE", policy=second)
+    assert not faults
+    assert await fs.read_bytes("/passed") == SMALL
 
 
 async def test_a_caller_that_gives_up_gets_its_own_error(served: Cluster, fs: AsyncFileSystem) -> None:

@@ -67,6 +67,7 @@ class Placement:
         self._settings = settings
         self._path = path
         self._avoided = frozenset(avoid)
+        self._full: set[WorkerAddress] = set()  # unlike a failure of the storage or the network, that does not pass
         self._shortage: Retry | None = None  # the wait for descriptors or for dead workers, until a worker accepts
 
     async def open(
@@ -126,7 +127,7 @@ class Placement:
                 self.forget_failures()
                 continue
             try:
-                with self._context.silent.waiting(self._path, address, timeout_s, self._is_usable):
+                with self._context.silent.waiting(self._path, address, timeout_s, self._may_take_over):
                     opened = await open_on(address)
             except AlluxioError as error:
                 if not _is_fault_of_worker(error):
@@ -135,7 +136,7 @@ class Placement:
                 # Of the errors in one round, a lack of descriptors counts most: it is the one that will pass.
                 if failure is None or self.failed <= self._avoided or not isinstance(failure, TooManyOpenFiles):
                     failure = error
-                self.failed.add(address)
+                self._note_failure(address, error)
                 if error.status is Status.RESOURCE_EXHAUSTED:
                     full = full or address
             else:
@@ -190,10 +191,16 @@ class Placement:
 
     async def has_other_workers(self) -> bool:
         """Return whether there is a live worker that has not failed."""
-        return any(self._is_usable(worker.address) for worker in await self._context.workers(fresh=True))
+        return any(worker.address not in self.failed for worker in await self._context.workers(fresh=True))
 
-    def _is_usable(self, address: WorkerAddress) -> bool:
-        return address not in self.failed
+    def _note_failure(self, address: WorkerAddress, error: AlluxioError) -> None:
+        self.failed.add(address)
+        if error.status is Status.RESOURCE_EXHAUSTED:
+            self._full.add(address)
+
+    def _may_take_over(self, address: WorkerAddress) -> bool:
+        """Return whether a worker that answers is better than a silent one, even if it has failed this file before."""
+        return address not in self._full
 
     @contextmanager
     def step(
@@ -207,12 +214,12 @@ class Placement:
         patient_until_s = clock() + (0 if self.can_start_over or address in self.failed else self.patience_s)
 
         def can_take_over(other: WorkerAddress) -> bool:
-            return may_leave() and clock() >= patient_until_s and self._is_usable(other)
+            return may_leave() and clock() >= patient_until_s and self._may_take_over(other)
 
         try:
             with self._context.silent.waiting(self._path, address, timeout_s, can_take_over):
                 yield
         except AlluxioError as error:
             if _is_fault_of_worker(error):
-                self.failed.add(address)
+                self._note_failure(address, error)
             raise
