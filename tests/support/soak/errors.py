@@ -21,7 +21,7 @@ WITHOUT_WORKER = ("rename", "delete")
 # Writes without a condition, whose bytes can be sent again.
 STARTING_OVER = ("write_whole",)
 # One of these is many calls, of which several can meet an event.
-ROUNDS = ("churn", "delta")
+ROUNDS = ("churn", "end_churn", "delta")
 # "A reader gets one version of a file, or an error": the one that it has opened is no longer in the bucket.
 REPLACED = ("OUT_OF_RANGE", "ESTALE", "503", "disconnected")
 _IN_PYTHON = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
@@ -38,7 +38,8 @@ FAILED = {
 class Step(NamedTuple):
     """A call of a job that has ended. `reread` reads a cached file.
 
-    own_worker  the host of the worker that takes its writes; "" if any may
+    own_worker   the host of the worker that takes its writes; "" if any may
+    is_in_parts  it may end with the completion of an upload, for which SeaweedFS decides no condition
     """
 
     host: str
@@ -47,6 +48,7 @@ class Step(NamedTuple):
     began_s: float
     ended_s: float
     own_worker: str = ""
+    is_in_parts: bool = False
 
 
 @dataclass(slots=True)
@@ -83,16 +85,17 @@ class Event:
             return False
         if lacks_bucket or (is_cut_off and door == "endpoint"):
             return True
-        has_lost_worker = WORKER in self.failing and step.own_worker in ("", self.host)
-        needs_worker = name not in (*WITHOUT_WORKER, *STARTING_OVER)
-        return name not in READS and (
-            (has_lost_worker and needs_worker) or is_cut_off or (MOUNT in own and door == "mount")
-        )
+        has_lost_bytes = self._takes_worker_of(step) and name not in (*WITHOUT_WORKER, *STARTING_OVER)
+        return name not in READS and (has_lost_bytes or is_cut_off or (MOUNT in own and door == "mount"))
 
     def holds_up(self, step: Step) -> bool:
         """Return whether a step may have to wait until the fault is over."""
         is_cut_off = NETWORK in self.failing and step.host == self.host
-        return is_cut_off or SLOW in self.failing or (BUCKET in self.failing and step.name != "reread")
+        lacks_bucket = BUCKET in self.failing and step.name != "reread"
+        return is_cut_off or lacks_bucket or SLOW in self.failing or (step.is_in_parts and self._takes_worker_of(step))
+
+    def _takes_worker_of(self, step: Step) -> bool:
+        return WORKER in self.failing and step.own_worker in ("", self.host)
 
 
 def limit_s(step: Step, events: list[Event]) -> float:

@@ -18,7 +18,7 @@ from tests.support.hosts.users import S3_ADDRESS
 from tests.support.soak import errors
 from tests.support.soak.errors import BUCKET, ENDPOINT, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event
 from tests.support.soak.resources import processes_of
-from tests.support.soak.team import CACHE, COLLEAGUE, HOSTS, MASTERS, OWNER, USERS, WORKERS, Team
+from tests.support.soak.team import CACHE, CHURN, COLLEAGUE, HOSTS, MASTERS, OWNER, USERS, WORKERS, Team
 from tests.support.storage.seaweedfs_server import KEY_IDS
 from tests.support.waiting import pace, until_answered
 
@@ -52,14 +52,14 @@ async def pause(team: Team, rng: random.Random, role: str = "") -> None:
 
 
 async def cut_power(team: Team, rng: random.Random) -> None:
-    async with _event(team, "power cut", host := rng.choice(MORTAL), MASTER, WORKER, errors.KILLED):
+    async with _without_power(team, "power cut", host := rng.choice(MORTAL)):
         await _reboot(team, rng, host, team.site.host(host).number)
         await team.type(host, "alluxio up")
 
 
 async def move_host(team: Team, rng: random.Random) -> None:
     """A host comes back from a power cut with another address."""
-    async with _event(team, "new address", host := rng.choice(MORTAL), MASTER, WORKER, errors.KILLED):
+    async with _without_power(team, "new address", host := rng.choice(MORTAL)):
         address = await _reboot(team, rng, host, 20 + len(team.events))
         await team.type(host, f"alluxio up --host {address}")
 
@@ -181,6 +181,14 @@ async def _event(team: Team, name: str, host: str, *failing: str) -> AsyncIterat
     team.note("--- over")
     await until_answered(is_whole, RECOVERY_S, f"the recovery from: {name}")
     event.ended_s = time.monotonic()
+
+
+@contextlib.asynccontextmanager
+async def _without_power(team: Team, name: str, host: str) -> AsyncIterator[None]:
+    """A power cut may lose files that are not persisted. The model of `jobs.churn` forbids that, so it rests."""
+    async with team.breaks[CHURN].rest(), _event(team, name, host, MASTER, WORKER, errors.KILLED):
+        team.power_cuts += 1
+        yield
 
 
 async def _reboot(team: Team, rng: random.Random, host: str, number: int) -> str:

@@ -20,7 +20,7 @@ import pyarrow.parquet
 from tests.support.churn.place import together
 from tests.support.soak import errors
 from tests.support.soak.programs import DOORS, content, digest
-from tests.support.soak.team import COLLEAGUE, OWNER, USERS, StepFailed, Team
+from tests.support.soak.team import CHURN, COLLEAGUE, OWNER, USERS, StepFailed, Team
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import pace
 
@@ -314,11 +314,14 @@ async def outsider(team: Team, rng: random.Random) -> None:
 
 async def churn(team: Team, rng: random.Random) -> None:
     """Racing writes of every type, renames and deletions, against the model of `tests/support/churn`."""
-    files, seed = {}, rng.getrandbits(32)
+    files, power_cuts = {}, 0
     with suppress(StepFailed):  # the model is of no use after a finding
         async for _ in _turns(team, rng, 1.0):
-            began_s = time.monotonic()
-            files, team.only_cached, interruptions = await team.step(OWNER, "churn", "python", "churn", seed)
+            async with team.breaks[CHURN].round():
+                if power_cuts < (power_cuts := team.power_cuts):
+                    await team.step(OWNER, "end_churn", "python", "churn")
+                began_s, seed = time.monotonic(), rng.getrandbits(32)
+                files, team.only_cached, interruptions = await team.step(OWNER, "churn", "python", "churn", seed)
             for call, kind, message in interruptions:
                 step = team.ended(OWNER, "python", "churn", began_s)._replace(name=call.split()[0])
                 team.judge(step, kind, f"churn, {call}: {message}")

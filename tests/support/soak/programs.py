@@ -8,9 +8,11 @@ Each connection brings one call of a method of `Programs`, as JSON. Keys are tho
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import errno
 import hashlib
 import json
+import logging
 import os
 import random
 import socket
@@ -38,6 +40,7 @@ DOORS = ("python", "fsspec", "mount", "endpoint")
 ENDPOINT = "http://127.0.0.1:39999"
 PART_BYTES, WRITE_BYTES = 5 << 20, 1 << 20
 THREADS = 16
+LOST_AFTER_S = 20.0
 
 
 def content(seed: str, length: int) -> bytes:
@@ -188,6 +191,29 @@ class Programs:
         ]
         return files, cached, place.interruptions
 
+    def end_churn(self, door, key):
+        """Delete the files of `churn` after a power cut. Each is intact, or was not written through and is refused."""
+        if place := self.places.pop(f"/lake/{key}", None):
+            asyncio.run_coroutine_threadsafe(self._end_churn(place), self.loop).result()
+
+    async def _end_churn(self, place):
+        async def check(path, number):
+            try:
+                found = await asyncio.wait_for(place.client().read_bytes(path), LOST_AFTER_S)
+            except (pyalluxio.errors.AlluxioError, TimeoutError) as error:
+                if place.versions[number].write_type in ("THROUGH", "CACHE_THROUGH"):
+                    raise AssertionError(f"{path} was written through, and is lost") from error
+            else:
+                assert found == churned(number, place.lengths[number]), f"{path} has other bytes: {found[:40]}"
+
+        (state,) = place.states
+        await asyncio.gather(*(check(*each) for each in state))
+        for folder in place.folders:
+            with contextlib.suppress(FileNotFoundError):
+                await place.client().delete(folder, recursive=True)
+        for client in place.clients:
+            await client.close()
+
     def inodes(self, door):
         """Return the files that the leader knows, without a look at the bucket."""
         listed = self.fs.list_status("/", recursive=True, load_metadata_type="NEVER", sync_interval_ms=-1)
@@ -235,6 +261,7 @@ def answer(programs: Programs, connection: socket.socket) -> None:
 
 
 def main(address: str) -> None:
+    logging.basicConfig(format="%(asctime)s %(name)s - %(message)s")
     programs = Programs()
     with socket.create_server(address, family=socket.AF_UNIX) as listener, ThreadPoolExecutor(THREADS) as threads:
         while True:

@@ -17,6 +17,7 @@ from tests.support.churn.place import Break
 from tests.support.hosts import disks
 from tests.support.hosts.users import Site, site_before
 from tests.support.soak.errors import KILLED, READS, REPLACED, Event, Step, limit_s
+from tests.support.soak.programs import PART_BYTES
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 from tests.support.storage.seaweedfs_server import KEY_IDS
 from tests.support.waiting import pace, wait_until
@@ -26,6 +27,7 @@ TABLES = ROOT / ".peer/tables"
 MASTERS, OWNER, COLLEAGUE = ("h1", "h2", "h3"), "g1", "c1"
 WORKERS, USERS = (*MASTERS, OWNER), (OWNER, COLLEAGUE)
 HOSTS = (*WORKERS, COLLEAGUE)
+CHURN = "churn"
 PORTS = (19998, 19200, 19201, 29999)
 STATE = "state/pyalluxio/up"  # on a host's disk, which is its ~/.local
 CACHE = "--cache-size 64MB"
@@ -59,12 +61,13 @@ class Team:
     steps: Counter[str] = field(default_factory=Counter)
     errors: Counter[str] = field(default_factory=Counter)  # by the event that explains them
     longest_s: dict[tuple[str, str], float] = field(default_factory=lambda: defaultdict(float))  # by event and step
-    breaks: dict[str, Break] = field(default_factory=lambda: defaultdict(Break))  # of each user
+    breaks: dict[str, Break] = field(default_factory=lambda: defaultdict(Break))  # of each user, and of CHURN
     may_have_uploads: set[object] = field(default_factory=set)  # keys that were changed while a server was killed
     outdated: set[str] = field(default_factory=set)  # keys of which the cluster may know an older version
     only_cached: list[str] = field(default_factory=list)  # keys that were written with MUST_CACHE
     ends_s: float = 0.0  # no event begins after that
     is_over: bool = False
+    power_cuts: int = 0
     key_number: int = (
         0  # of the servers' keys for the bucket, in KEY_IDS; programs that bypass the cache keep the first
     )
@@ -109,6 +112,7 @@ class Team:
                 raise AssertionError(f"{what} hangs") from None
         events, took_s = self.events_since(began_s), time.monotonic() - began_s
         step = self.ended(host, door, name, began_s)
+        step = step._replace(is_in_parts=name.startswith("write") and arguments[-1] > PART_BYTES)
         if took_s > 10:
             self.note(f"{what} took {took_s:.0f} s")
         self.check_time(step, what)
