@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.support.soak.errors import BUCKET, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event, Step, limit_s
+from tests.support.soak.on_hosts.census import Census
+from tests.support.soak.resources import Life, Use, excesses
 
 
 @pytest.mark.parametrize(
@@ -44,3 +46,30 @@ def test_an_event_explains_only_its_own_errors(failing, step, kind, is_allowed):
 )
 def test_only_a_step_that_needs_the_failed_part_waits_for_it(failing, host, name, allowed_s):
     assert limit_s(Step(host, "python", name, 10, 100), [Event("", "g1", (failing,), 0.0, 70.0)]) == allowed_s
+
+
+def an_hour(**growth):
+    """Return the life of a process whose resources grow by these functions of the share of the hour."""
+
+    def at(name, share, first):
+        return first + growth.get(name, lambda _: 0)(share)
+
+    uses = [Use(*(at(name, n / 720, 0.5) for name in Use._fields)) for n in range(720)]
+    sizes = [[at(name, n / 12, 40) * 1e6 for name in ("kept_mb", "cached_mb", "native_mb")] for n in range(12)]
+    return Life(uses, [Census(*each, {"Table.rows": 100 * n}) for n, each in enumerate(sizes)])
+
+
+@pytest.mark.parametrize(
+    ("name", "in_an_hour"), [("kept_mb", 2), ("native_mb", 10), ("descriptors", 10), ("threads", 15)]
+)
+def test_steady_growth_is_a_finding_and_a_plateau_is_none(name, in_an_hour):
+    (phrase,) = excesses(an_hour(**{name: lambda share: share * in_an_hour}))
+    assert phrase.startswith(f"{name} grew from")
+    assert ("700 Table.rows" in phrase) == (name == "kept_mb")
+    assert not list(excesses(an_hour(**{name: lambda share: min(share, 0.4) * 10 * in_an_hour})))
+
+
+def test_a_cache_may_fill_for_hours_but_nothing_may_pass_its_ceiling():
+    assert not list(excesses(an_hour(cached_mb=lambda share: 20 * share, memory_mb=lambda share: 20 * share)))
+    assert list(excesses(an_hour(logged_kb=lambda _: 1899.5))) == ["logged_kb stayed at 1900"]
+    assert list(excesses(Life([Use(80, 40, 40, 900, 0)]))) == ["threads reached 900"]

@@ -10,7 +10,6 @@ minutes, which are enough for `faults.MOST_IMPORTANT`.
 from __future__ import annotations
 
 import asyncio
-import json
 import os
 import random
 import time
@@ -56,34 +55,30 @@ def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path)
     seed = int(os.environ.get("SEED") or random.SystemRandom().getrandbits(32))
     only = os.environ.get("PYALLUXIO_SOAK_FAULTS", "").replace(",", " ").split()
     print(f"SEED={seed}; logs in {tmp_path}")
-    contents, samples = jobs.fill(seaweedfs, random.Random(seed)), {}
+    contents, lives = jobs.fill(seaweedfs, random.Random(seed)), resources.Lives(resources.Life)
 
     async def soak():
         team.contents, team.ends_s = contents, time.monotonic() + 60 * MINUTES
         await together(
             faults.run(team, random.Random(seed), only),
-            resources.watch(team, samples),
+            resources.watch(team, lives, faults.LASTING if MINUTES >= 10 else ()),
             *(job(team, random.Random(f"{seed} {job.__name__}")) for job in jobs.JOBS),
         )
-        report(team, samples)
+        report(team)
         await check_at_rest(team)
 
     with team_before(seaweedfs, tmp_path) as team:
         asyncio.run(soak())
-    (tmp_path / "uses.json").write_text(json.dumps(list(samples.items())))
-    for process, uses in samples.items():
-        team.findings += [f"{process}: {phrase}" for phrase in resources.excesses(uses)]
+    resources.report(lives)
+    team.findings += [f"{process}: {phrase}" for process, life in lives.items() for phrase in resources.excesses(life)]
     assert not team.findings, "\n".join(team.findings[:10])
     assert team.steps.keys() >= STEPS
     assert MINUTES < 60 or len(team.events) >= len(faults.FAULTS), "not every fault has had its turn"
-    assert {role for _, role, _ in samples} == dict(resources.ROLES.values()).keys()
+    assert {role for _, role, _ in lives} == dict(resources.ROLES.values()).keys()
 
 
-def report(team, samples):
+def report(team):
     print(dict(team.steps), "\n| event | times | longest read | longest write | errors |")
     for name, count in sorted(Counter(event.name for event in team.events).items()):
         read_s, write_s = team.longest_s[name, "read"], team.longest_s[name, "write"]
         print(f"| {name} | {count} | {read_s:.1f} s | {write_s:.1f} s | {team.errors[name]} |")
-    for process, uses in sorted(samples.items()):
-        if process[0] in faults.LASTING and len(uses) >= 3:
-            print(process, len(uses), *(tuple(map(round, use)) for use in resources.thirds(uses)))

@@ -109,6 +109,7 @@ async def rereads(team: Team, rng: random.Random) -> None:
         async for number in _turns(team, rng, 0.7):
             await compare(team, host, rng.choice(DOORS), list(HOT)[number % len(HOT)], "reread")
 
+    await team.type("h1", "alluxio fs pin /lake/model/weights")  # checkpoints could displace it
     await together(*map(load, USERS))
 
 
@@ -326,6 +327,20 @@ async def churn(team: Team, rng: random.Random) -> None:
                 step = team.ended(OWNER, "python", "churn", began_s)._replace(name=call.split()[0])
                 team.judge(step, kind, f"churn, {call}: {message}")
     team.contents |= {key: {found} for key, found in files.items()}
+
+
+async def haste(team: Team, rng: random.Random) -> None:
+    """Each interface of each user goes through new names without a pause, and leaves nothing behind."""
+
+    async def work(host: str, door: str) -> None:
+        async for number in _turns(team, rng, 0.0):
+            folder = f"haste/{host}-{door}-{number // 4}"
+            keys = [f"{folder}/{number}-{each}" for each in range(10)]
+            for key in keys:
+                await asyncio.to_thread(team.s3.put, "lake", key, key.encode())
+            await team.step(host, "haste", door, folder, keys)
+
+    await together(*(work(host, door) for host in USERS for door in DOORS))
 
 
 JOBS = (epochs, rereads, query, checkpoints, logs, open_logs, counter, delta, outsider, churn)

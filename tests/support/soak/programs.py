@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+import fcntl
 import hashlib
 import json
 import logging
@@ -169,6 +170,24 @@ class Programs:
         address = ENDPOINT if door == "endpoint" else os.environ["AWS_ENDPOINT_URL"]
         table = Delta(address, f"lake/{key}", *self.keys, "")
         return getattr(table, verb)(*arguments)
+
+    def haste(self, door, folder, keys):
+        """Use all kinds of calls on another program's new objects and on new files, and then delete them."""
+        for key in keys:
+            assert self.read(door, key) == digest(key.encode()), key
+        assert self.read(door, f"{keys[0]}.missing") is None
+        self.names(door, folder)
+        self.write(door, own := f"{keys[0]}.tmp", own, 2000)
+        if door != "endpoint":
+            self.rename(door, own, own := f"{keys[0]}.own")
+        if door == "mount":
+            self.log_line(door, own, "line")
+            fcntl.flock(self.logs[own], fcntl.LOCK_EX)
+            self.close_log(door, own)
+        with pyalluxio.FileSystem() as newcomer:
+            newcomer.read_bytes(f"/lake/{own}")
+        for key in (own, *keys):
+            self.delete(door, key)
 
     def churn(self, door, key, seed):
         """Run a round of the churn test. Return the files' digests, those that are only cached, and the errors."""

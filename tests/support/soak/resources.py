@@ -3,21 +3,29 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
-import shutil
+import re
 import statistics
-from collections.abc import Iterator, Sequence
+import time
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
 from tests.support.hosts.network import Host
 from tests.support.soak.errors import ENDPOINT, MASTER, MOUNT, WORKER
+from tests.support.soak.on_hosts import census
+from tests.support.soak.on_hosts.census import Census
 from tests.support.soak.team import HOSTS, Team
 from tests.support.waiting import pace
 
 INTERVAL_S = 5.0
-# Caches and pools fill during a shorter life, which is only held to `CEILINGS`.
-SAMPLES_MIN = 240
+CENSUSES = 12  # in a run; each takes a server a second or two
+# The first part of a life, in which imports end and pools fill, is only held to `CEILINGS`. So is a life with fewer
+# censuses after that.
+YOUTH_SHARE, CENSUSES_MIN = 0.2, 6
 # By words of the command line: the role, and the names of its logs.
 ROLES = {
     "run master": (MASTER, "master*.log*"),
@@ -33,17 +41,50 @@ ROLES = {
 
 class Use(NamedTuple):
     memory_mb: float  # without mapped files
-    heap_mb: float  # what malloc has handed out
-    objects: float  # Python's small ones, which are not in the heap
-    descriptors: float
+    descriptors: float  # without the next ones
+    pooled: float  # descriptors of live connections and of cached blocks, whose pools follow the peaks of the load
     threads: float
     logged_kb: float  # since the last sample
 
 
-CEILINGS = Use(1000, 1000, 5_000_000, 500, 200, 2000)
+CEILINGS = Use(1000, 200, 400, 200, 2000)
 USUAL_LOGGED_KB_MAX = 20
-NOISE = Use(10, 2, 5000, 8, 4, 1)
-Samples = dict[tuple[str, str, int], list[Use]]  # by host, role and process
+# By so much a resource may rise from one third of a life to the next, twice. Memory also has the caches.
+NOISE = {
+    "memory_mb": 10,
+    "kept_mb": 0.3,
+    "native_mb": 1.5,
+    "descriptors": 2,
+    "pooled": 20,
+    "threads": 3,
+    "logged_kb": 1,
+}
+
+
+@dataclass
+class Life:
+    uses: list[Use] = field(default_factory=list)
+    censuses: list[Census] = field(default_factory=list)
+
+    def thirds(self) -> dict[str, list[float]]:
+        """Return for each resource the lower quartile of each third of the life after its youth. Peaks do not count."""
+        series = dict(zip(Use._fields, zip(*self.uses, strict=True), strict=True))
+        series["kept_mb"] = [each.kept_bytes / 1e6 for each in self.censuses]
+        series["native_mb"] = [each.native_bytes / 1e6 for each in self.censuses]
+        series["cached_mb"] = [each.cached_bytes / 1e6 for each in self.censuses]
+        return {name: [sorted(part)[len(part) // 4] for part in _thirds(values)] for name, values in series.items()}
+
+    @property
+    def is_long(self) -> bool:
+        return len(self.censuses) * (1 - YOUTH_SHARE) >= CENSUSES_MIN
+
+
+Lives = defaultdict[tuple[str, str, int], Life]  # by host, role and process
+
+
+def _thirds(values: Sequence[float]) -> list[Sequence[float]]:
+    grown = values[int(len(values) * YOUTH_SHARE) :]
+    return [grown[number * len(grown) // 3 : (number + 1) * len(grown) // 3] for number in range(3)]
 
 
 def processes_of(host: Host) -> Iterator[tuple[int, str]]:
@@ -58,45 +99,76 @@ def processes_of(host: Host) -> Iterator[tuple[int, str]]:
             yield from ((pid, role) for words, (role, _) in ROLES.items() if words in command)
 
 
-async def watch(team: Team, samples: Samples) -> None:
+async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
+    """Sample all processes until the run is over. The servers on the `counted` hosts also take censuses, in turns."""
     logs, sizes = dict(ROLES.values()), {}
+    census_s, due_s = (team.ends_s - time.monotonic()) / CENSUSES, {}
     while not team.is_over:
-        for host in HOSTS:
-            if team.site.host(host).process is None:
-                continue
+        for host in (host for host in HOSTS if team.site.host(host).process):
             files = [Path(at, name) for at, _, names in os.walk(team.disk(host)) for name in names if name[0].isalpha()]
             for pid, role in processes_of(team.site.host(host)):
                 with contextlib.suppress(OSError, KeyError):  # it has just ended
                     status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
                     size = sum(file.stat().st_size for file in files if file.match(logs[role]))
                     logged, sizes[pid] = max(0, size - sizes.get(pid, size)), size
-                    memory_kb, descriptors = (
-                        int(status["RssAnon"].split()[0]),
-                        len([*Path(f"/proc/{pid}/fd").iterdir()]),
-                    )
-                    census = team.site.host(host).root / "tmp/census" / status["NSpid"].split()[-1]
-                    objects, heap = (0, 0) if role == "jobs" else map(int, census.read_text().split())
-                    use = Use(memory_kb / 1000, heap / 1e6, objects, descriptors, int(status["Threads"]), logged / 1000)
-                    if (kinds := census.with_suffix(".kinds")).exists():
-                        shutil.copy(kinds, team.logs / f"{host}-{role}-{pid}.kinds")
-                    samples.setdefault((host, role, pid), []).append(use)
+                    memory_mb, threads = int(status["RssAnon"].split()[0]) / 1000, int(status["Threads"])
+                    use = Use(memory_mb, *_descriptors(pid), threads, logged / 1000)
+                    (life := lives[host, role, pid]).uses.append(use)
+                    file = team.site.host(host).root / census.FOLDER.relative_to("/") / status["NSpid"].split()[-1]
+                    _collect(file, life)
+                    first_s = time.monotonic() + census_s * (len(due_s) % 8) / 8
+                    if host in counted and role != "jobs" and due_s.setdefault(pid, first_s) <= time.monotonic():
+                        due_s[pid] += census_s
+                        file.parent.mkdir(exist_ok=True)
+                        file.parent.chmod(0o777)
+                        file.touch()
         await pace(INTERVAL_S)
 
 
-def thirds(uses: Sequence[Use]) -> list[Use]:
-    """Return the medians of each third of a life."""
-    length = len(uses) // 3
-    return [Use(*map(statistics.median, zip(*uses[n * length :][:length], strict=True))) for n in range(3)]
+def _descriptors(pid: int) -> tuple[int, int]:
+    """Return how many a process has outside of pools, and in them."""
+    targets, connected = [], set()
+    for link in Path(f"/proc/{pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            targets.append(str(link.readlink()))
+    for table, state_at, state, inode_at in (("tcp", 3, "01", 9), ("tcp6", 3, "01", 9), ("unix", 5, "03", 6)):
+        with contextlib.suppress(FileNotFoundError):
+            rows = map(str.split, Path(f"/proc/{pid}/net/{table}").read_text().splitlines()[1:])
+            connected |= {f"socket:[{row[inode_at]}]" for row in rows if row[state_at] == state}
+    pooled = sum(each in connected or bool(re.search(r"/alluxioworker/\d+$", each)) for each in targets)
+    return len(targets) - pooled, pooled
 
 
-def excesses(uses: Sequence[Use]) -> Iterator[str]:
-    """Yield a phrase for each resource that passes its ceiling, or still grows in a long life or in its later half."""
-    for name, values, ceiling in zip(Use._fields, zip(*uses, strict=True), CEILINGS, strict=True):
+def _collect(file: Path, life: Life) -> None:
+    if file.exists() and (text := file.read_text()):
+        life.censuses.append(Census(*json.loads(text)))
+        file.unlink()
+
+
+def excesses(life: Life) -> Iterator[str]:
+    """Yield a phrase for each resource that passes its ceiling, or keeps growing in a long life."""
+    for name, values, ceiling in zip(Use._fields, zip(*life.uses, strict=True), CEILINGS, strict=True):
         if max(values) > ceiling:
             yield f"{name} reached {max(values):g}"
-    for span in (span for span in (uses, uses[len(uses) // 2 :]) if len(span) >= SAMPLES_MIN):
-        for name, first, second, third, noise in zip(Use._fields, *thirds(span), NOISE, strict=True):
-            if min(second - first, third - second) > noise:
-                yield f"{name} grew from {first:g} over {second:g} to {third:g}"
-        if (usual_kb := statistics.median(use.logged_kb for use in span)) > USUAL_LOGGED_KB_MAX:
-            yield f"logged_kb stayed at {usual_kb:g}"
+    if not life.is_long:
+        return
+    thirds = life.thirds()
+    for name, noise in NOISE.items():
+        first, second, third = thirds[name]
+        if min(second - first, third - second) > noise:
+            yield f"{name} grew from {first:g} over {second:g} to {third:g}" + _growing(life) * (name == "kept_mb")
+    if (usual_kb := statistics.median(use.logged_kb for use in life.uses)) > USUAL_LOGGED_KB_MAX:
+        yield f"logged_kb stayed at {usual_kb:g}"
+
+
+def _growing(life: Life) -> str:
+    before, after = life.censuses[len(life.censuses) // 3].kinds, life.censuses[-1].kinds
+    most = sorted(after, key=lambda name: before.get(name, 0) - after[name])[:8]
+    return ", by " + ", ".join(f"{after[name] - before.get(name, 0)} {name}" for name in most)
+
+
+def report(lives: Lives) -> None:
+    for process, life in sorted(lives.items()):
+        if life.is_long:
+            print(*process, *(f"{name} {'/'.join(f'{x:.1f}' for x in part)}" for name, part in life.thirds().items()))
+            print("   ", _growing(life)[2:])

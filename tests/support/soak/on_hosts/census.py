@@ -1,27 +1,55 @@
-"""Lets each server of a soak count its live objects. Every Python on the hosts imports this file at its start.
+"""Lets each server of a soak count what it keeps. Every Python on the hosts imports this file at its start.
 
-A process's memory also follows its peaks and its allocator, so a slow leak hides in it. These counts do not:
-
-    /tmp/census/PID        the number of Python's small objects, and the bytes that malloc has handed out
-    /tmp/census/PID.kinds  a line of JSON every few minutes: objects by their class, and entries by their container
+A process's memory follows its peaks, its allocator, and caches that take hours to fill, so a slow leak hides in it. A
+census walks through all objects, and leaves out those that only a cache with a limit holds. The test asks for one by an
+empty file /tmp/census/PID, which the server replaces with a `Census` in JSON.
 """
 
 from __future__ import annotations
 
 import contextlib
 import ctypes
+import functools
 import gc
-import itertools
 import json
 import os
 import sys
 import threading
 from collections import Counter, deque
 from pathlib import Path
+from typing import NamedTuple
 
 FOLDER = Path("/tmp/census")
-INTERVAL_S, KINDS_EVERY = 5.0, 60
+LEAK = Path("/tmp/leak")  # if it exists, all servers of the host leak; it has the amounts for a second
+LOOK_S = 1.0
+SMALL_BYTES_MAX = 512  # Python takes larger objects from malloc
 CONTAINERS = (dict, list, set, deque, bytearray)
+# The caches that keep their limit themselves, unlike a BoundedMap or a deque with `maxlen`.
+OTHER_CACHES = {
+    "Hits": ("_routes", "_kept"),
+    "Inheritance": ("_log", "_positions"),
+    "LogStore": ("_cache",),
+    "Passes": ("_passes",),
+    "ReadOrder": ("_positions",),
+    "Replication": ("_removed",),
+    "SyncTimes": ("_spans", "_pages", "_removed_s"),
+    "UnreportedReads": ("_bytes",),
+    "_Sequence": ("paths",),
+}
+_LRU_CACHE = type(functools.cache(int))
+
+
+class Census(NamedTuple):
+    """
+    kept_bytes    of the objects that are in no cache
+    native_bytes  what malloc has handed out for other things than Python's objects
+    kinds         the kept objects by their class, and their entries by their container
+    """
+
+    kept_bytes: int
+    cached_bytes: int
+    native_bytes: int
+    kinds: dict[str, int]
 
 
 class _Malloc(ctypes.Structure):
@@ -30,43 +58,83 @@ class _Malloc(ctypes.Structure):
     _fields_ = [(name, ctypes.c_size_t) for name in ("a", "b", "c", "d", "mapped", "f", "g", "used", "i", "j")]
 
 
-def kinds() -> Counter[str]:
-    """Count all objects that can be reached, also frozen ones and those that the collector does not track."""
-    counts, seen, found = Counter[str](), set[int](), [sys.modules, *gc.get_objects()]
-    own = {id(counts), id(seen), id(found)}
-    while found:
-        if id(each := found.pop()) in seen or id(each) in own:
+def take() -> Census:
+    gc.collect()
+    mallinfo = ctypes.CDLL(None).mallinfo2
+    mallinfo.restype = _Malloc
+    heap, kinds, sizes = mallinfo(), Counter[str](), Counter[str]()
+    rest, tasks = gc.get_objects(), sys.modules.get("asyncio.tasks")
+    kept = [sys.modules, *(each for each in rest if tasks and type(each) is tasks.Task)]
+    cached, seen, caches = list[object](), set[int](), set[int]()
+    seen |= {id(kinds), id(sizes)}
+    while queue := kept or cached or rest:  # the collector knows objects that only C holds, but no frozen ones
+        if id(each := queue.pop()) in seen:
+            continue
+        if queue is not cached and (id(each) in caches or _is_cache(each)):
+            cached.append(each)
             continue
         seen.add(id(each))
-        counts[name := type(each).__qualname__] += 1
-        found += gc.get_referents(each)
-        if str(type(each).__module__).startswith(("pyalluxio", "asyncio")):
-            slots = [slot for base in type(each).__mro__ for slot in vars(base).get("__slots__", ())]
-            with contextlib.suppress(Exception):  # another thread changes it
-                for field in (*slots, *getattr(each, "__dict__", ())):
-                    if isinstance(value := getattr(each, field, None), CONTAINERS):
-                        counts[f"{name}.{field}"] += len(value)
-    return counts
+        sizes["cached" if queue is cached else "kept"] += (size := _size_of(each))
+        sizes["large"] += size * (size > SMALL_BYTES_MAX)
+        (cached if queue is cached else kept).extend(gc.get_referents(each))
+        if queue is not cached:
+            kinds[name := type(each).__qualname__] += 1
+            for field, value, is_cache in _containers_of(each):
+                if is_cache:
+                    caches.add(id(value))
+                else:
+                    kinds[f"{name}.{field}"] += len(value)
+    common = {name: count for name, count in kinds.items() if count >= 20}
+    return Census(sizes["kept"], sizes["cached"], heap.used + heap.mapped - sizes["large"], common)
 
 
-def _count() -> None:
-    malloc, file, never = ctypes.CDLL(None).mallinfo2, FOLDER / str(os.getpid()), threading.Event()
-    malloc.restype = _Malloc
-    for turn in itertools.count(1):
-        never.wait(INTERVAL_S)
-        FOLDER.mkdir(exist_ok=True)
-        heap = malloc()
-        file.with_suffix(".new").write_text(f"{sys.getallocatedblocks()} {heap.used + heap.mapped}")
-        file.with_suffix(".new").replace(file)
-        if turn % KINDS_EVERY == 0:
-            with file.with_suffix(".kinds").open("a") as lines:
-                print(json.dumps({name: count for name, count in kinds().items() if count >= 20}), file=lines)
+def _is_cache(each: object) -> bool:
+    kind = type(each)
+    return kind.__name__ == "BoundedMap" or kind is _LRU_CACHE or (kind is deque and each.maxlen is not None)
+
+
+def _size_of(each: object) -> int:
+    with contextlib.suppress(Exception):
+        return sys.getsizeof(each)
+    return 0
+
+
+def _containers_of(each: object) -> list[tuple[str, object, bool]]:
+    """Return the fields of one of our objects that are containers, and whether each is a cache."""
+    found = []
+    if str(type(each).__module__).startswith(("pyalluxio", "asyncio")):
+        bases = type(each).__mro__
+        named = [field for base in bases for field in OTHER_CACHES.get(base.__name__, ())]
+        slots = [slot for base in bases for slot in vars(base).get("__slots__", ())]
+        with contextlib.suppress(Exception):  # another thread changes it
+            for field in (*slots, *getattr(each, "__dict__", ())):
+                if isinstance(value := getattr(each, field, None), CONTAINERS):
+                    found.append((field, value, field in named or _is_cache(value)))
+    return found
+
+
+def _leak(objects: int, native_bytes: int, descriptors: float) -> None:
+    _leaked.append([str(number) * 2 for number in range(objects)])
+    ctypes.CDLL(None).malloc(native_bytes)
+    for _ in range(int(len(_leaked) * descriptors) - int((len(_leaked) - 1) * descriptors)):
+        os.open(os.devnull, os.O_RDONLY)
+
+
+def _serve() -> None:
+    file, never = FOLDER / str(os.getpid()), threading.Event()
+    while not never.wait(LOOK_S):
+        if LEAK.exists():
+            _leak(*json.loads(LEAK.read_text()))
+        if file.exists() and not file.stat().st_size:
+            (new := file.with_suffix(".new")).write_text(json.dumps(take()))
+            new.replace(file)
 
 
 def _begin() -> None:
-    threading.Thread(target=_count, name="census", daemon=True).start()
+    threading.Thread(target=_serve, name="census", daemon=True).start()
 
 
+_leaked: list[list[str]] = []
 if __name__ == "census" and any("pyalluxio" in word for word in sys.orig_argv):
     _begin()
     os.register_at_fork(after_in_child=_begin)
