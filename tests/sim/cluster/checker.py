@@ -73,6 +73,8 @@ class DataChecker:
         self._history = cluster.history
         self.inodes: dict[str, Inode] = {}
         self.destroyed: set[int] = set()
+        # The blocks whose rows a worker still had when their paths got inodes, with the leadership that claimed them.
+        self.claimed_rows: dict[int, int | None] = {}
         self.is_due = False  # the last step has changed something that `check_data` looks at
         self._replaced: dict[int, bytes] = {}  # by file id, the content that has replaced it
         self._cached: dict[int, bytes] = {}  # by file id; complete files never change
@@ -93,8 +95,16 @@ class DataChecker:
             if (state := _state(self.inodes.get(path))) != _state(before.get(path)):
                 self._cluster.trace("master", f"{path}: {state}")
                 self.is_due = True
+                if path not in before:
+                    self._note_rows(path)
                 if path in PATHS and path in self.inodes and self.inodes[path].id not in known_ids:
                     self._check_new_file(path, before.get(path), settles=settles)
+
+    def _note_rows(self, path: str) -> None:
+        master = self._cluster.serving_master()
+        for worker in self._cluster.workers.values():
+            if worker.blocks is not None and worker.is_ready and (row := worker.catalog.get(path)) is not None:
+                self.claimed_rows[row.block_id] = master and master.recalls.ledger.leadership
 
     def _check_new_file(self, path: str, before: Inode | None, *, settles: bool) -> None:
         """A file that is complete and persisted from its start was loaded from the bucket.

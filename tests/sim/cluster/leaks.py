@@ -176,8 +176,12 @@ def _of_catalog(cluster: Cluster, worker: Worker) -> Iterator[str]:
         yield f"the {len(rows)} rows of {name} differ from its {len(unreported)} unreported blocks"
     yield from (f"{name} still asks the bucket for {path}" for path in catalog.leases.requests)
     used = {block_id for inode in inodes.values() for block_id in inode.block_ids}
+    leadership = master.recalls.ledger.leadership if (master := cluster.serving_master()) else None
     for path, row in rows:
-        if row.block_id in used or (path in inodes and not catalog.is_void(path, row)):
+        # A load does not wait for its claim, which ends with its leader. The row stays right until a change claims it.
+        has_missed_claim = cluster.data_checker.claimed_rows.get(row.block_id, leadership) != leadership
+        is_spare = has_missed_claim and path in inodes and row.content_hash in inodes[path].ufs_fingerprint
+        if row.block_id in used or (path in inodes and not catalog.is_void(path, row) and not is_spare):
             yield f"{name} owns {path}, which has an inode"
         is_intact = row.block_id in cached and cluster.damage.is_intact(worker.disk, row.block_id)
         if is_intact and hash_of(worker.disk.block(row.block_id)) != row.content_hash:
