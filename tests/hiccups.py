@@ -13,7 +13,7 @@ import random
 import signal
 import subprocess
 import sys
-import time
+import threading
 from pathlib import Path
 
 TICK_S = 0.1
@@ -54,7 +54,7 @@ def main() -> int:
                 if random.random() < CHANCE_IN_A_TICK:
                     paused[pid] = random.choice(PAUSE_TICKS)
                     send(pid, signal.SIGSTOP)
-            time.sleep(TICK_S)
+            threading.Event().wait(TICK_S)
     finally:
         for pid in paused:
             send(pid, signal.SIGCONT)

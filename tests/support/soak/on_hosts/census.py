@@ -94,7 +94,7 @@ def _is_cache(each: object) -> bool:
 
 
 def _size_of(each: object) -> int:
-    with contextlib.suppress(Exception):
+    with contextlib.suppress(TypeError):
         return sys.getsizeof(each)
     return 0
 
@@ -106,7 +106,7 @@ def _containers_of(each: object) -> list[tuple[str, object, bool]]:
         bases = type(each).__mro__
         named = [field for base in bases for field in OTHER_CACHES.get(base.__name__, ())]
         slots = [slot for base in bases for slot in vars(base).get("__slots__", ())]
-        with contextlib.suppress(Exception):  # another thread changes it
+        with contextlib.suppress(RuntimeError):  # another thread changes it
             for field in (*slots, *getattr(each, "__dict__", ())):
                 if isinstance(value := getattr(each, field, None), CONTAINERS):
                     found.append((field, value, field in named or _is_cache(value)))
