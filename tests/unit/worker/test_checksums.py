@@ -262,6 +262,23 @@ async def test_damage_at_the_end_and_inside_of_one_read_is_mended(workers: Worke
         assert await reader.read(5, 2 * SPAN_BYTES) == CONTENT[5:][: 2 * SPAN_BYTES]
 
 
+async def test_a_copy_whose_checksums_are_lost_gives_way_only_to_a_sound_one(workers: Workers) -> None:
+    """No bytes can mend it. If it stayed, it would count as a replica, and a persist could choose it for ever."""
+    one, other = await workers.add(), await workers.add()
+    for worker in (one, other):
+        os.setxattr(worker.folder / str(A), ATTRIBUTE, b"")
+        worker.blocks.index.keep_checksums(A, worker.blocks.index.find(A), None)  # as after a restart
+    assert not await may_open_file(one)
+    with pytest.raises(NotFound):
+        await one.new_blocks.link(new_session(), B, A, len(CONTENT))
+    with pytest.raises(DataLoss):
+        await one.read_block(A, 0, 10)
+    await workers.add()
+    with pytest.raises(Unavailable, match="is deleted"):
+        await one.read_block(A, 0, 10)
+    await until(lambda: one.blocks.store.committed(A) is None)
+
+
 async def test_a_copy_that_the_storage_contradicts_is_deleted(workers: Workers) -> None:
     """Its checksums were computed from bad bytes, so no source can ever match them."""
     worker = await workers.add()

@@ -100,6 +100,11 @@ class Checksums:
         self.length_bytes = length_bytes
         self._values = array("I", bytes(_CHECKSUM.size * _piece_count(length_bytes)))
 
+    @property
+    def are_lost(self) -> bool:
+        """Whether they stand for a damaged record; see `stored_checksums`."""
+        return bool(self._values) and not any(self._values)
+
     # --- computing --------------------------------------------------------------------------------------------------
 
     def append(self, data: Bytes) -> None:

@@ -55,6 +55,11 @@ class ReadFile:
         self._response = io.BytesIO()
         self._layout = 0, 0  # of `_response`: the bytes of its data and of its trailer
 
+    @property
+    def is_unverifiable(self) -> bool:
+        """Whether its checksums are lost, so that no read succeeds."""
+        return self.checksums is not None and self.checksums.are_lost
+
     async def read(self, offset: int, length: int) -> bytes:
         """Return exactly `length` bytes from `offset`.
 

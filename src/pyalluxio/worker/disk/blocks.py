@@ -478,7 +478,8 @@ class BlockFiles:
             with suppress(OSError):  # nor has every file system links
                 os.symlink(record.hex(), beside)
                 return
-        draft = f"{beside}.new" if is_in_use else beside
+        if (draft := f"{beside}.new" if is_in_use else beside) != beside:
+            self._unlink(draft)
         descriptor = self._create(draft)
         try:
             os.fchmod(descriptor, self._permissions & 0o644)
@@ -605,7 +606,7 @@ class BlockFiles:
             if stat.S_ISREG(found.st_mode) and found.st_size >= length_bytes:
                 return OpenBlock(descriptor, self._remembered.get(block_id) or self._load(block_id, descriptor, path))
             is_partly_left = may_be_only and stat.S_ISREG(found.st_mode) and found.st_size > 0
-            if is_partly_left and (checksums := stored_checksums(descriptor, path)) is not None:
+            if is_partly_left and (checksums := stored_checksums(descriptor, path)) and not checksums.are_lost:
                 return OpenBlock(descriptor, checksums, is_cut=True)
         except OSError as error:
             if descriptor >= 0:

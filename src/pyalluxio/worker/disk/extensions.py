@@ -29,7 +29,7 @@ from msgspec import Struct
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import BlockDoesNotExist, FailedPrecondition
 from pyalluxio.ids import BlockId, InodeId, SessionId, block_id, container_id, file_id_of_block, sequence_number
-from pyalluxio.wire.blocks.checksums import ATTRIBUTE, Checksums, record_path
+from pyalluxio.wire.blocks.checksums import ATTRIBUTE, Checksums, record_path, stored_checksums
 from pyalluxio.worker.disk.block_io import write_all
 from pyalluxio.worker.disk.blocks import BlockFiles
 from pyalluxio.worker.disk.new_blocks import NewBlocks, new_session
@@ -222,6 +222,9 @@ def _link_all(files: BlockFiles, pairs: Sequence[tuple[BlockId, CommittedBlock]]
     for new_id, source in pairs:
         old, new = files.block_path(source.location, source.block_id), files.block_path(source.location, new_id)
         try:
+            with open(old, "rb", buffering=0) as file:  # noqa: PTH123 - paths are text
+                if (checksums := stored_checksums(file.fileno(), old)) and checksums.are_lost:
+                    raise OSError("its checksums are damaged")
             with suppress(FileNotFoundError):  # its checksums are an attribute
                 os.link(record_path(old), record_path(new), follow_symlinks=False)
             files.link_pinned(old, new, source.length_bytes)
@@ -232,7 +235,7 @@ def _link_all(files: BlockFiles, pairs: Sequence[tuple[BlockId, CommittedBlock]]
 def _grow(files: BlockFiles, source: BlockReader, new_id: BlockId, more: memoryview) -> bool:
     """Write bytes behind a block in its file, and give that a second name; return False if it has to be copied."""
     location, checksums = source.block.location, source.file.checksums
-    if checksums is None or (longer := Checksums.of_record(checksums.record())) is None:
+    if checksums is None or checksums.are_lost or (longer := Checksums.of_record(checksums.record())) is None:
         return False
     longer.append(more)
     try:

@@ -288,7 +288,7 @@ class LocalBlocks:
         reader = await self.open_reader(block_id, length_bytes)
         if reader is None:
             return None
-        if reader.is_cut or block_id in self.damaged:
+        if reader.is_cut or reader.file.is_unverifiable or block_id in self.damaged:
             reader.close()
             return None
         return reader

@@ -369,7 +369,7 @@ class NewBlocks:
         """
         source = await self.readers.open(source_id)
         try:
-            if source is None or source.length_bytes != length:
+            if source is None or source.length_bytes != length or source.file.is_unverifiable:
                 raise BlockDoesNotExist(f"Block {source_id} of {length} bytes is not on this worker.")
             medium = source.block.location.medium
             path = await self.create(session_id, block_id, length, medium=medium, pin=True, may_wait=False)

@@ -5,7 +5,8 @@ Rule 1: only bytes that match the stored checksum of their piece are written. So
 Rule 2: the file stays the same. Its readers continue, and its pins and links hold.
 Rule 3: a replica sends its bytes unverified. If it mended them first, two workers could wait for each other.
 Rule 4: a block that cannot be mended is deleted only if the under storage has just delivered the same range. An only
-        copy stays, since its other pieces can still be read, and a worker with a replica may come back.
+        copy stays, since its other pieces can still be read, and a worker with a replica may come back. Nothing can
+        mend a block whose checksums are lost, so for that any source will do; and it is no source itself.
 Rule 5: until a block is mended, clients are not given its file (`LocalBlocks.damaged`): official ones verify nothing.
 """
 
@@ -119,9 +120,9 @@ class Mender:
                 continue
             if not damaged:
                 return
-            if is_storage:
+            if is_storage or checksums.are_lost:
                 self._delete_soon(block_id)
-                raise Unavailable(f"{what}. It is deleted, and then read from the under storage. Try again.")
+                raise Unavailable(f"{what}. It is deleted, and then read from {name}. Try again.")
         if obstacle:
             raise Unavailable(f"{what}, and cannot be mended now from {obstacle}")
         raise NoGoodCopy(
@@ -206,7 +207,7 @@ class Mender:
                 del self._deleting[block_id]
 
         if block_id not in self._deleting:
-            log.error("Deleting block %d: it cannot be mended, and the under storage has its file", block_id)
+            log.error("Deleting block %d: it cannot be mended, and there is another copy", block_id)
             self._deleting[block_id] = asyncio.create_task(delete(), name=f"delete-{block_id}")
 
 

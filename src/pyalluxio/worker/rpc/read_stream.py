@@ -135,6 +135,9 @@ class ReadStreams:
             reader = None
         reader = reader or await self._open_outgrown(block_id)
         if reader is not None:
+            if request.isForMending and reader.file.is_unverifiable:
+                reader.close()
+                raise BlockDoesNotExist(f"The checksums of block {block_id} are damaged on this worker.")
             if request.isForMending:
                 reader.file.checksums = None  # the other worker picks the good pieces by its own
             return LocalBlock(reader, request.offset, request.length, self._metrics)
