@@ -214,6 +214,25 @@ async def test_a_bucket_that_throttles_hides_no_new_file(refused_count: int, lis
         assert bucket.store("d/new").length_bytes == await length(master, "/d/new", **OPENS[0])
 
 
+async def test_opens_wait_for_a_bucket_that_throttles_only_once() -> None:
+    """Each new file of a mounted folder begins with an open."""
+    bucket, loop = MemoryBucket(["d/old", "e/old"]), asyncio.get_running_loop()
+    waits = {"alluxio.master.ufs.outage.wait": "100ms", "alluxio.user.rpc.retry.max.duration": "1500ms"}
+
+    def throttle() -> None:
+        raise Throttled("SlowDown")
+
+    async with bucket.disk(**waits).master() as master:
+        await master.names("/d")
+        bucket.on_request, began_s = throttle, loop.time()
+        with pytest.raises(StorageUnavailable):
+            await length(master, "/e/old", **OPENS[0])
+        assert 1.4 < loop.time() - began_s < 2.5
+        for number in range(5):
+            assert await length(master, f"/d/{number}", **OPENS[0]) is None
+        assert loop.time() - began_s < 4.5
+
+
 async def test_opens_of_missing_names_cost_one_request_until_they_are_many() -> None:
     """A sparse array lacks most of its chunks; a writer that looks before it creates must not use up the requests."""
     bucket, opens = MemoryBucket(["d/old"]), OPENS[0]

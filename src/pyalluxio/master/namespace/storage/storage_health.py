@@ -69,6 +69,7 @@ class StorageHealth:
         self.away_since_s: float | None = None  # by the event loop's clock
         self.reason = ""  # why it is away
         self._is_refused = False  # that reason is a final answer
+        self._has_throttled = False  # that reason is a request to slow down
         self._is_back = asyncio.Event()
         self._silence_s = SILENCE_S
         self._answered_s = float("-inf")
@@ -83,8 +84,9 @@ class StorageHealth:
 
     @property
     def is_down(self) -> bool:
-        """Whether it is away for another reason than its own throttling."""
-        return self.is_away and not self._is_busy
+        """Whether it is away, and not merely for throttling that calls still wait out."""
+        since_s = self.away_since_s
+        return since_s is not None and not (self._has_throttled and now_s() < since_s + self._busy_wait_s)
 
     def check(self, what: str) -> None:
         """Raise StorageFailed if the storage is away; `what` says what cannot be done."""
@@ -235,7 +237,7 @@ class StorageHealth:
 
     def _went_away(self, error: Exception) -> None:
         self.reason = reason = str(error) or type(error).__name__
-        self._is_refused = isinstance(error, REFUSALS)
+        self._is_refused, self._has_throttled = isinstance(error, REFUSALS), isinstance(error, Throttled)
         if self.away_since_s is not None:
             return
         self.away_since_s = now_s()

@@ -92,9 +92,12 @@ class Metadata:
         self.revalidation.reset()
         self._master.clashes.clear()
 
-    async def insist(self, path: str, attempt: Callable[[], Awaitable[object]]) -> object:
-        """Repeat an attempt during a short outage of a path's storage. Raises StorageFailed."""
-        return await health_at(self._master, path).insist(attempt, now_s())
+    async def insist(self, path: str, attempt: Callable[[], Awaitable[object]], began_s: float | None = None) -> object:
+        """Repeat an attempt during a short outage of a path's storage. Raises StorageFailed.
+
+        began_s  by the event loop's clock, if the call has waited for that storage before
+        """
+        return await health_at(self._master, path).insist(attempt, now_s() if began_s is None else began_s)
 
     def wrote(self, path: str) -> None:
         """Note that a client has just written a file: the namespace is as current as any answer of the storage."""
@@ -323,7 +326,9 @@ class Metadata:
         listed = pages.times.entry(path, paths.ROOT)
         return listed is not None and listed.status is None and self._master.inode_at(path) is None
 
-    async def load_missing(self, path: str, wanted: Wanted, *, even_if_absent: bool) -> None:
+    async def load_missing(
+        self, path: str, wanted: Wanted, *, even_if_absent: bool, began_s: float | None = None
+    ) -> None:
         """Load a path that an operation did not find, so that it can be repeated.
 
         Raises:   FileDoesNotExist: the storage does not have it either, or said so before it stopped answering.
@@ -348,5 +353,5 @@ class Metadata:
                 wanted.note(error)
                 return False
 
-        if not await self.insist(path, load):
+        if not await self.insist(path, load, began_s):
             raise FileDoesNotExist.at(path)

@@ -44,6 +44,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
+from pyalluxio.retry import now_s
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 
@@ -149,7 +150,9 @@ class ReadCalls:
         return self._infos.make(context, inode, path, exclude_mount_info=exclude_mount_info)
 
     async def _synced_status(self, path: str, wanted: Wanted, options: Any, call: Call) -> Any:
+        began_s = None
         if options.confirmsAbsence or options.withObjectAttributes or options.HasField("accessMode"):
+            began_s = now_s()
             is_answered = await self._metadata.access_to_open(path, wanted, may_be_directory=options.confirmsAbsence)
         else:
             is_answered = await self._metadata.access(path, wanted, Descendants.NONE)
@@ -165,15 +168,18 @@ class ReadCalls:
                 options.loadMetadataType == NEVER and not self._metadata.absences.may_be_forgotten(path)
             ):
                 raise
-            return await self._loaded_status(path, wanted, options, call)
+            return await self._loaded_status(path, wanted, options, call, began_s)
 
     async def _reverted_status(self, path: str, options: Any, call: Call) -> Any:
         """Open a LOST file that the periodic check has not reverted: it runs only every few minutes."""
         await lost_versions.revert(self._master, path)
         return self._status(path, options, call)
 
-    async def _loaded_status(self, path: str, wanted: Wanted, options: Any, call: Call) -> Any:
-        await self._metadata.load_missing(path, wanted, even_if_absent=options.loadMetadataType == ALWAYS)
+    async def _loaded_status(
+        self, path: str, wanted: Wanted, options: Any, call: Call, began_s: float | None = None
+    ) -> Any:
+        is_always = options.loadMetadataType == ALWAYS
+        await self._metadata.load_missing(path, wanted, even_if_absent=is_always, began_s=began_s)
         return self._status(path, options, call)
 
     async def exists(self, request: Any, call: Call) -> Any:
