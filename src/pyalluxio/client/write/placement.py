@@ -188,6 +188,7 @@ class Placement:
     def forget_failures(self) -> None:
         """Give all workers another chance, except those to avoid."""
         self.failed &= self._avoided
+        self._full.clear()
 
     async def has_other_workers(self) -> bool:
         """Return whether there is a live worker that has not failed."""
@@ -214,7 +215,8 @@ class Placement:
         patient_until_s = clock() + (0 if self.can_start_over or address in self.failed else self.patience_s)
 
         def can_take_over(other: WorkerAddress) -> bool:
-            return may_leave() and clock() >= patient_until_s and self._may_take_over(other)
+            is_able = self._may_take_over(other) if self.can_start_over else other not in self.failed
+            return may_leave() and clock() >= patient_until_s and is_able
 
         try:
             with self._context.silent.waiting(self._path, address, timeout_s, can_take_over):
