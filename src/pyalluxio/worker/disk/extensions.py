@@ -222,14 +222,22 @@ def _link_all(files: BlockFiles, pairs: Sequence[tuple[BlockId, CommittedBlock]]
     for new_id, source in pairs:
         old, new = files.block_path(source.location, source.block_id), files.block_path(source.location, new_id)
         try:
-            with open(old, "rb", buffering=0) as file:  # noqa: PTH123 - paths are text
-                if (checksums := stored_checksums(file.fileno(), old)) and checksums.are_lost:
-                    raise OSError("its checksums are damaged")
+            _require_checksums(old)
             with suppress(FileNotFoundError):  # its checksums are an attribute
                 os.link(record_path(old), record_path(new), follow_symlinks=False)
             files.link_pinned(old, new, source.length_bytes)
         except OSError as error:
             raise BlockDoesNotExist(f"Block file {old} cannot be linked: {error.strerror or error}.") from error
+
+
+def _require_checksums(path: str) -> None:
+    """Raise OSError if those of a block are lost."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
+    try:
+        if (checksums := stored_checksums(descriptor, path)) is not None and checksums.are_lost:
+            raise OSError("its checksums are damaged")
+    finally:
+        os.close(descriptor)
 
 
 def _grow(files: BlockFiles, source: BlockReader, new_id: BlockId, more: memoryview) -> bool:
