@@ -189,15 +189,20 @@ async def test_short_lived_credentials_are_not_kept(odd: OddService, s3: S3Serve
 
 
 @any_region
-async def test_expired_credentials_are_read_from_their_file_again(odd: OddService, bucket: str, tmp_path: Path) -> None:
-    """A login tool renews the file every hour, and the servers kept the first token until their restart."""
+@pytest.mark.parametrize(
+    ("status", "code", "text"), [(400, "ExpiredToken", "expired"), (403, "AccessDenied", "denies")]
+)
+async def test_refused_credentials_are_read_from_their_file_again(
+    odd: OddService, bucket: str, tmp_path: Path, status: int, code: str, text: str
+) -> None:
+    """A login tool renews the file every hour. For a HEAD, revoked keys look like a missing permission."""
     del os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]
     profile = f"[default]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\naws_session_token = "
     (tmp_path / "credentials").write_text(profile + "first")
     store = ufs.open(f"s3://{bucket}", {"alluxio.underfs.s3.endpoint": odd.endpoint})
     await put(store, "/f", b"data")
-    odd.answer(lambda request: request.headers["x-amz-security-token"] == "first", s3_error(400, "ExpiredToken"))
-    with pytest.raises(UfsAccessDenied, match="expired"):
+    odd.answer(lambda request: request.headers["x-amz-security-token"] == "first", s3_error(status, code))
+    with pytest.raises(UfsAccessDenied, match=text):
         await store.status("/f")
     (tmp_path / "credentials").write_text(profile + "second")
     assert await store.status("/f") is not None

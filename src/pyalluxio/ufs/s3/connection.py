@@ -41,10 +41,12 @@ _RENEWED_BEFORE = timedelta(minutes=5)
 # obstore keeps credentials for this time if they are valid for twice as long, else not at all.
 _CREDENTIALS_FOR = timedelta(minutes=5)
 _FROM_FILES = ("shared-credentials-file", "config-file")  # botocore reads these credentials only once
-# Amazon's codes for a wrong region, and for old credentials. The reply to a HEAD has only its status.
+# Amazon's codes for a wrong region, and for old credentials. The reply to a HEAD has only its status, so revoked keys
+# look like a missing permission.
 _OTHER_REGION = {"PermanentRedirect", "TemporaryRedirect", "AuthorizationHeaderMalformed", "400"}
 _OTHER_REGION |= {"IllegalLocationConstraintException"}
-CORRECTABLE = frozenset({*_OTHER_REGION, "ExpiredToken", "InvalidToken", "InvalidAccessKeyId"})
+_OLD_KEYS = {"ExpiredToken", "InvalidToken", "InvalidAccessKeyId", "SignatureDoesNotMatch", "AccessDenied"}
+CORRECTABLE = frozenset(_OTHER_REGION | _OLD_KEYS)
 _one_at_a_time = threading.Lock()  # a session is not thread-safe, but its clients are
 
 
