@@ -120,6 +120,26 @@ async def test_a_deposed_leader_does_not_repeat_its_change():
         await attempts_of(new_sender(), reply(500), method="DELETE")
 
 
+@in_virtual_time
+async def test_a_leader_that_is_deposed_during_a_copy_changes_nothing_more():
+    """It would complete the copy and delete its source, although clients have changed both since."""
+    sender, sent, deposed_s = new_sender(), [], now_s() + 1
+
+    async def confirm():
+        sent.append("confirm")
+        if now_s() > deposed_s:
+            raise NotLeader("Another master leads.")
+
+    async def request(name, duration_s):
+        sent.append(name)
+        await asyncio.sleep(duration_s)
+
+    with confirming(confirm), pytest.raises(NotLeader):
+        for name, duration_s in (("begin", 0.01), ("first part", 0.5), ("second part", 70), ("complete", 0)):
+            await sender.send("POST", functools.partial(request, name, duration_s))
+    assert sent == ["begin", "first part", "confirm", "second part", "confirm"]
+
+
 class Bucket:
     """Takes `duration_s(n)` for a request while it has n of them, and throttles it if `throttles(n)`."""
 

@@ -18,6 +18,7 @@ from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.obs import waits
 from pyalluxio.obs.read_counts import REQUEST_KINDS
 from pyalluxio.obs.request_id import current_user
+from pyalluxio.retry import now_s
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -93,7 +94,7 @@ class _Deadline:
 _deadline: ContextVar[_Deadline | None] = ContextVar("storage deadline", default=None)
 _is_urgent: ContextVar[bool] = ContextVar("is urgent", default=False)
 # Empty after the end of its block: tasks that were started within it may last longer.
-_confirms: ContextVar[Sequence[Callable[[], Awaitable[None]]]] = ContextVar("confirm after a limit", default=())
+_confirms: ContextVar[dict[Callable[[], Awaitable[None]], float]] = ContextVar("confirmed at")
 
 
 @asynccontextmanager
@@ -111,8 +112,11 @@ async def storage_timeout(timeout_s: float) -> AsyncIterator[None]:
 
 @contextmanager
 def confirming(confirm: Callable[[], Awaitable[None]]) -> Iterator[None]:
-    """Have requests call `confirm` after a wait for a limit or a retry, which may take minutes. It may raise."""
-    confirms = [confirm]
+    """Have requests call `confirm` again, which has just succeeded, and may raise.
+
+    They do after a wait for a limit or a retry, and before a change that follows a slow request, such as a copy.
+    """
+    confirms = {confirm: now_s()}
     token = _confirms.set(confirms)
     try:
         yield
@@ -121,10 +125,14 @@ def confirming(confirm: Callable[[], Awaitable[None]]) -> Iterator[None]:
         _confirms.reset(token)
 
 
-async def confirm_again() -> None:
-    """Call the function that `confirming` has named for this block, if any."""
-    for confirm in _confirms.get():
-        await confirm()
+async def confirm_again(after_s: float = 0.0) -> None:
+    """Call the function that `confirming` has named for this block, unless it has succeeded within `after_s`."""
+    confirms = _confirms.get({})
+    for confirm, confirmed_s in list(confirms.items()):
+        if (asked_s := now_s()) >= confirmed_s + after_s:
+            await confirm()
+            if confirm in confirms:
+                confirms[confirm] = asked_s
 
 
 async def urgently(request: Callable[[], Awaitable[T]]) -> T:

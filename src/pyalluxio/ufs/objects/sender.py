@@ -38,6 +38,8 @@ SMALL_BYTES = 1 << 20  # a longer body is an upload, and must not hold up the sm
 SLOW_S, SLOW_BYTES_PER_S = 10.0, 64 << 10
 # Failures that lie further apart belong to different outages.
 OUTAGE_GAP_S = 5.0
+# For so long a leader's confirmation covers further changes: electing another one takes longer.
+CONFIRMED_S = 0.25
 
 _recheck: ContextVar[Attempt[None] | None] = ContextVar("recheck", default=None)
 
@@ -112,6 +114,8 @@ class Sender:
             try:
                 if not is_read and (has_waited or failures):
                     await _check_again()
+                elif not is_read:
+                    await confirm_again(CONFIRMED_S)
                 began_s = now_s()
                 result = await attempt()
             except Exception as error:
