@@ -47,7 +47,7 @@ class Use(NamedTuple):
     logged_kb: float  # since the last sample
 
 
-CEILINGS = Use(1000, 200, 400, 200, 2000)
+CEILINGS = Use(1000, 500, 300, 200, 2000)  # a paused server wakes up to hundreds of dead connections
 USUAL_LOGGED_KB_MAX = 20
 # By so much a resource may rise from one third of a life to the next, twice. Memory also has the caches.
 NOISE = {
@@ -163,7 +163,7 @@ def excesses(life: Life) -> Iterator[str]:
 
 def _growing(life: Life) -> str:
     before, after = life.censuses[len(life.censuses) // 3].kinds, life.censuses[-1].kinds
-    most = sorted(after, key=lambda name: before.get(name, 0) - after[name])[:8]
+    most = sorted(after, key=lambda name: before.get(name, 0) - after[name])[:10]
     return ", by " + ", ".join(f"{after[name] - before.get(name, 0)} {name}" for name in most)
 
 

@@ -23,6 +23,7 @@ FOLDER = Path("/tmp/census")
 LEAK = Path("/tmp/leak")  # if it exists, all servers of the host leak; it has the amounts for a second
 LOOK_S = 1.0
 SMALL_BYTES_MAX = 512  # Python takes larger objects from malloc
+LARGE_BYTES = 10_000
 CONTAINERS = (dict, list, set, deque, bytearray)
 # The caches that keep their limit themselves, unlike a BoundedMap or a deque with `maxlen`.
 OTHER_CACHES = {
@@ -79,6 +80,8 @@ def take() -> Census:
         (cached if queue is cached else kept).extend(gc.get_referents(each))
         if queue is not cached:
             kinds[name := type(each).__qualname__] += 1
+            if size > LARGE_BYTES:
+                kinds[f"kB of large {name}"] += size // 1000
             for field, value, is_cache in _containers_of(each):
                 if is_cache:
                     caches.add(id(value))
