@@ -105,12 +105,17 @@ def test_a_power_cut_leaves_zeros_and_an_empty_record(cluster: Cluster, short_ci
         fs.delete("/cut", recursive=True)
 
 
+@pytest.mark.parametrize("has_record", [False, True])
 @pytest.mark.parametrize("block_bytes", [len(CONTENT), 2 * len(CONTENT)], ids=["linked", "grown"])
-def test_an_append_does_not_build_on_such_a_block(cluster: Cluster, fs: FileSystem, block_bytes: int) -> None:
+def test_an_append_does_not_build_on_such_a_block(
+    cluster: Cluster, fs: FileSystem, block_bytes: int, has_record: bool
+) -> None:
     """The new version would have no other copy of bytes that the under storage still has."""
-    fs.write_bytes(path := f"/log{block_bytes}", CONTENT, write_type="CACHE_THROUGH", block_size_bytes=block_bytes)
+    path = f"/log{block_bytes}{has_record}"
+    fs.write_bytes(path, CONTENT, write_type="CACHE_THROUGH", block_size_bytes=block_bytes)
     (file := block_file(cluster, fs, path)).write_bytes(bytes(len(CONTENT)))
-    Path(record_path(str(file))).write_bytes(b"")
+    if not has_record:
+        Path(record_path(str(file))).write_bytes(b"")
     cluster.worker.kill()
     cluster.worker.start()
     fs.write_bytes(f"{path}.other", b"lets the worker learn that files may grow", write_type="MUST_CACHE")

@@ -9,7 +9,7 @@ import random
 import re
 import tarfile
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, closing
+from contextlib import AsyncExitStack, closing, suppress
 from itertools import combinations
 from pathlib import Path
 from types import SimpleNamespace
@@ -57,6 +57,7 @@ from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.uploads.transfer import LocalTransfer
 from pyalluxio.worker.uploads.upload import Upload
 from tests.support import archives
+from tests.support.scale import rounds
 from tests.support.waiting import until
 from tests.support.worker.damage import flip
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
@@ -71,6 +72,11 @@ def counts(worker: WorkerUnderTest) -> tuple[int, int]:
     return worker.metrics.value(counters.PIECES_DAMAGED), worker.metrics.value(counters.PIECES_MENDED)
 
 
+def lose_checksums(worker: WorkerUnderTest) -> None:
+    os.setxattr(worker.folder / str(A), ATTRIBUTE, b"")
+    worker.blocks.index.keep_checksums(A, worker.blocks.index.find(A), None)  # as after a restart
+
+
 class Workers:
     """Workers that each have block A, and a master's knowledge of its file."""
 
@@ -80,7 +86,7 @@ class Workers:
             path="/file", ufsPath=f"{folder}/ufs/file", mountId=MOUNT_ID, blockSizeBytes=len(CONTENT)
         )
         self.places = self.info.fileBlockInfos.add().blockInfo
-        self.places.blockId = A
+        self.places.blockId, self.places.length = A, len(CONTENT)
 
     async def add(self, *, is_lent: bool = False, has_block: bool = True) -> WorkerUnderTest:
         number = len(self.places.locations)
@@ -266,8 +272,7 @@ async def test_a_copy_whose_checksums_are_lost_gives_way_only_to_a_sound_one(wor
     """No bytes can mend it. If it stayed, it would count as a replica, and a persist could choose it for ever."""
     one, other = await workers.add(), await workers.add()
     for worker in (one, other):
-        os.setxattr(worker.folder / str(A), ATTRIBUTE, b"")
-        worker.blocks.index.keep_checksums(A, worker.blocks.index.find(A), None)  # as after a restart
+        lose_checksums(worker)
     assert not await may_open_file(one)
     with pytest.raises(NotFound):
         await one.new_blocks.link(new_session(), B, A, len(CONTENT))
@@ -277,6 +282,29 @@ async def test_a_copy_whose_checksums_are_lost_gives_way_only_to_a_sound_one(wor
     with pytest.raises(Unavailable, match="is deleted"):
         await one.read_block(A, 0, 10)
     await until(lambda: one.blocks.store.committed(A) is None)
+
+
+@pytest.mark.parametrize("seed", range(rounds("SEEDS", 12, 200)))
+async def test_no_order_of_reads_loses_what_a_power_cut_has_left(workers: Workers, seed: int) -> None:
+    """Each replica may lack its checksums and some of its bytes. Together they may still have the whole block."""
+    chance = random.Random(seed)
+    replicas = [await workers.add() for _ in range(chance.choice((2, 2, 3)))]
+    sound = chance.choice(replicas)  # keeps its checksums
+    for start in range(0, len(CONTENT), SPAN_BYTES):
+        for worker in chance.sample(replicas, chance.randrange(len(replicas))):
+            flip(worker.folder / str(A), start + chance.randrange(1000))
+    for worker in replicas:
+        if worker is not sound and chance.random() < 0.8:
+            lose_checksums(worker)
+
+    async def read(worker: WorkerUnderTest) -> None:
+        start = chance.randrange(len(CONTENT) - 10)
+        with suppress(DataLoss, NotFound, Unavailable):
+            assert await worker.read_block(A, start, 10) == CONTENT[start : start + 10]
+
+    for _ in range(4):
+        await asyncio.gather(*map(read, chance.choices(replicas, k=chance.randint(1, 3))))
+    assert await sound.read_block(A, 0, len(CONTENT)) == CONTENT
 
 
 async def test_a_copy_that_the_storage_contradicts_is_deleted(workers: Workers) -> None:

@@ -35,6 +35,16 @@ async def test_it_outlives_its_source_and_stays_pinned(
     assert await get(blocks, C) == b"hello" and blocks.store.has_creation_pin(C)
 
 
+async def test_a_block_from_before_a_restart_is_verified_first(tmp_path: Path) -> None:
+    """After a power cut it may have zeros, which the storage could mend only for the version that it has."""
+    blocks = open_at(tmp_path)
+    await put(blocks, A, b"hello")
+    blocks.close()
+    (tmp_path / "alluxioworker" / str(A)).write_bytes(bytes(5))
+    with pytest.raises(BlockDoesNotExist, match="cannot become a part"):
+        await adding_to(open_at(tmp_path)).link(WRITER, C, A, 5)
+
+
 async def test_a_refused_link_leaves_nothing_behind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The source must not be evicted for its own link, and must be removable afterwards."""
     monkeypatch.setattr("pyalluxio.worker.disk.new_blocks.ROOM_TIMEOUT_S", 0.0)

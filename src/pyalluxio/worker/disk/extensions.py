@@ -29,11 +29,12 @@ from msgspec import Struct
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import BlockDoesNotExist, FailedPrecondition
 from pyalluxio.ids import BlockId, InodeId, SessionId, block_id, container_id, file_id_of_block, sequence_number
-from pyalluxio.wire.blocks.checksums import ATTRIBUTE, Checksums, record_path, stored_checksums
+from pyalluxio.wire.blocks.checksums import ATTRIBUTE, Checksums, record_path
 from pyalluxio.worker.disk.block_io import write_all
 from pyalluxio.worker.disk.blocks import BlockFiles
 from pyalluxio.worker.disk.new_blocks import NewBlocks, new_session
 from pyalluxio.worker.disk.open_blocks import BlockReader
+from pyalluxio.worker.disk.scrub import require_sound
 from pyalluxio.worker.store import CommittedBlock, Location
 
 # A copy of this size costs no more than sharing the file.
@@ -121,6 +122,8 @@ class Extensions:
         Raises:   BlockDoesNotExist: one of the source.  FailedPrecondition: the file has blocks here.  OutOfSpace.
         """
         blocks, session, first = self._blocks, new_session(), block_id(container_id(file_id), 0)
+        for each in list(blocks.store.blocks_of_file(InodeId(source_id))):
+            await require_sound(self._readers, each)
         if file_id in self._versions or blocks.store.has_blocks_of(InodeId(file_id)):
             raise FailedPrecondition(f"File {file_id} was begun on this worker before; append with a new one.")
         with ExitStack() as locks:
@@ -155,11 +158,11 @@ class Extensions:
         for each, offset in enumerate(range(0, length_bytes, block_bytes), block_id(container_id(file_id), 0)):
             if (block := self._blocks.store.lock(BlockId(each), is_use=False)) is not None:
                 locks.callback(self._blocks.unlock, block)
-            # After a restart, the last one may seem longer until it is opened. Known damage is mended by a reader.
+            # After a restart, the last one may seem longer than it is. Known damage is mended by a reader.
             is_whole = (
                 block is not None and min(block_bytes, length_bytes - offset) <= block.length_bytes <= block_bytes
             )
-            if block is None or not is_whole or each in self._blocks.damaged:
+            if block is None or not is_whole or not block.is_trusted or each in self._blocks.damaged:
                 raise BlockDoesNotExist(f"Block {each} is not on this worker, or is damaged.")
             locked.append(block)
         return locked
@@ -222,22 +225,11 @@ def _link_all(files: BlockFiles, pairs: Sequence[tuple[BlockId, CommittedBlock]]
     for new_id, source in pairs:
         old, new = files.block_path(source.location, source.block_id), files.block_path(source.location, new_id)
         try:
-            _require_checksums(old)
             with suppress(FileNotFoundError):  # its checksums are an attribute
                 os.link(record_path(old), record_path(new), follow_symlinks=False)
             files.link_pinned(old, new, source.length_bytes)
         except OSError as error:
             raise BlockDoesNotExist(f"Block file {old} cannot be linked: {error.strerror or error}.") from error
-
-
-def _require_checksums(path: str) -> None:
-    """Raise OSError if those of a block are lost."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
-    try:
-        if (checksums := stored_checksums(descriptor, path)) is not None and checksums.are_lost:
-            raise OSError("its checksums are damaged")
-    finally:
-        os.close(descriptor)
 
 
 def _grow(files: BlockFiles, source: BlockReader, new_id: BlockId, more: memoryview) -> bool:

@@ -31,6 +31,7 @@ from pyalluxio.worker.disk.block_io import checksums_of, despite_full_disk
 from pyalluxio.worker.disk.local_blocks import EVICTED_AT_ONCE_MAX, BlockReaders
 from pyalluxio.worker.disk.open_blocks import GROW_BYTES_MIN, BlockWriter, copy_block
 from pyalluxio.worker.disk.paused_writers import PausedWriters
+from pyalluxio.worker.disk.scrub import require_sound
 from pyalluxio.worker.store import (
     CommittedBlock,
     Location,
@@ -367,6 +368,7 @@ class NewBlocks:
 
         Raises:   BlockDoesNotExist: the source, with that length.  Those of `create`.
         """
+        await require_sound(self.readers, source_id)
         source = await self.readers.open(source_id)
         try:
             if source is None or source.length_bytes != length or source.file.is_unverifiable:

@@ -15,7 +15,7 @@ import time
 from contextlib import closing
 from typing import NamedTuple
 
-from pyalluxio.errors import AlluxioError, DataLoss
+from pyalluxio.errors import AlluxioError, BlockDoesNotExist, DataLoss
 from pyalluxio.ids import BlockId
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import checksums_of
@@ -78,7 +78,24 @@ async def _verify(reader: BlockReader) -> Scrubbed:
         await asyncio.sleep(0)  # reading from memory does not let other calls run
     if loss is not None:
         raise loss
+    reader.block.is_trusted = True
     return Scrubbed(reader.length_bytes, reader.file.is_mended)
+
+
+async def require_sound(readers: BlockReaders, block_id: BlockId) -> None:
+    """Verify a block from before this process, once, since a new version is about to share its file unread.
+
+    The storage can mend only the version that it has.
+
+    Raises:   BlockDoesNotExist: it is damaged, and cannot be mended now.
+    """
+    block = readers.blocks.store.committed(block_id)
+    if block is not None and not block.is_trusted and (reader := await readers.open(block_id, is_use=False)):
+        with closing(reader):
+            try:
+                await _verify(reader)
+            except AlluxioError as error:
+                raise BlockDoesNotExist(f"Block {block_id} cannot become a part of another file: {error}") from error
 
 
 async def sum_of(readers: BlockReaders, block_id: BlockId, *, wants_md5: bool) -> str:

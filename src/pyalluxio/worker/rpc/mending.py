@@ -6,7 +6,8 @@ Rule 2: the file stays the same. Its readers continue, and its pins and links ho
 Rule 3: a replica sends its bytes unverified. If it mended them first, two workers could wait for each other.
 Rule 4: a block that cannot be mended is deleted only if the under storage has just delivered the same range. An only
         copy stays, since its other pieces can still be read, and a worker with a replica may come back. Nothing can
-        mend a block whose checksums are lost, so for that any source will do; and it is no source itself.
+        mend a block whose checksums are lost, so that is also deleted if a replica has just sent all of it, verified.
+        Until then its bytes may be the ones that mend that replica.
 Rule 5: until a block is mended, clients are not given its file (`LocalBlocks.damaged`): official ones verify nothing.
 """
 
@@ -108,7 +109,7 @@ class Mender:
         except AlluxioError as error:
             raise Unavailable(f"{what}, and the master cannot name another copy: {error}") from error
         obstacle = ""
-        for name, fetch, is_storage in self._sources(block_id, info):
+        for name, fetch, is_storage in self._sources(block_id, info, are_lost=checksums.are_lost):
             try:
                 damaged = await self._mend_from(block_id, file, checksums, damaged, name, fetch)
             except AlluxioError as error:
@@ -130,18 +131,19 @@ class Mender:
             f"its checksum, and {NoGoodCopy.MARKS[0]}. Start a worker that has one, or write the file again."
         )
 
-    def _sources(self, block_id: BlockId, info: Any) -> list[tuple[str, Fetch, bool]]:
+    def _sources(self, block_id: BlockId, info: Any, *, are_lost: bool) -> list[tuple[str, Fetch, bool]]:
         """Return the name of each place that has the block, how to read it, and whether it is the under storage."""
         sources: list[tuple[str, Fetch, bool]] = []
         for block in (each.blockInfo for each in info.fileBlockInfos if each.blockInfo.blockId == block_id):
             for address in (place.workerAddress for place in block.locations if not self._is_own(place)):
                 worker = f"{address.containerHost or address.host}:{address.dataPort}"
-                sources.append((f"worker {worker}", partial(self._from_worker, block_id, worker), False))
+                fetch = partial(self._verify_at, block.length) if are_lost else self._from_worker
+                sources.append((f"worker {worker}", partial(fetch, block_id, worker), False))
         if info.persistenceState == "PERSISTED":
             sources.append(("the under storage", partial(self._from_storage, block_id, info), True))
         elif info.persistenceState == "TO_BE_PERSISTED":
             sources.append(("its overflowed copy", partial(self._from_overflow, block_id, info), False))
-        return sources
+        return sources[::-1] if are_lost else sources  # a range costs less than a whole block
 
     async def _mend_from(
         self, block_id: BlockId, file: ReadFile, checksums: Checksums, damaged: list[int], name: str, fetch: Fetch
@@ -182,6 +184,17 @@ class Mender:
             with suppress(AlluxioError):
                 await stream.done_writing()
             return bytes(data)
+
+    async def _verify_at(self, length: int, block_id: BlockId, worker: str, begin: int, end: int) -> bytes:
+        """Return no bytes, once another worker has sent the whole block as to a reader, and so has mended it."""
+        received = 0
+        async with self._channels.reading(worker, REPLICA_TIMEOUT_S) as stream:
+            await stream.write(pb.ReadRequest(block_id=block_id, offset=0, length=length, isForServer=True))
+            while received < length and (response := await stream.read()) is not None:
+                received += len(response.chunk.data)
+        if not 0 < received == length:
+            raise BlockDoesNotExist(f"It has sent {received} bytes of block {block_id}, not {length}.")
+        return b""
 
     async def _from_storage(self, block_id: BlockId, info: Any, begin: int, end: int) -> bytes:
         offset = sequence_number(block_id) * info.blockSizeBytes + begin

@@ -301,7 +301,9 @@ class BlockStore(BlockSpace):
         if role is None:
             policy = self._informed_policy(account, length_bytes if self.shares.is_divided else 0, is_new=True)
             role = policy.admit_written(length_bytes)
-        committed = CommittedBlock(block_id, length_bytes, location=block.location, account=account.number)
+        committed = CommittedBlock(
+            block_id, length_bytes, location=block.location, account=account.number, is_trusted=True
+        )
         self._add(committed, role)
         return committed
 
@@ -384,7 +386,12 @@ class BlockStore(BlockSpace):
         self.unlock(block)
         self._delete(block)
         whole = CommittedBlock(
-            block.block_id, block.block_bytes, location=block.location, readers=1, account=block.account
+            block.block_id,
+            block.block_bytes,
+            location=block.location,
+            readers=1,
+            account=block.account,
+            is_trusted=True,
         )
         self._add(whole, block.role)
         whole.earlier_use = block.earlier_use

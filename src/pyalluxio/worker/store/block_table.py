@@ -26,23 +26,26 @@ class Location(NamedTuple):
 
 
 class CommittedBlock(Entry, kw_only=True, gc=False):
-    """A block that can be read. Not tracked by the garbage collector: there may be a million, without references."""
+    """A block that can be read. Not tracked by the garbage collector: there may be a million, without references.
+
+    is_trusted  this process has written or verified all its bytes, so no power cut has taken any
+    """
 
     location: Location
     readers: int = 0
     account: int = 0  # the number of the one that it is charged to
+    is_trusted: bool = False
 
 
 class PartialBlock(CommittedBlock, kw_only=True, gc=False):
     """A block of which only some pages are here. `length_bytes` is their space, with that of pages being fetched.
 
     held_bytes  of the pages that masters are to know of; 0 until the first ones would survive a restart
-    is_trusted  this process has written or verified all its pages, and none has failed since
+    is_trusted  also needs that no page has failed since
     """
 
     block_bytes: int
     held_bytes: int = 0
-    is_trusted: bool = False
 
 
 class BlockTable:
