@@ -11,7 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.ufs.local import cross_device
+from pyalluxio import ufs
+from pyalluxio.errors import NotLeader
+from pyalluxio.ufs import ABSENT, ConditionFailed, limits
+from pyalluxio.ufs.local import cross_device, writing
 
 MARK = ".alluxio.0x0123456789ABCDEF.tmp"
 
@@ -30,7 +33,7 @@ def source(tmp_path: Path) -> Path:
 def move(source: Path) -> Path:
     """Move a directory to the folder beside its own."""
     target = source.parent.parent / "there" / source.name
-    cross_device.move_directory(str(source), f"{target}{MARK}", str(target))
+    cross_device.move_directory(str(source), f"{target}{MARK}", str(target), lambda: None)
     return target
 
 
@@ -67,6 +70,28 @@ def test_what_others_write_during_the_copy_moves_as_well(source: Path, monkeypat
     assert not source.exists()
 
 
+@pytest.mark.parametrize("rival", ["the next leader", "another program"])
+async def test_a_long_copy_does_not_replace_a_newer_file(
+    source: Path, monkeypatch: pytest.MonkeyPatch, rival: str
+) -> None:
+    """What was checked before the copy may be minutes old at its end."""
+    target, is_deposed = source / "target", rival == "the next leader"
+
+    def refuse(*_: object) -> None:
+        raise OSError(errno.EXDEV, "another file system")
+
+    async def confirm() -> None:
+        if is_deposed and target.exists():
+            raise NotLeader("Another master leads.")
+
+    monkeypatch.setattr(writing, "_rename_if", refuse)
+    monkeypatch.setattr(limits, "CONFIRMED_S", 0.0)
+    during(monkeypatch, lambda _: target.write_text("newer"))
+    with limits.confirming(confirm), pytest.raises(NotLeader if is_deposed else ConditionFailed):
+        await ufs.open(str(source)).rename_file(f"{source}/f", str(target), condition=None if is_deposed else ABSENT)
+    assert content(source) == {"f": "old", "sub/g": "deep", "target": "newer"}
+
+
 def test_what_others_go_on_writing_stays(
     source: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -91,7 +116,7 @@ def test_a_file_that_grows_all_the_time_is_not_moved(source: Path, monkeypatch: 
     during(monkeypatch, lambda count: (source / "f").write_text("x" * count) and None)
     target = source.parent.parent / "there/f"
     with pytest.raises(OSError, match="another program writes to it"):
-        cross_device.move_file(str(source / "f"), f"{target}{MARK}", str(target))
+        cross_device.move_file(str(source / "f"), f"{target}{MARK}", str(target), lambda: None)
     assert (source / "f").exists()
     assert list(target.parent.iterdir()) == []
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
@@ -30,6 +30,9 @@ BANDWIDTH_KEY: Final = "alluxio.underfs.bandwidth.max"
 # Of Alluxio 2.9: for the requests of the master alone.
 MASTER_REQUESTS_KEY: Final = "alluxio.master.metadata.sync.ufs.rate.limit"
 _LIMIT_MAX = 1 << 53
+# For so long a leader's confirmation covers further changes: electing another one takes longer.
+CONFIRMED_S = 0.25
+_CONFIRM_TIMEOUT_S = 600.0  # for a thread whose loop has ended; a confirmation has a shorter limit of its own
 
 # Of all mounts in this process, by the name of the metric.
 WAITED: Final = "alluxio_ufs_limit_wait_seconds_total"
@@ -133,6 +136,16 @@ async def confirm_again(after_s: float = 0.0) -> None:
             await confirm()
             if confirm in confirms:
                 confirms[confirm] = asked_s
+
+
+def confirm_in_thread() -> Callable[[], None]:
+    """Return the `confirm_again` of a thread that works for this block, and makes a change after a slow step."""
+    loop, context = asyncio.get_running_loop(), copy_context()
+
+    def confirm() -> None:
+        context.run(asyncio.run_coroutine_threadsafe, confirm_again(CONFIRMED_S), loop).result(_CONFIRM_TIMEOUT_S)
+
+    return confirm
 
 
 async def urgently(request: Callable[[], Awaitable[T]]) -> T:

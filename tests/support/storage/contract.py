@@ -19,7 +19,7 @@ from pyalluxio.errors import (
     UfsFileChanged,
     UfsFileDoesNotExist,
 )
-from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, MkdirOptions, Ufs
+from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, MkdirOptions, Ufs, limits
 from pyalluxio.ufs.attributes import Attributes, as_xattr
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from tests.support.storage.s3_server import S3Server
@@ -173,6 +173,24 @@ class UfsContract:
         await store.rename_file(f"{root}/f", f"{root}/free", condition=ABSENT)
         assert [child.name for child in await store.list(root) or ()] == ["free"]
         assert await store.read(f"{root}/free", 0, 9) == b"4444"
+
+    async def test_a_leader_that_was_deposed_since_its_last_call_changes_nothing(self, store: Ufs, root: str) -> None:
+        """One that was paused between two calls of a rename would delete the next leader's file."""
+
+        async def confirm() -> None:
+            raise NotLeader("Another master leads.")
+
+        if store.type_name == "memory":
+            pytest.skip("it sends no requests")
+        await put(store, f"{root}/f", b"newer")
+        with limits.confirming(confirm):
+            confirmed_s = time.monotonic()
+            await until(lambda: time.monotonic() > confirmed_s + limits.CONFIRMED_S)
+            with pytest.raises(NotLeader):
+                await store.delete_file(f"{root}/f")
+            with pytest.raises(NotLeader):
+                await store.rename_file(f"{root}/f", f"{root}/g")
+        assert await store.read(f"{root}/f", 0, 5) == b"newer"
 
     async def test_aborted_file_leaves_nothing(self, store: Ufs, root: str) -> None:
         """Cancelled uploads must not fill the store."""

@@ -40,6 +40,7 @@ from pyalluxio.ufs.interface import (
     warn_of_gap,
     without_scheme,
 )
+from pyalluxio.ufs.limits import CONFIRMED_S, confirm_again
 from pyalluxio.ufs.local.names import content_hash, temporary_name
 from pyalluxio.ufs.sorted_names import SortedNames
 
@@ -75,6 +76,10 @@ class HdfsUfs(Ufs):
                 raise translated(error, self._address, path) from None
 
         return await to_the_end(_threads, run)
+
+    async def _change(self, path: str, function: Callable[[Client], _T]) -> _T:
+        await confirm_again(CONFIRMED_S)
+        return await self.call(path, function)
 
     async def status(self, path: str) -> UfsStatus | None:
         where = _path(path)
@@ -152,7 +157,7 @@ class HdfsUfs(Ufs):
             _try_owner(client, where, options.owner, options.group)
             return True
 
-        return await self.call(where, make)
+        return await self._change(where, make)
 
     async def delete_file(self, path: str) -> bool:
         where = _path(path)
@@ -163,7 +168,7 @@ class HdfsUfs(Ufs):
                 raise InvalidArgument(f"Cannot delete {where} as a file: it is a directory.")
             return found is not None and client.delete(where, False)
 
-        return await self.call(where, delete)
+        return await self._change(where, delete)
 
     async def delete_directory(self, path: str, *, recursive: bool = False, confirm: Confirm | None = None) -> bool:
         where = _path(path)
@@ -174,7 +179,7 @@ class HdfsUfs(Ufs):
                 raise InvalidArgument(f"Cannot delete {where} as a directory: it is a file.")
             return found is not None and client.delete(where, recursive)
 
-        return await self.call(where, delete)
+        return await self._change(where, delete)
 
     async def rename_file(self, source: str, target: str, *, condition: Condition | None = None) -> None:
         await self._rename(_path(source), _path(target), is_directory=False, condition=condition)
@@ -198,15 +203,15 @@ class HdfsUfs(Ufs):
             else:
                 _rename_if(client, source, target, there, condition)
 
-        await self.call(source, rename)
+        await self._change(source, rename)
 
     async def set_owner(self, path: str, owner: str, group: str) -> None:
         where = _path(path)
-        await self.call(where, lambda client: client.set_owner(where, owner or None, group or None))
+        await self._change(where, lambda client: client.set_owner(where, owner or None, group or None))
 
     async def set_mode(self, path: str, mode: int) -> None:
         where = _path(path)
-        await self.call(where, lambda client: client.set_permission(where, mode & _MODE_BITS))
+        await self._change(where, lambda client: client.set_permission(where, mode & _MODE_BITS))
 
     async def space(self) -> tuple[int, int]:
         # The library does not support the protocol's call for it, and summing up all files would overload the NameNode.

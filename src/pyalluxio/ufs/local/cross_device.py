@@ -18,7 +18,7 @@ import logging
 import os
 import shutil
 import stat
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from pyalluxio.path import is_temporary
@@ -32,9 +32,11 @@ NAMED_MAX = 5
 # What distinguishes a file that was written to or replaced from the one that was copied: device, inode, length and
 # times.
 _Version = tuple[int, ...]
+# Takes a source, a temporary name, a target, and a check that may raise before the copy gets the target's name.
+Move = Callable[[str, str, str, Callable[[], None]], None]
 
 
-def move_file(source: str, temporary: str, target: str) -> None:
+def move_file(source: str, temporary: str, target: str, check: Callable[[], None]) -> None:
     """Move a file, replacing one at the target; `temporary` is in the target's directory.
 
     Raises:   OSError: nothing has changed; EBUSY: it is written to continuously.
@@ -44,6 +46,7 @@ def move_file(source: str, temporary: str, target: str) -> None:
     with _named_after(temporary, target):
         try:
             copied = _copy_unchanged(origin, copy)
+            check()
             copy.rename(target)
         except BaseException:
             copy.unlink(missing_ok=True)
@@ -53,7 +56,7 @@ def move_file(source: str, temporary: str, target: str) -> None:
         _report_kept(source, target, [source])
 
 
-def move_directory(source: str, temporary: str, target: str) -> None:
+def move_directory(source: str, temporary: str, target: str, check: Callable[[], None]) -> None:
     """Move a directory, or a link to one, to a free path.
 
     Raises:   OSError: nothing has changed.
@@ -67,6 +70,7 @@ def move_directory(source: str, temporary: str, target: str) -> None:
                 copied = {"": _copy_link(origin, copy, origin)}
             else:
                 copied = _copy_tree(origin, copy)
+            check()
             copy.rename(target)
         except BaseException:
             _discard(copy)

@@ -23,6 +23,7 @@ from pyalluxio.ufs.interface import (
     UfsStatus,
     UfsWriter,
 )
+from pyalluxio.ufs.limits import CONFIRMED_S, confirm_again, confirm_in_thread
 from pyalluxio.ufs.local import local_deletes
 from pyalluxio.ufs.local import local_owners as owners
 from pyalluxio.ufs.local.listing import list_folder, next_part, open_folder, status_of
@@ -64,6 +65,11 @@ class LocalUfs(Ufs):
     async def _change(self, function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
         """Like `_run`, for a function that changes a path: it fails, or returns False, if that is missing."""
         return await self._run(function, *args, **kwargs)
+
+    async def _as_leader(self, function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
+        """Call `_change`, unless a master has lost its leadership during the earlier calls of its step."""
+        await confirm_again(CONFIRMED_S)
+        return await self._change(function, *args, **kwargs)
 
     async def inode_for_others(self) -> int | None:
         """Return the inode number by which other hosts identify the mounted folder; see `shared_folder`."""
@@ -121,31 +127,31 @@ class LocalUfs(Ufs):
     async def publish_all(self, files: Sequence[tuple[str, str, CreateOptions]]) -> Sequence[UfsStatus | None]:
         """Like `publish`, for the sources, targets and options of several files; each folder is synced once."""
         paths = [local_path(path) for source, target, _ in files for path in (source, target)]
-        return await self._change(publish_all_written, [options for _, _, options in files], *paths)
+        return await self._as_leader(publish_all_written, [options for _, _, options in files], *paths)
 
     async def make_directory(self, path: str, options: MkdirOptions = DEFAULT_DIRECTORY) -> bool:
         return await self._run(make_directory, local_path(path), options, self.root)
 
     async def delete_file(self, path: str) -> bool:
-        return await self._change(local_deletes.delete_file, local_path(path))
+        return await self._as_leader(local_deletes.delete_file, local_path(path))
 
     async def delete_directory(self, path: str, *, recursive: bool = False, confirm: Confirm | None = None) -> bool:
-        return await self._change(local_deletes.delete_directory, local_path(path), recursive)
+        return await self._as_leader(local_deletes.delete_directory, local_path(path), recursive)
 
     async def rename_file(self, source: str, target: str, *, condition: Condition | None = None) -> None:
-        await self._change(rename_file, local_path(source), local_path(target), condition)
+        await self._as_leader(rename_file, local_path(source), local_path(target), condition, confirm_in_thread())
 
     async def rename_directory(self, source: str, target: str, *, confirm: Confirm | None = None) -> None:
-        await self._change(rename_directory, local_path(source), local_path(target))
+        await self._as_leader(rename_directory, local_path(source), local_path(target), confirm_in_thread())
 
     async def given_group(self, path: str) -> str:
         return await self._run(owners.given_group, local_path(path))
 
     async def set_owner(self, path: str, owner: str, group: str) -> None:
-        await self._change(owners.set_owner, local_path(path), owner, group)
+        await self._as_leader(owners.set_owner, local_path(path), owner, group)
 
     async def set_mode(self, path: str, mode: int) -> None:
-        await self._change(owners.set_mode, local_path(path), mode)
+        await self._as_leader(owners.set_mode, local_path(path), mode)
 
     async def space(self) -> tuple[int, int]:
         total, used, _ = await self._run(shutil.disk_usage, self.root)

@@ -36,7 +36,7 @@ from pyalluxio.ufs.interface import (
     warn_of_gap,
 )
 from pyalluxio.ufs.local import local_owners as owners
-from pyalluxio.ufs.local.cross_device import move_directory, move_file
+from pyalluxio.ufs.local.cross_device import Move, move_directory, move_file
 from pyalluxio.ufs.local.host_mounts import is_same_mount
 from pyalluxio.ufs.local.inherited_group import group_to_set
 from pyalluxio.ufs.local.listing import as_status, opened_directory, status_of
@@ -374,7 +374,8 @@ def make_directory(path: str, options: MkdirOptions, root: str) -> bool:
     return bool(missing)
 
 
-def rename_file(source: str, target: str, condition: Condition | None = None) -> None:
+def rename_file(source: str, target: str, condition: Condition | None, confirm: Callable[[], None]) -> None:
+    """`confirm` is called after a copy to another file system, and may raise."""
     if os.path.isdir(source):
         raise IsADirectoryError(errno.EISDIR, "is a directory", source)
     if os.path.isdir(target):
@@ -384,25 +385,29 @@ def rename_file(source: str, target: str, condition: Condition | None = None) ->
     found = os.stat(source)  # so that an error has the source, not the target
     if is_temporary(source):
         owners.take_group(source, found, os.path.dirname(target))
-    _move(source, target, move_file, condition)
+    _move(source, target, move_file, condition, confirm)
     if is_temporary(source):
         _sync_name(target)
 
 
-def rename_directory(source: str, target: str) -> None:
+def rename_directory(source: str, target: str, confirm: Callable[[], None]) -> None:
     if not stat.S_ISDIR(os.stat(source).st_mode):  # `isdir` would take any error for a missing directory
         raise FileNotFoundError(errno.ENOENT, "no such directory", source)
     if os.path.lexists(target):
         raise AlreadyExists(f"Cannot rename {source} to {target}: the target exists.")
-    _move(source, target, move_directory)
+    _move(source, target, move_directory, None, confirm)
 
 
-def _move(source: str, target: str, copy: Callable[[str, str, str], None], condition: Condition | None = None) -> None:
+def _move(source: str, target: str, copy: Move, condition: Condition | None, confirm: Callable[[], None]) -> None:
+    def check() -> None:
+        confirm()
+        if condition is not None:
+            _compare(condition, target)
+
     try:
         _rename_if(condition, source, target)
     except OSError as error:
         if error.errno != errno.EXDEV:
             raise
-        if condition is not None:
-            _compare(condition, target)
-        copy(source, temporary_name(target), target)
+        check()
+        copy(source, temporary_name(target), target, check)

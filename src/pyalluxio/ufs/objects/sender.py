@@ -20,7 +20,7 @@ from contextvars import ContextVar
 from typing import TypeVar
 
 from pyalluxio.retry import RetryPolicy, now_s
-from pyalluxio.ufs.limits import Limiter, confirm_again
+from pyalluxio.ufs.limits import CONFIRMED_S, Limiter, confirm_again
 from pyalluxio.ufs.objects.hedged_requests import HedgedRequests, Kind
 from pyalluxio.ufs.objects.object_errors import Verdict, judged, note_lost_reply
 from pyalluxio.ufs.objects.parted_writer import PART_THREADS, PARTS_AT_ONCE_MAX
@@ -38,8 +38,6 @@ SMALL_BYTES = 1 << 20  # a longer body is an upload, and must not hold up the sm
 SLOW_S, SLOW_BYTES_PER_S = 10.0, 64 << 10
 # Failures that lie further apart belong to different outages.
 OUTAGE_GAP_S = 5.0
-# For so long a leader's confirmation covers further changes: electing another one takes longer.
-CONFIRMED_S = 0.25
 
 _recheck: ContextVar[Attempt[None] | None] = ContextVar("recheck", default=None)
 

@@ -137,9 +137,11 @@ class ObjectAttributes:
 
     async def _send(self, found: _Object, tags: dict[str, str]) -> None:
         what = f"The tags of {found.ufs_path} cannot be changed"
+        fence = self._master.pipeline.fence()
         await self._master.under_storages.health(found.mount_id).until_back(what)
         try:
-            await found.ufs.set_tags(found.ufs_path, tags)
+            async with fence.confirmed():
+                await found.ufs.set_tags(found.ufs_path, tags)
         except UfsError as error:
             raise StorageUnavailable(f"{what}: {error}") from error
 
