@@ -204,6 +204,9 @@ async def test_refused_credentials_are_read_from_their_file_again(
     odd.answer(lambda request: request.headers["x-amz-security-token"] == "first", s3_error(status, code))
     with pytest.raises(UfsAccessDenied, match=text):
         await store.status("/f")
+    (tmp_path / "credentials").write_text("[half written")
+    with pytest.raises(UfsAccessDenied, match=text):
+        await store.status("/f")
     (tmp_path / "credentials").write_text(profile + "second")
     assert await store.status("/f") is not None
     assert await store.read("/f", 0, 9) == b"data"

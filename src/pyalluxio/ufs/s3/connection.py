@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import hashlib
 import json
 import logging
 import os
@@ -41,6 +42,7 @@ _RENEWED_BEFORE = timedelta(minutes=5)
 # obstore keeps credentials for this time if they are valid for twice as long, else not at all.
 _CREDENTIALS_FOR = timedelta(minutes=5)
 _FROM_FILES = ("shared-credentials-file", "config-file")  # botocore reads these credentials only once
+_FILES = {"AWS_SHARED_CREDENTIALS_FILE": "~/.aws/credentials", "AWS_CONFIG_FILE": "~/.aws/config"}
 # Amazon's codes for a wrong region, and for old credentials. The reply to a HEAD has only its status, so revoked keys
 # look like a missing permission.
 _OTHER_REGION = {"PermanentRedirect", "TemporaryRedirect", "AuthorizationHeaderMalformed", "400"}
@@ -178,16 +180,31 @@ def corrected(refused: Connection, code: str) -> Connection:
 
 def _reload_credentials(old: Any, profile: str | None) -> bool:
     """Return whether their file has other credentials by now, which new clients then get."""
-    from botocore.session import Session
-
     if old is None or old.method not in _FROM_FILES:
         return False
-    new = Session(profile=profile).get_component("credential_provider").get_provider(old.method).load()
-    if new is None or new.get_frozen_credentials() == old.get_frozen_credentials():
+    files = hashlib.sha256()
+    for variable, usual in _FILES.items():
+        with contextlib.suppress(OSError):
+            files.update(Path(os.path.expandvars(os.environ.get(variable, usual))).expanduser().read_bytes())
+    if _keys_in_files(old.method, profile, files.digest()) in (None, old.get_frozen_credentials()):
         return False
     with _one_at_a_time:
         _session.cache_clear()
     return True
+
+
+@functools.lru_cache(maxsize=16)
+def _keys_in_files(method: str, profile: str | None, digest: bytes) -> object:
+    """Return those of a profile, or None. A session takes 40 ms, so the answer is kept for the digest of the files."""
+    from botocore.exceptions import BotoCoreError
+    from botocore.session import Session
+
+    try:
+        found = Session(profile=profile).get_component("credential_provider").get_provider(method).load()
+    except BotoCoreError as error:  # the bucket's refusal says more
+        log.warning("The files with the keys for S3 cannot be read again: %s", error)
+        return None
+    return found and found.get_frozen_credentials()
 
 
 def _network(settings: S3Settings) -> Network:
