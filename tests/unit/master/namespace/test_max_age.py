@@ -9,10 +9,11 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import FileDoesNotExist, InvalidArgument, InvalidPath, StorageUnavailable
+from pyalluxio.errors import FileDoesNotExist, InvalidArgument, InvalidPath, StorageUnavailable, UfsError
 from pyalluxio.master.forgetting.forgetting import BUDGET, GRACE
 from pyalluxio.master.master import StorePathConfiguration
 from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
+from pyalluxio.master.namespace.storage.storage_health import StorageHealth
 from pyalluxio.master.namespace.sync import revalidation, tree_sync
 from pyalluxio.master.rpc.files.file_service import SERVICE
 from pyalluxio.master.rpc.files.used_paths import with_paths_in_use
@@ -212,6 +213,22 @@ async def test_a_bucket_that_throttles_hides_no_new_file(refused_count: int, lis
         master.clock.ms += listed_ms_ago
         bucket.requests, bucket.on_request = [], throttle
         assert bucket.store("d/new").length_bytes == await length(master, "/d/new", **OPENS[0])
+
+
+async def test_one_lost_probe_does_not_end_the_wait_for_a_bucket_that_throttles() -> None:
+    """Otherwise opens would be answered from the listing meanwhile, and a new file would look missing."""
+    replies, downs = [Throttled("SlowDown"), UfsError("The connection was reset."), Throttled("SlowDown")], []
+
+    async def probe() -> None:
+        downs.append(health.is_down)
+        if replies:
+            raise replies.pop()
+
+    health = StorageHealth("s3://bucket", probe, wait_s=20, busy_wait_s=120)
+    health.note_failure()
+    await until(lambda: len(downs) == 4)
+    assert not any(downs)
+    await health.close()
 
 
 async def test_opens_wait_for_a_bucket_that_throttles_only_once() -> None:

@@ -69,7 +69,7 @@ class StorageHealth:
         self.away_since_s: float | None = None  # by the event loop's clock
         self.reason = ""  # why it is away
         self._is_refused = False  # that reason is a final answer
-        self._has_throttled = False  # that reason is a request to slow down
+        self._throttled_s = float("-inf")  # when that reason was last a request to slow down
         self._is_back = asyncio.Event()
         self._silence_s = SILENCE_S
         self._answered_s = float("-inf")
@@ -85,8 +85,11 @@ class StorageHealth:
     @property
     def is_down(self) -> bool:
         """Whether it is away, and not merely for throttling that calls still wait out."""
-        since_s = self.away_since_s
-        return since_s is not None and not (self._has_throttled and now_s() < since_s + self._busy_wait_s)
+        if (since_s := self.away_since_s) is None:
+            return False
+        # A busy service also answers some probes late, or not at all.
+        is_busy = since_s <= self._throttled_s and now_s() < self._throttled_s + self._wait_s + SILENCE_S
+        return not is_busy or now_s() >= since_s + self._busy_wait_s
 
     def check(self, what: str) -> None:
         """Raise StorageFailed if the storage is away; `what` says what cannot be done."""
@@ -237,10 +240,12 @@ class StorageHealth:
 
     def _went_away(self, error: Exception) -> None:
         self.reason = reason = str(error) or type(error).__name__
-        self._is_refused, self._has_throttled = isinstance(error, REFUSALS), isinstance(error, Throttled)
+        self._is_refused, at_s = isinstance(error, REFUSALS), now_s()
+        if isinstance(error, Throttled):
+            self._throttled_s = at_s
         if self.away_since_s is not None:
             return
-        self.away_since_s = now_s()
+        self.away_since_s = at_s
         self._is_back.clear()
         log.warning("The under storage %s is unavailable, so known metadata may be old: %s", self._uri, reason)
         for limit in self._pending:
