@@ -261,6 +261,20 @@ async def test_a_write_returns_to_a_worker_whose_fault_has_passed(
     assert await fs.read_bytes("/passed") == SMALL
 
 
+async def test_the_next_block_of_a_stream_waits_for_it_if_the_other_worker_has_failed(
+    served: Cluster, fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Such a file cannot try the other one again, so leaving would only fail it."""
+    async with await fs.create_file("/stream", policy=(first := FirstWorker(served))) as file:
+        placement, is_awake = file._attempt.workers, asyncio.Event()
+        placement.failed |= {each.address for each in await fs.workers() if each.address.rpc_port != first.port}
+        with paused(served):
+            opening = asyncio.ensure_future(placement.open(lambda _: is_awake.wait(), 1, survives_restart=False))
+            await until_asked(fs, monkeypatch, 2)
+        is_awake.set()
+        assert await opening
+
+
 async def test_a_caller_that_gives_up_gets_its_own_error(served: Cluster, fs: AsyncFileSystem) -> None:
     with paused(served), pytest.raises(TimeoutError):
         async with asyncio.timeout(0.8):

@@ -15,6 +15,7 @@ import logging
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from pyalluxio.client.policy import LocalFirst, PathOwner, Policy, worker_for_block
@@ -100,6 +101,7 @@ class Placement:
         timeout_s = timeout_s or self._settings.write_timeout_s
         restarts: Retry | None = None
         registration: Retry | None = None
+        can_take_over = partial(self._can_take_over, gets_another_round=survives_restart or not is_needed)
         while True:
             workers = await self._context.answering_workers(self.failed, self.policy, fresh=failure is not None)
             try:
@@ -127,7 +129,7 @@ class Placement:
                 self.forget_failures()
                 continue
             try:
-                with self._context.silent.waiting(self._path, address, timeout_s, self._may_take_over):
+                with self._context.silent.waiting(self._path, address, timeout_s, can_take_over):
                     opened = await open_on(address)
             except AlluxioError as error:
                 if not _is_fault_of_worker(error):
@@ -199,9 +201,9 @@ class Placement:
         if error.status is Status.RESOURCE_EXHAUSTED:
             self._full.add(address)
 
-    def _may_take_over(self, address: WorkerAddress) -> bool:
-        """Return whether a worker that answers is better than a silent one, even if it has failed this file before."""
-        return address not in self._full
+    def _can_take_over(self, address: WorkerAddress, *, gets_another_round: bool = False) -> bool:
+        """Return whether a worker that answers is better than a silent one. One that has failed needs another round."""
+        return address not in (self._full if gets_another_round or self.can_start_over else self.failed)
 
     @contextmanager
     def step(
@@ -215,8 +217,7 @@ class Placement:
         patient_until_s = clock() + (0 if self.can_start_over or address in self.failed else self.patience_s)
 
         def can_take_over(other: WorkerAddress) -> bool:
-            is_able = self._may_take_over(other) if self.can_start_over else other not in self.failed
-            return may_leave() and clock() >= patient_until_s and is_able
+            return may_leave() and clock() >= patient_until_s and self._can_take_over(other)
 
         try:
             with self._context.silent.waiting(self._path, address, timeout_s, can_take_over):
