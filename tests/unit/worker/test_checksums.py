@@ -284,23 +284,25 @@ async def test_a_copy_whose_checksums_are_lost_gives_way_only_to_a_sound_one(wor
     await until(lambda: one.blocks.store.committed(A) is None)
 
 
-@pytest.mark.parametrize("seed", range(rounds("SEEDS", 12, 200)))
+@pytest.mark.parametrize("seed", range(rounds("SEEDS", 36, 200)))
 async def test_no_order_of_reads_loses_what_a_power_cut_has_left(workers: Workers, seed: int) -> None:
     """Each replica may lack its checksums and some of its bytes. Together they may still have the whole block."""
     chance = random.Random(seed)
-    replicas = [await workers.add() for _ in range(chance.choice((2, 2, 3)))]
-    sound = chance.choice(replicas)  # keeps its checksums
+    replicas = [await workers.add() for _ in range(chance.choice((2, 3, 3)))]
+    sound, bare = chance.choice(replicas), None  # the first keeps its checksums
     for start in range(0, len(CONTENT), SPAN_BYTES):
         for worker in chance.sample(replicas, chance.randrange(len(replicas))):
             flip(worker.folder / str(A), start + chance.randrange(1000))
     for worker in replicas:
-        if worker is not sound and chance.random() < 0.8:
+        if worker is not sound and (fate := chance.random()) < 0.9:
             lose_checksums(worker)
+            if fate > 0.6 and not bare:  # as a block of an older worker, which nothing verifies
+                os.removexattr((bare := worker).folder / str(A), ATTRIBUTE)
 
     async def read(worker: WorkerUnderTest) -> None:
         start = chance.randrange(len(CONTENT) - 10)
         with suppress(DataLoss, NotFound, Unavailable):
-            assert await worker.read_block(A, start, 10) == CONTENT[start : start + 10]
+            assert await worker.read_block(A, start, 10) == CONTENT[start : start + 10] or worker is bare
 
     for _ in range(4):
         await asyncio.gather(*map(read, chance.choices(replicas, k=chance.randint(1, 3))))

@@ -74,6 +74,8 @@ async def _verify(reader: BlockReader) -> Scrubbed:
         try:
             await reader.read(offset, min(STEP_BYTES, reader.length_bytes - offset))
         except DataLoss as error:
+            if reader.file.is_unverifiable:
+                raise  # and so would every other piece
             loss = loss or error
         await asyncio.sleep(0)  # reading from memory does not let other calls run
     if loss is not None:
@@ -104,7 +106,7 @@ async def sum_of(readers: BlockReaders, block_id: BlockId, *, wants_md5: bool) -
     if reader is None:
         return ""
     with closing(reader):
-        if reader.file.checksums is None:
+        if reader.file.checksums is None or reader.file.is_unverifiable:
             return ""
         if not wants_md5:
             return f"{reader.file.checksums.of_block():08x}"

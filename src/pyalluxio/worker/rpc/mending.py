@@ -6,7 +6,7 @@ Rule 2: the file stays the same. Its readers continue, and its pins and links ho
 Rule 3: a replica sends its bytes unverified. If it mended them first, two workers could wait for each other.
 Rule 4: a block that cannot be mended is deleted only if the under storage has just delivered the same range. An only
         copy stays, since its other pieces can still be read, and a worker with a replica may come back. Nothing can
-        mend a block whose checksums are lost, so that is also deleted if a replica has just sent all of it, verified.
+        mend a block whose checksums are lost, so that is also deleted if a replica has just verified all of it.
         Until then its bytes may be the ones that mend that replica.
 Rule 5: until a block is mended, clients are not given its file (`LocalBlocks.damaged`): official ones verify nothing.
 """
@@ -25,7 +25,9 @@ from weakref import WeakValueDictionary
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, NoGoodCopy, Status, Unavailable
 from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
 from pyalluxio.wire.blocks.checksums import PIECE_BYTES, Checksums
+from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import ReadFile, failed, write_all
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -137,7 +139,7 @@ class Mender:
         for block in (each.blockInfo for each in info.fileBlockInfos if each.blockInfo.blockId == block_id):
             for address in (place.workerAddress for place in block.locations if not self._is_own(place)):
                 worker = f"{address.containerHost or address.host}:{address.dataPort}"
-                fetch = partial(self._verify_at, block.length) if are_lost else self._from_worker
+                fetch = self._verify_at if are_lost else self._from_worker
                 sources.append((f"worker {worker}", partial(fetch, block_id, worker), False))
         if info.persistenceState == "PERSISTED":
             sources.append(("the under storage", partial(self._from_storage, block_id, info), True))
@@ -185,15 +187,13 @@ class Mender:
                 await stream.done_writing()
             return bytes(data)
 
-    async def _verify_at(self, length: int, block_id: BlockId, worker: str, begin: int, end: int) -> bytes:
-        """Return no bytes, once another worker has sent the whole block as to a reader, and so has mended it."""
-        received = 0
-        async with self._channels.reading(worker, REPLICA_TIMEOUT_S) as stream:
-            await stream.write(pb.ReadRequest(block_id=block_id, offset=0, length=length, isForServer=True))
-            while received < length and (response := await stream.read()) is not None:
-                received += len(response.chunk.data)
-        if not 0 < received == length:
-            raise BlockDoesNotExist(f"It has sent {received} bytes of block {block_id}, not {length}.")
+    async def _verify_at(self, block_id: BlockId, worker: str, begin: int, end: int) -> bytes:
+        """Return no bytes, once another worker has verified and mended its whole block, as it does for an MD5."""
+        options = pb.UfsReadOptions(tag="", position_short=False)
+        request = pb.LoadRequest(blockIdsToSum=[block_id], wantsMd5=True, options=options)
+        answer = await self._channels.of(worker).unary(method(WORKER, "Load"), request, REPLICA_TIMEOUT_S)
+        if not any(answer.sums):
+            raise BlockDoesNotExist(f"It has no copy of block {block_id} that matches its checksums.")
         return b""
 
     async def _from_storage(self, block_id: BlockId, info: Any, begin: int, end: int) -> bytes:

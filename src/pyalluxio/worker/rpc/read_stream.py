@@ -135,9 +135,6 @@ class ReadStreams:
             reader = None
         reader = reader or await self._open_outgrown(block_id)
         if reader is not None:
-            if request.isForServer and not options.ufs_path and reader.file.is_unverifiable:
-                reader.close()  # the caller may be in the same state, and each would wait for the other
-                raise BlockDoesNotExist(f"The checksums of block {block_id} are damaged on this worker.")
             if request.isForMending:
                 reader.file.checksums = None  # the other worker picks the good pieces by its own
             return LocalBlock(reader, request.offset, request.length, self._metrics)
