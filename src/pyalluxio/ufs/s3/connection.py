@@ -184,7 +184,7 @@ def _reload_credentials(old: Any, profile: str | None) -> bool:
         return False
     files = hashlib.sha256()
     for variable, usual in _FILES.items():
-        with contextlib.suppress(OSError):
+        with contextlib.suppress(OSError, RuntimeError):  # a container's user may have no home
             files.update(Path(os.path.expandvars(os.environ.get(variable, usual))).expanduser().read_bytes())
     if _keys_in_files(old.method, profile, files.digest()) in (None, old.get_frozen_credentials()):
         return False
