@@ -1,4 +1,4 @@
-"""The user's program in the benchmark `jobs`. It runs on a host of the shared cluster, and uses only public names.
+"""The user's program in the benchmark `jobs`. It runs on a host of the standard site, and uses only public names.
 
     python -m job_program python /data | s3 URL | folder PATH
 
@@ -42,16 +42,22 @@ class Libraries(NamedTuple):
     table: Callable[[str], pandas.DataFrame]
     tensors: Callable[[str], dict[str, Any]]
     write: Callable[[str, bytes], object]
+    write_large: Callable[[str, bytes], object]
 
 
 def python(top: str) -> Libraries:
     fs, for_pandas = FileSystem(), fsspec.filesystem("alluxio")
+
+    def write(name: str, content: bytes) -> None:
+        fs.write_bytes(f"{top}/{name}", content, recursive=True)
+
     return Libraries(
         lambda name: fs.read_bytes(f"{top}/{name}"),
         lambda name: pieces_of(fs.open_file(f"{top}/{name}")),
         lambda name: pandas.read_parquet(f"{top}/{name}", columns=QUERIED, filesystem=for_pandas),
         lambda name: safetensors.numpy.load(fs.read_bytes(f"{top}/{name}")),
-        lambda name, content: fs.write_bytes(f"{top}/{name}", content, recursive=True),
+        write,
+        write,
     )
 
 
@@ -71,6 +77,7 @@ def s3(url: str) -> Libraries:
         lambda name: store.get(name).stream(PIECE_BYTES),
         lambda name: pandas.read_parquet(f"{BUCKET}/{name}", columns=QUERIED, filesystem=arrow),
         tensors,
+        store.put,
         lambda name, content: transfers.upload_fileobj(io.BytesIO(content), BUCKET, name),
     )
 
@@ -87,6 +94,7 @@ def folder(top: str) -> Libraries:
         lambda name: pieces_of(Path(name).open("rb")),
         lambda name: pandas.read_parquet(name, columns=QUERIED),
         safetensors.numpy.load_file,  # which maps the file
+        write,
         write,
     )
 
@@ -122,9 +130,14 @@ def load_model(use: Libraries, names: list[str]) -> object:
     return {name: tensor[::1024].sum() for shard in shards for name, tensor in shard.items()}
 
 
+def write_files(use: Libraries, files: dict[str, bytes]) -> None:
+    with ThreadPoolExecutor(FILE_THREADS) as threads:
+        list(threads.map(use.write, files, files.values()))
+
+
 def save_model(use: Libraries, files: dict[str, bytes]) -> None:
     for name, content in files.items():
-        use.write(name, content)
+        use.write_large(name, content)
 
 
 def drop_mounted_pages(use: Libraries, names: list[str]) -> None:
@@ -135,7 +148,8 @@ def drop_mounted_pages(use: Libraries, names: list[str]) -> None:
 
 
 LIBRARIES = {each.__name__: each for each in (python, s3, folder)}
-WORK = {each.__name__: each for each in (read_files, stream_shards, query, load_model, save_model, drop_mounted_pages)}
+WRITES = write_files, save_model
+WORK = {each.__name__: each for each in (read_files, stream_shards, query, load_model, *WRITES, drop_mounted_pages)}
 
 
 def serve(parent: Connection, use: Libraries) -> None:

@@ -1,4 +1,4 @@
-"""The standard site: the cluster that the README sets up, on three hosts that are namespaces of this machine.
+"""The standard site: the cluster that the README sets up, on hosts that are namespaces of this machine.
 
 A cluster on the loopback hides much of what users pay for: TLS, a worker beside the reader, a mount without root, and
 reads from the disk. Here an ordinary user runs `up --share` and `join` with default settings, before a bucket under
@@ -28,7 +28,6 @@ from bench.interfaces import drop_pages
 from bench.meters import cpu_s_of
 from bench.site import ROOT, STOP_TIMEOUT_S, Child, Missing, Site
 
-HOSTS = FIRST_HOST, SECOND_HOST, JOB_HOST = "h1", "h2", "h3"
 PORTS = 19998, 19200, 19201, 29999
 MOUNT_POINT, ENDPOINT = f"{network.HOME}/lake", "http://127.0.0.1:39999"
 CACHE_FOLDER = ".local/state/pyalluxio/up/worker1/tier"
@@ -50,13 +49,19 @@ Usage = Counter[str]
 
 
 class SharedCluster:
-    """Three hosts with a master, a worker and an endpoint each. The last one also has the mount, and runs the job."""
+    """Hosts with a master, a worker and an endpoint each. The last one also has the mount, and runs the job.
 
-    def __init__(self, site: Site, checkout: Path) -> None:
+    A single host has the private cache of `up`, without TLS.
+    """
+
+    def __init__(self, site: Site, checkout: Path, host_count: int) -> None:
         if why := network.why_impossible():
-            raise Missing(f"It needs three hosts: {why}.")
+            raise Missing(f"It needs hosts: {why}.")
         if not (checkout / "src/pyalluxio").is_dir():
             raise Missing(f"{checkout} has no src/pyalluxio: name the root of a clone.")
+        if host_count < 1:
+            raise Missing(f"It needs at least one host, not {host_count}.")
+        self._names = [f"h{number + 1}" for number in range(host_count)]
         self._site, self._homes = site, site.new_folder()
         self._idle_cores: dict[str, float] = {}
         self._counters: dict[tuple[int, str], float] = {}
@@ -74,21 +79,24 @@ class SharedCluster:
         self._hosts.profile += f"export AWS_ENDPOINT_URL={self.bucket.endpoint} AWS_REGION={REGION}\n"
         self._hosts.profile += "export {SSL_CERT_FILE,AWS_CA_BUNDLE}=/mnt/source/ca.pem\n"
 
-        for name in HOSTS:
+        for name in self._names:
             self._hosts.boot_with_disk(name)
-        join = re.findall(r"join \S+ --master", self.alluxio(f"up s3://{BUCKET} --share"))[0]
-        self.alluxio(join, SECOND_HOST)
-        self.alluxio(f"{join} --mount {MOUNT_POINT}", JOB_HOST)
+        command = f"up s3://{BUCKET}"
+        if host_count > 1:
+            command = re.findall(r"join \S+ --master", self.alluxio(f"{command} --share"))[0]
+        for name in self._names[1:-1]:
+            self.alluxio(command, name)
+        self.alluxio(f"{command} --mount {MOUNT_POINT}", self._names[-1])
 
-    def alluxio(self, words: str, host: str = FIRST_HOST) -> str:
-        return self._hosts.run(host, f"alluxio {words}")
+    def alluxio(self, words: str, host: str = "") -> str:
+        return self._hosts.run(host or self._names[0], f"alluxio {words}")
 
     def start_job(self, libraries: str, where: str) -> Child:
         """Start `job_program.py` with these arguments."""
         ours, theirs = multiprocessing.Pipe()
         with theirs:
             line = f"{self._hosts.profile}exec python -m job_program {libraries} {where}"
-            process = self._hosts.host(JOB_HOST).start(line, theirs.fileno())
+            process = self._hosts.host(self._names[-1]).start(line, theirs.fileno())
         self._site.callback(process.wait, STOP_TIMEOUT_S)
         self._site.callback(ours.close)
         return Child(process.pid, ours)
@@ -96,7 +104,7 @@ class SharedCluster:
     def drop_blocks_from_memory(self) -> None:
         """Drop the workers' files from the page cache, as a data set that exceeds the memory would."""
         os.sync()  # the kernel keeps pages that it has not written yet
-        for name in HOSTS:
+        for name in self._names:
             folder = self._homes / name / CACHE_FOLDER
             assert folder.is_dir(), f"{name} has no cache in {CACHE_FOLDER}."
             drop_pages(folder.rglob("*"))
@@ -147,7 +155,7 @@ class SharedCluster:
         return totals
 
     def _processes(self) -> Iterator[tuple[int, str]]:
-        namespaces = {Path(f"/proc/{self._hosts.host(name).pid}/ns/pid").readlink() for name in HOSTS}
+        namespaces = {Path(f"/proc/{self._hosts.host(name).pid}/ns/pid").readlink() for name in self._names}
         for process in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
                 if (process / "ns/pid").readlink() in namespaces and (line := (process / "cmdline").read_text()):

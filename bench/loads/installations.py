@@ -113,6 +113,7 @@ def official_clients(site: Site, way: Way) -> Iterator[Cell]:
     time.sleep(2)  # the further processes of our worker start after it is ready
     idle = {role: memory_bytes(pid, serving_for(pid)) for role in ("master", "worker") for pid in servers.pids(role)}
     calls = {"create a file, `MUST_CACHE`": "CreateFile --write-type MUST_CACHE", "get a status": "GetFileStatus"}
+    calls["list a folder of 100 files"] = "ListDir"
     for title, operation in calls.items():
         arguments = f"--operation {operation} --threads 32 --target-throughput 1000000 {lasting(site, 15)}"
         report = stress(site, servers.client, "StressMasterBench", arguments)

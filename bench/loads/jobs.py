@@ -27,9 +27,10 @@ TIMES, DETAILS = "job", "CPU time by process, and bytes"
 
 
 class Settings(NamedTuple):
-    """How often a job runs on the same data, and the clone whose version the hosts have, relative to this one."""
+    """How often a job runs on the same data, how many hosts there are, and the clone whose version they have."""
 
     runs: int = 2
+    hosts: int = 3
     checkout: str = "."
 
 
@@ -91,7 +92,12 @@ def save(site: Site) -> Job:
     return Job(f"saving a model of {site.scale:g} GB", job_program.save_model, site.once(model).folder)
 
 
-JOBS = {job.__name__: job for job in (epoch, medium, shards, query, model, save)}
+def outputs(site: Site) -> Job:
+    sizes = [100_000] * site.scaled(500)
+    return Job(f"writing {len(sizes):,} files of 100 kB", job_program.write_files, random_files(site, sizes))
+
+
+JOBS = {job.__name__: job for job in (epoch, medium, shards, query, model, save, outputs)}
 WAYS = {
     "direct": Way("directly", lambda cluster: cluster.start_job("s3", cluster.bucket.endpoint)),
     "python": Way("Python", lambda cluster: cluster.start_job("python", f"/{BUCKET}")),
@@ -108,7 +114,7 @@ def prepared(program: Child, work: Callable[..., object], files: object) -> Call
 
 def files_for(cluster: SharedCluster, job: Job, top: str, run: int) -> list[str] | dict[str, bytes]:
     """Return the new files that a run writes, or the shuffled keys that it reads, which the bucket then has."""
-    if job.work is job_program.save_model:
+    if job.work in job_program.WRITES:
         return {key: file.read_bytes() for key, file in job.files(f"{top}/{run}/").items()}
     cluster.bucket.add_files(job.folder, f"{top}/")
     keys = sorted(job.files(f"{top}/"))
@@ -117,7 +123,7 @@ def files_for(cluster: SharedCluster, job: Job, top: str, run: int) -> list[str]
 
 def small_jobs(site: Site) -> list[Job]:
     small = site.enter_context(Site(min(site.scale, WARM_UP_SCALE), {}))
-    return [small.once(job) for job in (epoch, query, model, save)]
+    return [small.once(job) for job in (epoch, query, model, save, outputs)]
 
 
 def warm_program(site: Site, cluster: SharedCluster, way: Way) -> Child:
@@ -144,19 +150,19 @@ def second_against_first(tables: Tables) -> Iterator[Cell]:
 
 @benchmark(WAYS, loads=JOBS, rounds=3, derive=second_against_first, settings=Settings())
 def jobs(site: Site, way: Way, load: str, settings: Settings) -> Iterator[Cell]:
-    """The wall time and the CPU time of jobs on the README's cluster, the first time and again.
+    """The wall time and the CPU time of jobs on the hosts of `up`, the first time and again.
 
-    Each way and round has keys of its own, so its first run misses. CPU time is that of all three hosts until they
+    Each way and round has keys of its own, so its first run misses. CPU time is that of all hosts until they
     rest, less that of the idle cluster; a direct job counts only its own.
     """
-    cluster = site.once(SharedCluster, ROOT / settings.checkout)
+    cluster = site.once(SharedCluster, ROOT / settings.checkout, settings.hosts)
     site.once(make_room, cluster, site.round)
     job, program = site.once(JOBS[load]), site.once(warm_program, cluster, way)
     top, row = f"{load}-{way.title}-{site.round}", f"{job.title}: {way.title}"
-    writes = job.work is job_program.save_model
-    for run in range(1, settings.runs + 1):
+    writes = job.work in job_program.WRITES
+    for run in range(1, 2 if writes else settings.runs + 1):
         files = files_for(cluster, job, top, run)
-        if way is WAYS["mount"] and run > 1 and not writes:
+        if way is WAYS["mount"] and run > 1:
             prepared(program, job_program.drop_mounted_pages, files)()
             cluster.until_resting()
         begin = prepared(program, job.work, files)
