@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
@@ -23,6 +24,7 @@ from bench.site import ROOT, Child, Site
 
 MB, PART_BYTES, COLUMNS, SHARDS, TENSORS = 10**6, 16_000_000, 40, 4, 32
 WARM_UP_SCALE = 0.04  # the shards of its model are still large enough to be sent in parts
+LISTING_AGE_S = 5.0  # by then, the cache shows a folder that another program has added
 TIMES, DETAILS = "job", "CPU time by process, and bytes"
 
 
@@ -129,8 +131,11 @@ def small_jobs(site: Site) -> list[Job]:
 def warm_program(site: Site, cluster: SharedCluster, way: Way) -> Child:
     """Start a program, and have it and the servers load their libraries and connect, as in a cache that has run."""
     program = way.start(cluster)
-    for job in site.once(small_jobs):
-        prepared(program, job.work, files_for(cluster, job, f"warm-{way.title}-{job.work.__name__}", 1))()
+    works = [job.work for job in site.once(small_jobs)]
+    files = [files_for(cluster, job, f"warm-{way.title}-{job.work.__name__}", 1) for job in site.once(small_jobs)]
+    time.sleep(LISTING_AGE_S)
+    for work, its_files in zip(works, files, strict=True):
+        prepared(program, work, its_files)()
     cluster.measure_idle()
     return program
 
@@ -161,13 +166,15 @@ def jobs(site: Site, way: Way, load: str, settings: Settings) -> Iterator[Cell]:
     top, row = f"{load}-{way.title}-{site.round}", f"{job.title}: {way.title}"
     writes = job.work in job_program.WRITES
     for run in range(1, 2 if writes else settings.runs + 1):
-        files = files_for(cluster, job, top, run)
+        files, shown_s = files_for(cluster, job, top, run), time.monotonic() + LISTING_AGE_S
         if way is WAYS["mount"] and run > 1:
             prepared(program, job_program.drop_mounted_pages, files)()
             cluster.until_resting()
         begin = prepared(program, job.work, files)
         cluster.drop_blocks_from_memory()
         touch_memory(site, site.scaled(2 * 10**9))
+        if run == 1 and not writes and way is not WAYS["direct"]:
+            time.sleep(max(0.0, shown_s - time.monotonic()))
         cluster.bucket.counts()
         usage, (wall_s, result) = cluster.usage_of(begin)
         site.require_same(load, result)
