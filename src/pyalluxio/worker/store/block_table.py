@@ -41,7 +41,7 @@ class PartialBlock(CommittedBlock, kw_only=True, gc=False):
     """A block of which only some pages are here. `length_bytes` is their space, with that of pages being fetched.
 
     held_bytes  of the pages that masters are to know of; 0 until the first ones would survive a restart
-    is_trusted  also needs that no page has failed since
+    is_trusted  as for a whole block; a page that fails its checksums ends that
     """
 
     block_bytes: int
