@@ -19,7 +19,7 @@ import pytest
 
 from tests.support.churn.place import together
 from tests.support.scale import rounds
-from tests.support.soak import faults, jobs, resources
+from tests.support.soak import faults, headroom, jobs, resources
 from tests.support.soak.rest import check_at_rest
 from tests.support.soak.team import TABLES, team_before
 
@@ -61,6 +61,7 @@ def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path)
         team.contents, team.ends_s = contents, time.monotonic() + 60 * MINUTES
         await together(
             faults.run(team, random.Random(seed), only),
+            headroom.keep(team),
             resources.watch(team, lives, faults.LASTING if MINUTES >= 10 else ()),
             *(job(team, random.Random(f"{seed} {job.__name__}")) for job in jobs.JOBS),
         )

@@ -72,7 +72,7 @@ async def _turns(team: Team, rng: random.Random, pause_s: float) -> AsyncIterato
         if team.is_over:
             return
         yield number
-        await pace(rng.uniform(0, 2 * pause_s))
+        await pace(rng.uniform(0, 2 * (pause_s + team.added_pause_s)))
 
 
 async def compare(team: Team, host: str, door: str, key: str, step: str = "read") -> None:
@@ -91,7 +91,7 @@ async def epochs(team: Team, rng: random.Random) -> None:
             if not epoch:
                 epoch.extend(rng.sample(keys, len(keys)))
             await compare(team, host, door, epoch.pop())
-            if number % 100 == 50:
+            if number % 100 == 5:
                 with suppress(StepFailed):
                     names = await team.step(host, "names", door, f"samples/{rng.randrange(FOLDERS)}")
                     team.check(names == sorted(map(str, range(SAMPLES))), f"{host} listed {names} by {door}")

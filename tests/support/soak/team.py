@@ -67,6 +67,7 @@ class Team:
     only_cached: list[str] = field(default_factory=list)  # keys that were written with MUST_CACHE
     ends_s: float = 0.0  # no event begins after that
     is_over: bool = False
+    added_pause_s: float = 0.0  # see `headroom`
     power_cuts: int = 0
     key_number: int = (
         0  # of the servers' keys for the bucket, in KEY_IDS; programs that bypass the cache keep the first
