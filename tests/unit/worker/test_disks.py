@@ -331,6 +331,15 @@ def test_disks_remember_the_worker(tmp_path: Path) -> None:
     assert Identity(both[:1]).worker_id == 0
 
 
+def test_the_cluster_is_on_the_disk_before_its_file_has_the_name(tmp_path, monkeypatch):
+    """After a power cut the file would be empty, and the worker would bring its blocks into any cluster."""
+    found, synced = directories(tmp_path, "a"), []
+    open_blocks(found).close()
+    monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append(Path(f"/proc/self/fd/{descriptor}").readlink()))
+    Identity(found).keep(77, "c1")
+    assert [path.name for path in synced] == [".worker.new", "alluxioworker"]
+
+
 async def test_a_directory_that_was_left_with_blocks_is_reported_of(tmp_path: Path) -> None:
     """A user removed a disk from the list, and later wonders what fills it."""
     both = directories(tmp_path, "a", "b")

@@ -116,7 +116,7 @@ class Identity:
             with suppress(OSError, UnicodeError, Unavailable):  # `storage_check` reports a failing disk
                 for directory in blocks.store.directories:
                     if (disk := blocks.disk(directory.location)).is_usable and directory.is_writable:
-                        await disk.change(_write_durably, disk.path, self._text())
+                        await disk.change(_write, disk.path, self._text())
                 self._are_older_locked_out = True
         return self._are_older_locked_out
 
@@ -137,21 +137,22 @@ def are_missing(directories: Sequence[TierDirectory]) -> bool:
 
 
 def _write(path: str, text: str) -> None:
+    """Replace the file durably: after a power cut, an empty one would let any cluster take the directory's blocks."""
     file = Path(path, IDENTITY_FILE)
     if not file.exists() or file.read_text() != text:
         fresh = file.with_name(f"{IDENTITY_FILE}.new")
         fresh.write_text(text)
+        _sync(fresh)
         fresh.replace(file)
+    _sync(file.parent)
 
 
-def _write_durably(path: str, text: str) -> None:
-    _write(path, text)
-    for name in (IDENTITY_FILE, "."):
-        descriptor = os.open(Path(path, name), os.O_RDONLY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)
+def _sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def _write_if_possible(path: str, text: str) -> None:
