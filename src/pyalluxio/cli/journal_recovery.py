@@ -13,6 +13,7 @@ from typing import Any
 
 import click
 
+from pyalluxio.cli import interruptions
 from pyalluxio.cli.cluster import cluster_folder
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.confirmation import require_consent
@@ -47,7 +48,7 @@ These lines add a host, or bring an old one back with its data; keep them secret
 
 def force_quorum(folder: Path, agree: Callable[[Plan], None]) -> None:
     """Make the master of the cache in a folder the only member, and start it."""
-    click.get_current_context().with_resource(starting.interrupted_by_signals())
+    interruptions.guard()
     with _as_servers(), HostCache.locked(folder, report, may_have_moved=True) as cache:
         cluster_folder.member_of(cache.existing, MASTER)
         plan = recovery.force(cache, agree)
@@ -92,7 +93,7 @@ def restore(
     Example:
       alluxio journal restore s3://lake/backups/alluxio-backup-2026-12-17-1797542361239.gz --authority lake.authority
     """
-    click.get_current_context().with_resource(starting.interrupted_by_signals())
+    interruptions.guard()
     source = source if scheme_of(source) else str(Path(source).absolute())
     saved = None if authority_file is None else AuthorityFile.read(authority_file)
     folder, installation = _folder_for(invocation, folder, saved), invocation.configuration("master")

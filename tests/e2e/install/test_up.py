@@ -384,6 +384,17 @@ def test_mounted_folder(user: User, s3: S3Server, bucket: str) -> None:
         assert host.run("cat 'new/my data/written'; alluxio down > /dev/null") == "x\n"
 
 
+@mounted.needs_fuse
+def test_a_closed_pipe_interrupts_nothing(user: User, bucket: str) -> None:
+    """`down | head -1` would end after its first message, and leave the servers running."""
+    up = shlex.join(["alluxio", *user.up_words])
+    with mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        host.run(f"{up} s3://{bucket}/shop --mount data 2>&1 | true; ls data/2026")
+        host.run("alluxio down 2>&1 | true")
+        assert not host.folders() and not HostCache.at(user.folder, print).running()
+
+
 def test_demo(user: User) -> None:
     """The README's command must not call a hit a first read when it is repeated, or touch what the user has stored."""
 

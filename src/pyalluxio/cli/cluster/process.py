@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from pyalluxio.cli import interruptions
 from pyalluxio.cli.cluster import cluster_folder, process_status
 from pyalluxio.cli.cluster.cluster_folder import DEFAULT_FOLDER, folder_option
 from pyalluxio.cli.cluster.process_target import (
@@ -101,7 +102,7 @@ def start(
       alluxio process start local --dir ./local --json -Dalluxio.user.block.size.bytes.default=8MB
     """
     # Before the folder is created, so that an interruption removes it.
-    click.get_current_context().with_resource(starting.interrupted_by_signals())
+    interruptions.guard()
     if journal_backup_file is not None:
         # The processes have another folder than this one.
         is_address = "://" in journal_backup_file
@@ -288,6 +289,7 @@ def stop(invocation: Invocation, target: str, soft: bool, folder: Path | None, t
       alluxio process stop worker
       alluxio process stop local --dir ./local
     """
+    interruptions.guard()
     if folder is not None and target != "local":
         raise click.UsageError("--dir belongs to `process stop local`.")
     cluster = cluster_folder.selected(invocation, target, folder, "is stopped by `alluxio down`")

@@ -11,14 +11,13 @@ from pathlib import Path
 import click
 
 from pyalluxio import conf
-from pyalluxio.cli import basic_io_test
+from pyalluxio.cli import basic_io_test, interruptions
 from pyalluxio.cli import exec as exec_group
 from pyalluxio.cli.cluster import failover_trial, process, slow_storage
 from pyalluxio.cli.cluster.cluster_folder import DEFAULT_FOLDER
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.processes import local_cluster
-from pyalluxio.processes.local import starting
 from pyalluxio.processes.local.local_process import START_TIMEOUT_S
 
 MASTERS = 3
@@ -50,7 +49,7 @@ def quickstart(invocation: Invocation, folder: Path, secure: bool) -> int:
       alluxio quickstart --dir /tmp/alluxio
       alluxio quickstart --secure
     """
-    click.get_current_context().with_resource(starting.interrupted_by_signals())
+    interruptions.guard()
     existing = local_cluster.open_existing(folder.absolute())
     if existing is not None and all(existing.process_of(member).running() for member in existing.members):
         cluster = process.start_cluster(invocation, folder, None, None, START_TIMEOUT_S, secure=secure)

@@ -14,6 +14,7 @@ from pathlib import Path
 import click
 
 from pyalluxio import __version__, conf
+from pyalluxio.cli import interruptions
 from pyalluxio.cli.cluster import slow_storage
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.forms import printable
@@ -32,7 +33,6 @@ from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
 from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.processes import local_cluster
-from pyalluxio.processes.local import starting
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
 from pyalluxio.processes.up import (
     cache_settings,
@@ -139,7 +139,7 @@ def up(
       alluxio up s3://my-bucket --share
       alluxio up --demo
     """
-    click.get_current_context().with_resource(starting.interrupted_by_signals())
+    interruptions.guard()
     if demo and url is not None:
         raise click.UsageError("Name a storage or --demo, not both.")
     if mount_options and mount_at is None:
@@ -478,6 +478,7 @@ def down(folder: Path | None, wait_s: float, force: bool) -> None:
       alluxio down
       alluxio down --force --wait 0
     """
+    interruptions.guard()
     folder = folder.expanduser().resolve() if folder else host_cache.default_folder()
     if HostCache.at(folder, report).cluster is None:
         _stop_orphans(folder, force=force)

@@ -19,6 +19,7 @@ from typing import Any
 import click
 
 from pyalluxio import conf
+from pyalluxio.cli import interruptions
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
@@ -83,7 +84,7 @@ def join(
       alluxio join ~/worker.token --mount ~/lake --systemd
     """
     context, token = click.get_current_context(), read_token(source)
-    context.with_resource(starting.interrupted_by_signals())
+    interruptions.guard()
     context.meta[commands.IS_JOINING] = True
     if is_master != (token.role == MASTER):
         advice = (

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from pyalluxio.cli import interruptions
 from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.up import commands, invite
@@ -50,7 +51,7 @@ def leave(host: str | None, wait_s: float, force: bool, folder: Path | None) -> 
       alluxio leave
       alluxio leave 10.0.0.7
     """
-    click.get_current_context().with_resource(starting.interrupted_by_signals())
+    interruptions.guard()
     folder = folder.expanduser().resolve() if folder else host_cache.default_folder()
     if (share := HostCache.at(folder, report).share) is None:
         raise FailedPrecondition(f"{folder} is not part of a shared cache; `alluxio down` stops a private one.")
