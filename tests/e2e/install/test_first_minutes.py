@@ -127,3 +127,35 @@ def test_task_pages(shell: Shell) -> None:
         wanted = [first] if name == "training" else [each for each in blocks if each.heading == first.heading]
         print(name, *check_typed(shell, blocks if name in TYPED_WHOLE else wanted, bool), sep="\n")
         assert printed in shell(command), name
+
+
+def test_pages_on_users(shell):
+    """A shared cache has its storages below a read-only root, and their tops are closed to other users."""
+
+    def block_of(name, heading):
+        blocks = pages.blocks((ROOT / f"docs/operate/{name}.md").read_text())
+        return next(block.text for block in blocks if (block.mark, block.heading) == ("sh", heading))
+
+    def as_user(name, line):
+        return shell(f"ALLUXIO_CONF_DIR=$PWD/alluxio-{name} alluxio {line} 2>&1 || echo failed")
+
+    shell("ip address add 10.9.0.1/32 dev lo; alluxio up s3://my-bucket --share --host 10.9.0.1")
+    shell("for name in alice ann bob; do alluxio auth certificate create $name; done")
+    shell(block_of("access", "Who may do what") + "alluxio down; alluxio up")
+    assert "failed" not in as_user("ann", "fs cp file://$PWD/README.md /my-bucket/vision/notes")
+    assert as_user("bob", "fs cat /my-bucket/vision/notes") == (ROOT / "README.md").read_text()
+    for name, line in (("bob", "rm /my-bucket/vision/notes"), ("bob", "cat /my-bucket/orders.parquet")):
+        assert "Permission denied" in as_user(name, f"fs {line}")
+    assert "Permission denied" in as_user("alice", "fs ls /my-bucket/vision")
+
+    shell(block_of("users", "Certificates"))
+    assert "revoked" in as_user("alice", "auth whoami")
+
+    create, list_all, revoke = block_of("users", "Tokens").splitlines()
+    token_id = re.findall(r"Created token (\w+)", shell(f"{create} 2>&1"))[0]
+    assert token_id in shell(list_all)
+    with_token = "ALLUXIO_TOKEN=$(cat ~/.alluxio-token) alluxio fs cat /my-bucket/{} 2>&1 || true".format
+    assert shell(with_token("data/images/1.jpg")) == "image"
+    assert "Permission denied" in shell(with_token("orders.parquet"))
+    shell(re.sub(r"\w+$", token_id, revoke))
+    assert "revoked" in shell(with_token("data/images/1.jpg"))
