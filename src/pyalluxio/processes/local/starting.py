@@ -164,7 +164,7 @@ def finish(outcome: Outcome, timeout_s: float) -> Outcome:
 
 @contextlib.contextmanager
 def interrupted_by_signals() -> Iterator[None]:
-    """Handle SIGTERM and SIGHUP like Ctrl-C, so that a partial start is undone."""
+    """Handle SIGTERM and SIGHUP like Ctrl-C, so that a partial start is undone. What `nohup` ignores stays ignored."""
 
     def interrupt(number: int, frame: FrameType | None) -> None:
         raise Interrupted(signal.Signals(number).name)
@@ -176,7 +176,8 @@ def interrupted_by_signals() -> Iterator[None]:
         else:
             hook_before(lost)
 
-    before = {number: signal.signal(number, interrupt) for number in (signal.SIGTERM, signal.SIGHUP)}
+    heard = [number for number in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(number) != signal.SIG_IGN]
+    before = {number: signal.signal(number, interrupt) for number in heard}
     hook_before, sys.unraisablehook = sys.unraisablehook, repeat_if_lost
     try:
         yield
