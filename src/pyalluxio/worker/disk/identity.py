@@ -117,6 +117,7 @@ class Identity:
                 for directory in blocks.store.directories:
                     if (disk := blocks.disk(directory.location)).is_usable and directory.is_writable:
                         await disk.change(_write, disk.path, self._text())
+                        await disk.change(_sync, Path(disk.path))  # an earlier attempt may have failed at that
                 self._are_older_locked_out = True
         return self._are_older_locked_out
 
@@ -144,7 +145,7 @@ def _write(path: str, text: str) -> None:
         fresh.write_text(text)
         _sync(fresh)
         fresh.replace(file)
-    _sync(file.parent)
+        _sync(file.parent)
 
 
 def _sync(path: Path) -> None:
