@@ -298,6 +298,8 @@ async def test_no_order_of_reads_loses_what_a_power_cut_has_left(workers: Worker
             lose_checksums(worker)
             if fate > 0.6 and not bare:  # as a block of an older worker, which nothing verifies
                 os.removexattr((bare := worker).folder / str(A), ATTRIBUTE)
+    if chance.random() < 0.5:  # a copy that was cut, and then got checksums for what it has
+        await (await workers.add(has_block=False)).write_block(A, CONTENT[: chance.randrange(1, len(CONTENT))])
 
     async def read(worker: WorkerUnderTest) -> None:
         start = chance.randrange(len(CONTENT) - 10)

@@ -100,21 +100,24 @@ async def require_sound(readers: BlockReaders, block_id: BlockId) -> None:
                 raise BlockDoesNotExist(f"Block {block_id} cannot become a part of another file: {error}") from error
 
 
-async def sum_of(readers: BlockReaders, block_id: BlockId, *, wants_md5: bool) -> str:
-    """Return the CRC32C or the MD5 of a block in hex; "" if it is not here, or has no checksums. Raises as `scrub`."""
+async def sum_of(readers: BlockReaders, block_id: BlockId, *, wants_md5: bool) -> tuple[str, int]:
+    """Return the CRC32C or the MD5 of a block in hex, and how many bytes were verified for it. Raises as `scrub`.
+
+    The sum is "" if the block is not here, or has no checksums.
+    """
     reader = await readers.open(block_id, is_use=False)
     if reader is None:
-        return ""
+        return "", 0
     with closing(reader):
         if reader.file.checksums is None or reader.file.is_unverifiable:
-            return ""
+            return "", 0
         if not wants_md5:
-            return f"{reader.file.checksums.of_block():08x}"
+            return f"{reader.file.checksums.of_block():08x}", 0
         md5 = hashlib.md5(usedforsecurity=False)
         for offset in range(0, reader.length_bytes, STEP_BYTES):
             data = await reader.read(offset, min(STEP_BYTES, reader.length_bytes - offset))
             await asyncio.to_thread(md5.update, data)
-        return md5.hexdigest()
+        return md5.hexdigest(), reader.length_bytes
 
 
 class BackgroundScrub:

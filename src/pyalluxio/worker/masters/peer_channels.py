@@ -48,7 +48,7 @@ class PeerChannels:
         """Give a ReadBlock stream. Its channel stays open meanwhile, also to a worker that is being removed."""
         self._reads[target] += 1
         try:
-            channel = await self._working(target)
+            channel = await self.working(target)
             stream = await channel.stream(method(WORKER, "ReadBlock"), timeout_s)
             try:
                 yield stream
@@ -60,7 +60,7 @@ class PeerChannels:
             self._reads -= Counter((target,))
             await self._close(self._unlisted()[:-UNLISTED_MAX])
 
-    async def _working(self, target: str) -> Channel:
+    async def working(self, target: str) -> Channel:
         """Return a channel that has just been answered, or a new one."""
         kept = self._channels.get(target)
         if kept is not None and now_s() - self._answered_s.get(kept, -math.inf) > TRUSTED_S:

@@ -204,14 +204,16 @@ class CacheRequests:
         response = pb.LoadResponse(status=pb.SUCCESS)
         for block_id in block_ids:
             await self._fetches.whole_objects.compare(BlockId(block_id), self._replace_if_other)  # not meanwhile
-            response.sums.append(await sum_of(self._readers, BlockId(block_id), wants_md5=wants_md5))
+            found, verified_bytes = await sum_of(self._readers, BlockId(block_id), wants_md5=wants_md5)
+            response.sums.append(found)
+            response.verifiedBytes += verified_bytes
             await asyncio.sleep(0)
         return response
 
     async def _replace_if_other(self, block: StoredBlock) -> bool:
         """Load a block again if the same version of its file has other bytes in the under storage; return whether."""
         block_id = block.block_id
-        cached = await sum_of(self._readers, block_id, wants_md5=False)
+        cached, _ = await sum_of(self._readers, block_id, wants_md5=False)
         if not cached or not block.ufs_path:
             return False
         crc = 0

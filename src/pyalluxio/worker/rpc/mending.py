@@ -139,7 +139,7 @@ class Mender:
         for block in (each.blockInfo for each in info.fileBlockInfos if each.blockInfo.blockId == block_id):
             for address in (place.workerAddress for place in block.locations if not self._is_own(place)):
                 worker = f"{address.containerHost or address.host}:{address.dataPort}"
-                fetch = self._verify_at if are_lost else self._from_worker
+                fetch = partial(self._verify_at, block.length) if are_lost else self._from_worker
                 sources.append((f"worker {worker}", partial(fetch, block_id, worker), False))
         if info.persistenceState == "PERSISTED":
             sources.append(("the under storage", partial(self._from_storage, block_id, info), True))
@@ -187,13 +187,14 @@ class Mender:
                 await stream.done_writing()
             return bytes(data)
 
-    async def _verify_at(self, block_id: BlockId, worker: str, begin: int, end: int) -> bytes:
+    async def _verify_at(self, length_bytes: int, block_id: BlockId, worker: str, begin: int, end: int) -> bytes:
         """Return no bytes, once another worker has verified and mended its whole block, as it does for an MD5."""
         options = pb.UfsReadOptions(tag="", position_short=False)
         request = pb.LoadRequest(blockIdsToSum=[block_id], wantsMd5=True, options=options)
-        answer = await self._channels.of(worker).unary(method(WORKER, "Load"), request, REPLICA_TIMEOUT_S)
-        if not any(answer.sums):
-            raise BlockDoesNotExist(f"It has no copy of block {block_id} that matches its checksums.")
+        channel = await self._channels.working(worker)
+        answer = await channel.unary(method(WORKER, "Load"), request, REPLICA_TIMEOUT_S)
+        if not 0 < answer.verifiedBytes == length_bytes:
+            raise BlockDoesNotExist(f"It has no whole copy of block {block_id} that matches its checksums.")
         return b""
 
     async def _from_storage(self, block_id: BlockId, info: Any, begin: int, end: int) -> bytes:

@@ -69,7 +69,7 @@ class WholeObjects:
             try:
                 await self._until_loaded(block_id)
                 expected = source.md5  # none, if another object has shown meanwhile that the ETags are no MD5s
-                found = expected and await sum_of(self._readers, block_id, wants_md5=True)
+                found = expected and (await sum_of(self._readers, block_id, wants_md5=True))[0]
                 if not found:
                     return 0
                 if found != expected and not await replace_if_other(block) and self._blocks.store.committed(block_id):
