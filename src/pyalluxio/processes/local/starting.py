@@ -176,7 +176,7 @@ def interrupted_by_signals() -> Iterator[None]:
         else:
             hook_before(lost)
 
-    heard = [number for number in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(number) != signal.SIG_IGN]
+    heard = [signal.SIGTERM] if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN else [signal.SIGTERM, signal.SIGHUP]
     before = {number: signal.signal(number, interrupt) for number in heard}
     hook_before, sys.unraisablehook = sys.unraisablehook, repeat_if_lost
     try:
@@ -231,5 +231,5 @@ def _interruptions_later() -> Iterator[None]:
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
-        if pending:
-            signal.raise_signal(signal.Signals(pending[0]))
+        for delayed in pending:  # the first may be an ignored one
+            signal.raise_signal(delayed)
