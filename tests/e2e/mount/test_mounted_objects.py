@@ -35,6 +35,7 @@ SETS = {
     "folders": Folder("folders", 60, 100, per_directory=1),
     "loaded-folders": Folder("loaded-folders", 60, 100, per_directory=1),
 }
+PROBED = Folder("probed", 40, 100)
 # It does not come with its open.
 LONG = random.Random(0).randbytes(DATA_BYTES_MAX + 17)
 
@@ -68,7 +69,7 @@ class Site(NamedTuple):
 def site(tmp_path_factory: pytest.TempPathFactory, s3: S3Server) -> Iterator[Site]:
     folder, bucket = tmp_path_factory.mktemp("objects"), s3.new_bucket()
     with (
-        generated_bucket([*SETS.values(), Folder("first", 1, 100)], bytes_per_s=10**9) as generated,
+        generated_bucket([*SETS.values(), Folder("first", 1, 100), PROBED], bytes_per_s=10**9) as generated,
         clusters.running(folder) as cluster,
         cluster.file_system() as fs,
         mounted.host(folder / "host", cluster.client) as host,
@@ -109,6 +110,16 @@ def test_a_first_epoch_stays_at_the_worker(site: Site, kind: str) -> None:
     for folder in {(here / name).parent for name in names[-5:]}:  # a `stat` gets more than a lookup on the way
         shown, status = folder.stat(), site.fs.get_status(f"/sets/{folder.relative_to(here)}")
         assert (shown.st_ino, shown.st_mtime_ns) == (status.stable_id + 1, status.last_modification_time_ms * 10**6)
+
+
+def test_a_stat_of_a_missing_name_relies_on_the_listing(site):
+    """After many opens, a lookup guesses that one follows. Only a real one may cost a request for a missing name."""
+    here = site.mount.here / "sets"
+    assert all(len((here / name).read_bytes()) == 100 for name in PROBED.names())
+    site.generated.counts(restart=True)
+    assert not any((here / f"probed/d000/missing{number}").exists() for number in range(40))
+    counts = site.generated.counts()
+    assert counts.missed_reads + counts.missed_heads <= 16
 
 
 @pytest.mark.parametrize("renamed", ["d/f", "d"])

@@ -74,6 +74,7 @@ class Counts(Struct):
     reads: int = 0
     heads: int = 0
     missed_heads: int = 0  # for keys without an object, such as those of folders
+    missed_reads: int = 0
     listings: int = 0
     sent_bytes: int = 0
     sending: int = 0
@@ -203,6 +204,7 @@ class _Service:
         elif key not in self._sizes:
             with self._lock:
                 self._counts.missed_heads += method == "HEAD"
+                self._counts.missed_reads += method == "GET"
             self._refuse(client, 404, "NoSuchKey", method)
         elif key in self._archived and method == "GET":
             self._refuse(client, 403, "InvalidObjectState", method)

@@ -63,7 +63,7 @@ class Routes:
         may_fetch         a small file that is not cached is worth fetching, with the request that gets its status
         early_open_bytes  if the result is a `Hit`, it also counts as an `open` with these `content_bytes`
         """
-        flags = frames.WITH_STATUS if early_open_bytes is None else _OPEN
+        flags = frames.WITH_STATUS if early_open_bytes is None else _OPEN | frames.IS_GUESS
         flags |= frames.WITH_ATTRIBUTES if with_attributes else 0
         flags |= frames.FOLDERS if folder_may_lag else 0
         flags |= frames.PASSES_FOLDER if passes_folder else 0

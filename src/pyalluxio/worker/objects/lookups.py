@@ -40,6 +40,7 @@ from pyalluxio.wire.blocks.read_frames import (
     CONFIRMS_ABSENCE,
     FETCHES,
     IS_AHEAD,
+    IS_GUESS,
     LOOKS,
     OPENS,
     PASSES_FOLDER,
@@ -321,7 +322,8 @@ class Lookups:
         if not (is_lacking and flags & LOOKS):
             raise _Declined
         is_probed = last is not None and lookup.is_own and last.is_missing and not flags & CONFIRMS_ABSENCE
-        if is_probed or not (flags & (OPENS | CONFIRMS_ABSENCE) and self.pages.must_probe(lease, path)):
+        is_open = flags & CONFIRMS_ABSENCE or flags & (OPENS | IS_GUESS) == OPENS
+        if is_probed or not (is_open and self.pages.must_probe(lease, path)):
             return Answer(None)
         if not flags & CONFIRMS_ABSENCE:
             await self._ask_bucket(lookup, lease, fetched_bytes)
