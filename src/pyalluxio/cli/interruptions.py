@@ -8,14 +8,11 @@ import os
 import stat
 import sys
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import Any
 
 import click
 
 from pyalluxio.processes.local import starting
-
-if TYPE_CHECKING:
-    from _typeshed import ReadableBuffer
 
 
 def guard() -> None:
@@ -29,7 +26,7 @@ def guard() -> None:
 class _Pipe(io.FileIO):
     """Discards what is written after its reader has gone."""
 
-    def write(self, data: ReadableBuffer, /) -> int:
+    def write(self, data: Any, /) -> int:
         try:
             return super().write(data)
         except BrokenPipeError:
