@@ -78,7 +78,7 @@ def test_a_deep_folder_is_deleted_with_few_descriptors_and_its_links_are_not_fol
 @pytest.mark.full
 def test_a_deep_folder_is_moved_to_another_file_system(folder: Path) -> None:
     make_deep(folder)
-    cross_device.move_directory(str(folder / "d"), str(folder / "e.tmp"), str(folder / "e"))
+    cross_device.move_directory(str(folder / "d"), str(folder / "e.tmp"), str(folder / "e"), lambda: None)
     assert [each.name for each in folder.iterdir()] == ["e"]
     assert (folder / f"e{DEEP[2:]}/f").read_bytes() == b"deep"
 
