@@ -21,7 +21,7 @@ WITHOUT_WORKER = ("rename", "delete")
 # Writes without a condition, whose bytes can be sent again.
 STARTING_OVER = ("write_whole",)
 # One of these is many calls, of which several can meet an event.
-ROUNDS = ("churn", "end_churn", "delta", "haste")
+ROUNDS = ("churn", "end_churn", "delta")
 # "A reader gets one version of a file, or an error": the one that it has opened is no longer in the bucket.
 REPLACED = ("OUT_OF_RANGE", "ESTALE", "503", "disconnected")
 _IN_PYTHON = ("UNAVAILABLE", "DEADLINE_EXCEEDED")
