@@ -68,7 +68,7 @@ IS_AHEAD: Final = 512  # no reader waits for the answer
 ONLY_HEADERS: Final = 1024  # if the range is sent, the status needs only the length, the time and the attributes
 LOOKS: Final = 2048  # look the path up if there is no status, and answer IS_ABSENT if it does not exist
 CONFIRMS_ABSENCE: Final = 4096  # like an open: a young listing does not prove that
-IS_GUESS: Final = 8192  # with OPENS: the caller may only be looking, so a young listing does prove it
+IS_GUESS: Final = 8192  # with OPENS: perhaps only a `stat`, so a name that a young listing lacks counts as missing
 PASSES_FOLDER: Final = 1 << 15  # the status of a folder needs only its stable id; its file id is then -1
 
 DATA_BYTES_MAX: Final = 1 << 20
