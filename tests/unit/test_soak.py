@@ -12,18 +12,27 @@ from tests.support.soak.resources import Life, Use, excesses
 @pytest.mark.parametrize(
     ("failing", "step", "kind", "is_allowed"),
     [
-        (WORKER, Step("c1", "mount", "write", 0, 5), "EIO", True),
-        (WORKER, Step("h1", "mount", "write", 0, 5, own_worker="h1"), "EIO", False),
-        (WORKER, Step("c1", "python", "write_whole", 0, 5), "UNAVAILABLE", False),
-        (WORKER, Step("c1", "mount", "read", 0, 5), "EIO", False),
-        (WORKER, Step("c1", "python", "rename", 0, 5), "UNAVAILABLE", False),
+        (WORKER, Step("c1", "mount", "write", 0, 11), "EIO", True),
+        (WORKER, Step("c1", "mount", "write", 0, 5), "EIO", False),
+        (WORKER, Step("h1", "mount", "write", 0, 11, own_worker="h1"), "EIO", False),
+        (WORKER, Step("c1", "python", "write_whole", 0, 11), "UNAVAILABLE", False),
+        (WORKER, Step("c1", "mount", "read", 0, 11), "EIO", False),
+        (WORKER, Step("c1", "python", "rename", 0, 11), "UNAVAILABLE", False),
         (WORKER, Step("c1", "endpoint", "write", 0, 60), "unanswered", False),
         (WORKER, Step("c1", "mount", "count", 0, 60), "ESTALE", False),
         (MASTER, Step("c1", "python", "write", 0, 60), "UNAVAILABLE", False),
         (MOUNT, Step("g1", "mount", "write", 0, 1), "EIO", True),
+        (MOUNT, Step("g1", "mount", "rename", 0, 1), "EIO", False),
+        (NETWORK, Step("g1", "python", "write", 0, 60), "UNAVAILABLE", True),
+        (NETWORK, Step("g1", "python", "write_whole", 0, 60), "UNAVAILABLE", False),
+        (NETWORK, Step("g1", "mount", "rename", 0, 60), "EIO", False),
+        (NETWORK, Step("g1", "endpoint", "write", 0, 21), "503", True),
+        (NETWORK, Step("g1", "mount", "count", 0, 72), "ESTALE", True),
+        (NETWORK, Step("g1", "mount", "count", 0, 30), "ESTALE", False),
         (MOUNT, Step("c1", "mount", "write", 0, 1), "EIO", False),
         (BUCKET, Step("c1", "endpoint", "read", 0, 21), "503", True),
         (BUCKET, Step("c1", "endpoint", "read", 0, 15), "503", False),
+        (BUCKET, Step("c1", "endpoint", "read", 75, 78), "503", False),
         (BUCKET, Step("c1", "endpoint", "reread", 0, 30), "503", False),
         (BUCKET, Step("c1", "mount", "names", 0, 30), "ENOENT", False),
         (SLOW, Step("g1", "python", "write", 0, 60), "DEADLINE_EXCEEDED", False),
@@ -46,6 +55,11 @@ def test_an_event_explains_only_its_own_errors(failing, step, kind, is_allowed):
 )
 def test_only_a_step_that_needs_the_failed_part_waits_for_it(failing, host, name, allowed_s):
     assert limit_s(Step(host, "python", name, 10, 100), [Event("", "g1", (failing,), 0.0, 70.0)]) == allowed_s
+
+
+def test_an_endpoint_that_is_cut_off_answers_in_time():
+    events = [Event("", "g1", (NETWORK,), 0.0, 70.0)]
+    assert [limit_s(Step("g1", "endpoint", name, 10, 100), events) for name in ("delete", "read")] == [30, 90]
 
 
 def an_hour(**growth):

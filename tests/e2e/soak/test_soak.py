@@ -75,6 +75,7 @@ def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path)
     assert not team.findings, "\n".join(team.findings[:10])
     assert team.steps.keys() >= STEPS
     assert MINUTES < 60 or len(team.events) >= len(faults.FAULTS), "not every fault has had its turn"
+    assert MINUTES < 60 or team.steps["line in time"], "every line of a log had an excuse for being late"
     assert {role for _, role, _ in lives} == dict(resources.ROLES.values()).keys()
 
 

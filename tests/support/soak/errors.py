@@ -14,12 +14,16 @@ SLOW = "slow"  # bytes or requests get through, but fewer
 AFTERMATH_S = 10.0
 # The times of Guarantees: a job goes on without a failed part; calls give up in an outage; a log's bytes are stored.
 GOES_ON_S, OUTAGE_S, LOG_S = 30.0, 20.0, 10.0
+# A writer gives up a silent worker, and the leader a silent session. Both may have been idle for a moment before.
+SILENT_WORKER_S, SILENT_SESSION_S = 10.0 - 2, 60.0 - 15
+NOTICE_S = 4.0  # until the servers see that a bucket or a line is back
 # A fail-over, or the leader's notice of an outage, and a busy machine.
 CACHED_S = 15.0
 READS, APPENDS = ("read", "reread", "names", "query"), ("log_line", "close_log")
 WITHOUT_WORKER = ("rename", "delete")
 # Writes without a condition, whose bytes can be sent again.
 STARTING_OVER = ("write_whole",)
+ONE_REQUEST = (*WITHOUT_WORKER, *STARTING_OVER)  # at the endpoint
 # One of these is many calls, of which several can meet an event.
 ROUNDS = ("churn", "end_churn", "delta")
 # "A reader gets one version of a file, or an error": the one that it has opened is no longer in the bucket.
@@ -70,7 +74,9 @@ class Event:
         own, door, name = self.failing if step.host == self.host else (), step.door, step.name
         if door == "bucket":
             return kind in FAILED[door] and (BUCKET in self.failing or SLOW in self.failing or NETWORK in own)
-        has_lasted = min(step.ended_s, self.over_s + AFTERMATH_S) - self.began_s >= OUTAGE_S - 1
+        back_s = self.over_s + NOTICE_S
+        has_lasted = step.began_s <= back_s and min(step.ended_s, back_s) - self.began_s >= OUTAGE_S - 1
+        silent_s = min(step.ended_s, self.over_s) - self.began_s
         lacks_bucket = BUCKET in self.failing and has_lasted and name != "reread"
         is_cut_off = NETWORK in own and has_lasted
         if (door, kind) == ("endpoint", "disconnected"):  # an answer that has begun can only be broken off
@@ -80,17 +86,20 @@ class Event:
         if name in APPENDS and self.failing == (MOUNT,):  # the bytes of a log survive the mount's process
             return False
         if (name, kind) == ("count", "ESTALE"):  # the holder of a lock has lost its session
-            return is_cut_off
+            return NETWORK in own and silent_s >= SILENT_SESSION_S
         if kind not in FAILED[door] and not (kind == "ESTALE" and name in APPENDS):  # a failure during a rotation
             return False
         if lacks_bucket or (is_cut_off and door == "endpoint"):
             return True
-        has_lost_bytes = self._takes_worker_of(step) and name not in (*WITHOUT_WORKER, *STARTING_OVER)
-        return name not in READS and (has_lost_bytes or is_cut_off or (MOUNT in own and door == "mount"))
+        if name in (*READS, *WITHOUT_WORKER):
+            return False
+        has_lost_worker = self._takes_worker_of(step) and (KILLED in self.failing or silent_s >= SILENT_WORKER_S)
+        return ((has_lost_worker or is_cut_off) and name not in STARTING_OVER) or (MOUNT in own and door == "mount")
 
     def holds_up(self, step: Step) -> bool:
         """Return whether a step may have to wait until the fault is over."""
-        is_cut_off = NETWORK in self.failing and step.host == self.host
+        gets_503 = step.door == "endpoint" and step.name in ONE_REQUEST
+        is_cut_off = NETWORK in self.failing and step.host == self.host and not gets_503
         lacks_bucket = BUCKET in self.failing and step.name != "reread"
         return is_cut_off or lacks_bucket or SLOW in self.failing or (step.is_in_parts and self._takes_worker_of(step))
 

@@ -40,13 +40,13 @@ async def kill(team: Team, rng: random.Random, role: str = "") -> None:
         await until_answered(lambda: asyncio.to_thread(lambda: set(_pids(team, host, role)) - {pid, *pids}), RECOVERY_S)
 
 
-async def pause(team: Team, rng: random.Random, role: str = "") -> None:
+async def pause(team: Team, rng: random.Random, role: str = "", duration_s: float = 0.0) -> None:
     role = role or rng.choice((MASTER, WORKER))
     host = await _leader(team) if role == MASTER else rng.choice(WORKERS)
     async with _event(team, "paused leader" if role == MASTER else "paused worker", host, role):
         for pid in (pids := _pids(team, host, role)):
             os.kill(pid, signal.SIGSTOP)
-        await pace(_duration_s(team, rng))
+        await pace(duration_s or _duration_s(team, rng))
         for pid in pids:
             os.kill(pid, signal.SIGCONT)
 
@@ -140,15 +140,21 @@ async def leave_and_join(team: Team, rng: random.Random) -> None:
         await team.type(host, f"alluxio leave && alluxio join {team.master_token} --master {CACHE}")
 
 
+async def stay_calm(team: Team, rng: random.Random) -> None:
+    """Between two events there is no time to see that a log's line is late, or that a call hangs without a cause."""
+    team.note("=== calm")
+    await pace(errors.GOES_ON_S)
+
+
 FAULTS = (kill, kill, kill, pause, pause, cut_power, cut_network, cut_network, fill_disk, stop_bucket)
-FAULTS += (restart_in_turn, leave_and_join, slow_down, throttle, rotate_keys, move_host)
-# What a short run has time for. The outage lasts until calls give up.
+FAULTS += (restart_in_turn, leave_and_join, slow_down, throttle, rotate_keys, move_host, stay_calm)
+# What a short run has time for. The outage lasts until calls give up, and the worker's pause until writes move.
 MOST_IMPORTANT = (
     partial(pause, role=MASTER),
     partial(stop_bucket, duration_s=errors.OUTAGE_S + 5),
     cut_power,
     partial(kill, role=MOUNT),
-    partial(pause, role=WORKER),
+    partial(pause, role=WORKER, duration_s=12),
 )
 
 

@@ -220,6 +220,7 @@ async def open_logs(team: Team, rng: random.Random) -> None:
                 return
             await pace(0.5)
         team.steps["stored line"] += 1
+        team.steps["line in time"] += not team.events_since(began_s)
 
     async def append(host: str) -> None:
         key = f"logs/open-{host}"
