@@ -14,6 +14,8 @@ import pytest
 from tests.peer import spark
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
+from tests.support.e2e.released import client_properties
+from tests.support.e2e.up import user_in
 from tests.support.hosts import pages
 
 pytestmark = pytest.mark.e2e
@@ -118,18 +120,20 @@ def test_pandas(running: Cluster) -> None:
 @needs_pandas
 @pytest.mark.full
 @pytest.mark.skipif(spark.home() is None and not IS_CI, reason=spark.why_missing())
-def test_spark_reads_what_pandas_wrote(running: Cluster) -> None:
-    run(running, program("python-data.md", LIBRARIES))
-    script = running.folder / "orders.py"
+def test_spark_reads_what_pandas_wrote(tmp_path: Path) -> None:
+    """The cache of `up` has a read-only root, admits one user, and writes through."""
+    script = tmp_path / "orders.py"
     script.write_text(program("clients.md", "Spark"))
-    address = f"{cluster.HOST}:{running.client['alluxio.master.rpc.port']}"
-    with spark.submitted(running.folder / "spark", f"-Dalluxio.master.rpc.addresses={address}", script) as job:
-        assert job.process.wait(SPARK_TIMEOUT_S) == 0, job.last_words()
-    with running.file_system() as fs:
-        parts = [each.path for each in fs.list_status("/examples/totals") if each.name.endswith(".parquet")]
-        totals: dict[str, int] = {}
-        for part in parts:
-            totals |= read_totals(fs.read_bytes(part))
+    with user_in(tmp_path / "home") as user:
+        (user.home / "examples").mkdir()
+        user.up(user.home / "examples")
+        user.python(program("python-data.md", LIBRARIES))
+        address = f"127.0.0.1:{client_properties(user.folder)['alluxio.master.rpc.port']}"
+        with spark.submitted(tmp_path / "spark", f"-Dalluxio.master.rpc.addresses={address}", script) as job:
+            assert job.process.wait(SPARK_TIMEOUT_S) == 0, job.last_words()
+    totals: dict[str, int] = {}
+    for part in (user.home / "examples/totals").glob("*.parquet"):
+        totals |= read_totals(part.read_bytes())
     assert totals == {"NO": 40, "SE": 20}
 
 
