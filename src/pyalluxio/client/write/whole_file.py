@@ -22,6 +22,10 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 
+class MayHaveWon(Unavailable):
+    """The condition of a write has failed, but perhaps only because an earlier attempt has stored the file."""
+
+
 class Files(Protocol):
     """What this needs of a file system."""
 
@@ -42,14 +46,14 @@ async def write_whole(
     fill    called once more, with a new writer, each time that a worker was lost or a deferred file refused
 
     Raises:  the error of the last attempt. But if a condition fails after an attempt that may have stored the file,
-             the error of that one: the caller may have lost against itself, and must not repeat its change blindly.
+             MayHaveWon: the caller may have lost against itself, and must not repeat its change blindly.
     """
     doubts: list[AlluxioError] = []
     try:
         await _write_until_done(fs, file, fill, wanted, doubts)
     except (AlreadyExists, Aborted):  # the master's FileReplaced arrives as Aborted
         if doubts:
-            raise doubts[0] from None
+            raise MayHaveWon(f"{file.status.path} may or may not have been stored: {doubts[0]}") from doubts[0]
         raise
 
 
@@ -72,7 +76,7 @@ async def _write_until_done(
             avoid = file.failed_workers
             if file.is_refused and wanted.pop("deferred", False):
                 if file.may_be_stored:
-                    doubts.append(Unavailable(f"{file.status.path} may or may not have been stored: {error}"))
+                    doubts.append(error)
                 # Created at once, the file survives a fail-over, or gets the proper error.
                 log.info("Writing %s again: %s", file.status.path, error)
                 wanted["recursive"] = False  # its directory existed: creating that again would undo a delete or unmount

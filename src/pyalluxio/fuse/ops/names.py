@@ -16,7 +16,7 @@ from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.client.options import first_operation_id
-from pyalluxio.client.write.whole_file import write_whole
+from pyalluxio.client.write.whole_file import MayHaveWon, write_whole
 from pyalluxio.errors import Aborted, AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.fuse.inodes import links
 from pyalluxio.fuse.inodes.attributes import MTIME, REQUEST, SYMLINK, Attributes
@@ -115,7 +115,7 @@ class Names:
         for _ in range(CREATIONS_MAX):
             try:
                 return await self._create(parent, name, flags, mode, caller, umask)
-            except AlreadyExists:
+            except (AlreadyExists, MayHaveWon):  # without O_EXCL, it does not matter who has created the file
                 if flags & os.O_EXCL:
                     raise
             if not (flags & os.O_APPEND or is_last):

@@ -16,6 +16,7 @@ from typing import Any
 from pyalluxio import path as paths
 from pyalluxio.client import options
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.write.whole_file import MayHaveWon
 from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, NotDirectory, NotFound, PermissionDenied
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Node
@@ -116,7 +117,7 @@ async def create_again(tree: Tree, node: Node, *, is_name_taken: bool) -> FileIn
             await tree.fs.rename(first, path)
     except Aborted:
         return None
-    except (AlreadyExists, NotFound):
+    except (AlreadyExists, MayHaveWon, NotFound):
         if first != path:
             with contextlib.suppress(NotFound):
                 await tree.fs.delete(first)
