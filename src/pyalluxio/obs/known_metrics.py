@@ -83,7 +83,7 @@ _SNAPSHOTS = {
     "UploadDurationMs": "how long that took, in ms",
 }
 
-_READ_LABELS = {"mount": "mount point", "folder": "top-level folder of a mount", "user": "user"}
+_READ_LABELS = {"mount": "mount point", "folder": "top-level folder of a storage", "user": "user"}
 _READ_FIGURES = {
     "hit_bytes_total": (COUNTER, "bytes that were read from a cache"),
     "miss_bytes_total": (COUNTER, "bytes for which readers waited for an under storage"),
@@ -380,7 +380,7 @@ METRICS = (
         ("certificate",),
     ),
     Metric("alluxio_rpc_failures_total", COUNTER, BOTH, "calls that failed", ("method", "code")),
-    Metric("alluxio_ufs_limit_wait_seconds_total", COUNTER, BOTH, "time that requests waited for the limits of mounts"),
+    Metric("alluxio_ufs_limit_wait_seconds_total", COUNTER, BOTH, "time that requests waited for a storage's limits"),
     Metric("alluxio_ufs_hedges_total", COUNTER, BOTH, "stalled requests to buckets that were sent a second time"),
     Metric("alluxio_ufs_hedges_won_total", COUNTER, BOTH, "those in which the second request was answered first"),
     # --- workers

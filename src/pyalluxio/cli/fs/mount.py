@@ -24,7 +24,7 @@ _BUCKETS = ("s3://", "s3a://", "gs://")
 def mount_options(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options of a mount point to a command."""
     for option in (
-        click.option("--option", "properties", multiple=True, metavar="KEY=VALUE", help="A property of the mount."),
+        click.option("--option", "properties", multiple=True, metavar="KEY=VALUE", help="A property of the storage."),
         click.option("--shared", is_flag=True, help="Give all users the access of the mounting user."),
         click.option("--readonly", is_flag=True, help="Refuse changes below the mount point."),
     ):
@@ -90,7 +90,7 @@ def path_of_bucket(uri: str) -> str:
     alluxio fs mount --shared s3://my-bucket""",
 )
 @mount_options
-@click.option("--remount", is_flag=True, help="Replace a mount that is there already.")
+@click.option("--remount", is_flag=True, help="Replace a mount point that is there already.")
 @form_options()
 @paths_argument
 @click.pass_obj
@@ -103,7 +103,7 @@ def mount(
     remount: bool,
     form: str,
 ) -> int:
-    """Mount a folder of an under storage: PATH UFS-URI. Without arguments, list all mounts.
+    """Mount a folder of an under storage: PATH UFS-URI. Without arguments, list all mount points.
 
     A bucket without PATH is mounted at /BUCKET, where the S3 endpoint serves it by its own name.
     """

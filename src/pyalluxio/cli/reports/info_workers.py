@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 @worker_options
 @click.pass_obj
 def cache(invocation: Invocation, form: str, live: bool, lost: bool, decommissioned: bool, workers: str | None) -> None:
-    """Show the space of the workers, and the hits, bytes saved and cached bytes of each mount, folder and user.
+    """Show the space of the workers, and the hits, bytes saved and cached bytes of each storage, folder and user.
 
     It also estimates the hit rate with half, twice and four times the cache. If workers are selected, only their space
     is shown.

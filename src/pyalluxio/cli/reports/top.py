@@ -57,7 +57,7 @@ _ENTER, _LEAVE = "\x1b[?1049h\x1b[?25l\x1b[?7l", "\x1b[?7h\x1b[?25h\x1b[?1049l"
 @form_options()
 @click.pass_obj
 def command(invocation: Invocation, interval_s: float, count: int | None, form: str) -> None:
-    """Show how fast each mount, top-level folder, user and worker reads, and how much of it the cache serves.
+    """Show how fast each storage, top-level folder, user and worker reads, and how much of it the cache serves.
 
     The first lines also show the cluster's writes, its requests to buckets by kind, and what readers wait for.
 
