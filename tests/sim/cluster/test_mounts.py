@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import random
 from collections import Counter
@@ -15,6 +16,7 @@ from pyalluxio.fuse.rules.versions import AfterLock, Version
 from pyalluxio.fuse.write.draft import Draft
 from tests.sim.checker import Violation
 from tests.sim.cluster import system
+from tests.sim.cluster.kernel import FOLDER, Mount
 from tests.sim.cluster.mounts import KILLED, MountedCluster
 
 SEEDS_MAX = 60
@@ -61,6 +63,41 @@ def test_logs_locks_and_whole_files_survive_faults() -> None:
         seen += cluster.checker.seen
     programs = ("append", "follow", "replace", "read_whole", "increment", "probe_lock")
     assert [what for what in (KILLED, *(f"done: {name}" for name in programs)) if not seen[what]] == []
+
+
+class _LostCreation(MountedCluster):
+    """The workers die when the bucket gets the new log, and another host appends to it."""
+
+    worker_counts = (2,)
+
+    @staticmethod
+    def fault_kinds(rng):
+        return []
+
+    async def _make_trouble(self):
+        self.mounts = [Mount(self, f"host{number}", "CACHE_THROUGH") for number in (1, 2, 3)]
+        for mount in self.mounts:
+            mount.start()
+        self._is_created = asyncio.Event()
+        await asyncio.gather(self.append(self.mounts[1], next(self._pids)), self._append_later())
+        self.is_calm = True
+
+    async def _append_later(self):
+        await self._is_created.wait()
+        await self.append(self.mounts[2], next(self._pids))
+
+    def object_changed(self, key):
+        super().object_changed(key)
+        if key == f"main{FOLDER}/log" and not self._is_created.is_set():
+            self._is_created.set()
+            for worker in self.workers.values():
+                self.after(0, self.faults.kill_worker, worker)
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_a_log_opens_although_its_creation_may_have_won(seed):
+    """The repeated creation finds a file. Nobody knows whose it is, but without O_EXCL that does not matter."""
+    _LostCreation(seed).run()
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.full) for name in BUGS])
