@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.soak.errors import BUCKET, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event, Step, limit_s
+from tests.support.soak.errors import BUCKET, LOCKS, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event, Step, limit_s
 from tests.support.soak.on_hosts.census import Census
 from tests.support.soak.resources import Life, Use, excesses
 
@@ -51,6 +51,8 @@ def test_an_event_explains_only_its_own_errors(failing, step, kind, is_allowed):
         (BUCKET, "c1", "read", 90),
         (NETWORK, "g1", "reread", 90),
         (NETWORK, "c1", "read", 30),
+        (NETWORK, "c1", "count", 30),
+        (LOCKS, "c1", "count", 80),
     ],
 )
 def test_only_a_step_that_needs_the_failed_part_waits_for_it(failing, host, name, allowed_s):

@@ -8,14 +8,16 @@ from typing import NamedTuple
 
 # What an event does to the cluster.
 MASTER, WORKER, BUCKET, MOUNT, ENDPOINT, NETWORK = "master", "worker", "bucket", "mount", "endpoint", "network"
+LOCKS = "locks"  # the host may hold one, and cannot give it back
 KILLED = "killed"  # the process had no time to abort its uploads
 SLOW = "slow"  # bytes or requests get through, but fewer
 # For so long after an event, processes may still find their connections dead.
 AFTERMATH_S = 10.0
 # The times of Guarantees: a job goes on without a failed part; calls give up in an outage; a log's bytes are stored.
 GOES_ON_S, OUTAGE_S, LOG_S = 30.0, 20.0, 10.0
+SESSION_S = 60.0  # a silent host keeps its locks for so long
 # A writer gives up a silent worker, and the leader a silent session. Both may have been idle for a moment before.
-SILENT_WORKER_S, SILENT_SESSION_S = 10.0 - 2, 60.0 - 15
+SILENT_WORKER_S, SILENT_SESSION_S = 10.0 - 2, SESSION_S - 15
 NOTICE_S = 4.0  # until the servers see that a bucket or a line is back
 # A fail-over, or the leader's notice of an outage, and a busy machine.
 CACHED_S = 15.0
@@ -110,6 +112,10 @@ class Event:
 def limit_s(step: Step, events: list[Event]) -> float:
     """Return how long a step may take, successful or not, during the events that it has met."""
     waits_s = [event.over_s - step.began_s for event in events if event.holds_up(step)]
+    if step.name == "count":
+        waits_s += [
+            min(each.over_s, each.began_s + SESSION_S) - step.began_s for each in events if LOCKS in each.failing
+        ]
     if step.name == "reread" and not waits_s and not any(WORKER in event.failing for event in events):
         return CACHED_S
     return max([0.0, *waits_s]) + GOES_ON_S * (2 if step.name in ROUNDS else 1)

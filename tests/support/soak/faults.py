@@ -16,7 +16,7 @@ from functools import partial
 from tests.support.hosts import disks
 from tests.support.hosts.users import S3_ADDRESS
 from tests.support.soak import errors
-from tests.support.soak.errors import BUCKET, ENDPOINT, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event
+from tests.support.soak.errors import BUCKET, ENDPOINT, LOCKS, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event
 from tests.support.soak.resources import processes_of
 from tests.support.soak.team import CACHE, CHURN, COLLEAGUE, HOSTS, MASTERS, OWNER, USERS, WORKERS, Team
 from tests.support.storage.seaweedfs_server import KEY_IDS
@@ -66,7 +66,7 @@ async def move_host(team: Team, rng: random.Random) -> None:
 
 async def cut_network(team: Team, rng: random.Random) -> None:
     host = rng.choice((await _leader(team), *HOSTS))
-    async with _event(team, "cut network", host, NETWORK, *[WORKER] * (host in WORKERS)):
+    async with _event(team, "cut network", host, NETWORK, *[WORKER] * (host in WORKERS), *[LOCKS] * (host in USERS)):
         team.site.host(host).unplug()
         await pace(_duration_s(team, rng))
         team.site.host(host).plug_in()
