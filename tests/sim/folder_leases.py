@@ -159,6 +159,7 @@ class OwningWorld(World):
         self.owners[worker].is_asking = False
         if (holder, reply.leadership) == worker.tenure.last[:2]:
             self.counts["leases"] += 1
+            worker.tenure.note_sequence(reply.sequence)
             self.owners[worker].catalog.take_leases(reply, stamp, self.now_s)
 
     def fetch(self, worker: Worker, path: str) -> None:
@@ -230,6 +231,7 @@ class OwningWorld(World):
             inodes = [path for path in OBJECTS if is_below(path, top) and self.versions[look_of(path)] < 0]
             lease.exceptions.extend(relative(path, top).partition("/")[0] for path in inodes)
             if self.ledger is ledger:
+                response.sequence = self.sequence
                 reply(response)
 
         self.later(self.chance.choice((0, 0, 0.3)), walk)

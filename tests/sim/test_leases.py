@@ -88,6 +88,7 @@ OBJECT_BUGS = {
     "only the first rows of a tree become void": ("self._void_tree(path)", "pass"),
     "void tree replaces the others": ("Trees(zip(tops, self.head.void_stamps, strict=True))", "Trees()"),
     "rows outlive their holder": ("self.claim(ROOT, is_tree=True)", "pass"),
+    "rows outlive the journal of their lease": ("if sequence > self.last.sequence:", "if False:"),
     "rows outlive the settings": ("if is_void or ", "if "),
     "older catalog counts with a saved table": (" or (renewal.predecessor or renewal.holder) != state.holder", ""),
     "stamps begin anew after a restart": ("FolderLeases(state.stamp)", "FolderLeases()"),
@@ -116,6 +117,7 @@ FIRST_SEEDS = {
     "void tree replaces the others": 42,
     "new leader assumes no slots": 5,
     "ended holder gets a tree": 44,
+    "rows outlive the journal of their lease": 362,
 }
 
 

@@ -109,7 +109,7 @@ class Question(_message.Message):
     def __init__(self, path: _Optional[str] = ..., user: _Optional[str] = ..., flags: _Optional[int] = ..., acls: _Optional[bytes] = ..., seen: _Optional[_Union[Version, _Mapping]] = ...) -> None: ...
 
 class OpenResponse(_message.Message):
-    __slots__ = ("openings", "leases", "permits", "slots", "leadership", "containers", "movedIds", "movedVersion")
+    __slots__ = ("openings", "leases", "permits", "slots", "leadership", "containers", "movedIds", "movedVersion", "sequence")
     OPENINGS_FIELD_NUMBER: _ClassVar[int]
     LEASES_FIELD_NUMBER: _ClassVar[int]
     PERMITS_FIELD_NUMBER: _ClassVar[int]
@@ -118,6 +118,7 @@ class OpenResponse(_message.Message):
     CONTAINERS_FIELD_NUMBER: _ClassVar[int]
     MOVEDIDS_FIELD_NUMBER: _ClassVar[int]
     MOVEDVERSION_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     openings: _containers.RepeatedCompositeFieldContainer[Opening]
     leases: _containers.RepeatedCompositeFieldContainer[FolderLease]
     permits: _containers.RepeatedCompositeFieldContainer[Permit]
@@ -126,7 +127,8 @@ class OpenResponse(_message.Message):
     containers: _containers.RepeatedScalarFieldContainer[int]
     movedIds: bytes
     movedVersion: int
-    def __init__(self, openings: _Optional[_Iterable[_Union[Opening, _Mapping]]] = ..., leases: _Optional[_Iterable[_Union[FolderLease, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., containers: _Optional[_Iterable[int]] = ..., movedIds: _Optional[bytes] = ..., movedVersion: _Optional[int] = ...) -> None: ...
+    sequence: int
+    def __init__(self, openings: _Optional[_Iterable[_Union[Opening, _Mapping]]] = ..., leases: _Optional[_Iterable[_Union[FolderLease, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., containers: _Optional[_Iterable[int]] = ..., movedIds: _Optional[bytes] = ..., movedVersion: _Optional[int] = ..., sequence: _Optional[int] = ...) -> None: ...
 
 class Opening(_message.Message):
     __slots__ = ("status", "isOwner", "isLeased", "isUnconfirmed", "wasNews")

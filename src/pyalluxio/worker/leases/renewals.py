@@ -223,6 +223,9 @@ class Renewals:
         """The latest renewal that this process has applied; an empty one if its tables do not count."""
         return Renewal() if self._tenure.is_saved else self._tenure.last
 
+    def note_sequence(self, sequence: int) -> None:
+        self._tenure.note_sequence(sequence)
+
     async def is_running(self) -> bool:
         """Note a reader, and return whether the lease has time left. An idle worker renews it first."""
         self._count(0)

@@ -105,6 +105,7 @@ class Questions:
         reply = await self.call("OpenFiles", request)
         # A later leadership would not know of these leases, and an earlier one may have had other settings.
         if reply is not None and (request.holder, reply.leadership) == renewals.last[:2]:
+            renewals.note_sequence(reply.sequence)
             self._catalog.take_leases(reply, stamp, asked_s)
             if reply.permits:
                 renewals.add_permits(reply.permits, asked_s)

@@ -108,6 +108,7 @@ class Openings:
         permits |= {(user, one.form.acls) for one in reply.leases if one.form.acls for user in offers[one.top].users}
         for user, acls in sorted(permits):
             self.add_permit(reply, user, acls, arrived_s)
+        reply.sequence = self._recalls.sequence()
         await fence.confirm()
         return reply
 
