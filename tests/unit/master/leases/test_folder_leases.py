@@ -291,6 +291,12 @@ async def test_objects_that_expire_or_are_pinned_are_left_to_the_leader(site: Si
     assert site.lease("clip/new").form.length_max == 0
 
 
+async def test_a_worker_knows_how_far_the_journal_was_at_its_lease(site: Site) -> None:
+    """After a forced quorum, its objects would keep permissions that the journal has lost."""
+    await site.ask("a")
+    assert site.holder.renewals.last.sequence == site.cluster.master.recalls.sequence()
+
+
 async def test_no_leader_repeats_an_id_that_a_worker_has(site: Site) -> None:
     """A new file would be read from the cached block of an object."""
     await site.ask("a")
