@@ -12,10 +12,11 @@ import ctypes
 import functools
 import gc
 import json
+import mmap
 import os
 import sys
 import threading
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from pathlib import Path
 from typing import NamedTuple
 
@@ -59,6 +60,23 @@ class _Malloc(ctypes.Structure):
     _fields_ = [(name, ctypes.c_size_t) for name in ("a", "b", "c", "d", "mapped", "f", "g", "used", "i", "j")]
 
 
+class _Marks:
+    """A set of objects, as one byte for each 16 of the address space.
+
+    A set of their ids would take more than all the server's objects. Its numbers would also share Python's arenas with
+    what the server allocates meanwhile, so that each census would leave the process larger.
+    """
+
+    def __init__(self) -> None:
+        self._regions = defaultdict[int, mmap.mmap](lambda: mmap.mmap(-1, 1 << 22))
+
+    def add(self, each: object) -> None:
+        self._regions[id(each) >> 26][id(each) >> 4 & (1 << 22) - 1] = 1
+
+    def __contains__(self, each: object) -> bool:
+        return bool(self._regions[id(each) >> 26][id(each) >> 4 & (1 << 22) - 1])
+
+
 def take() -> Census:
     gc.collect()
     mallinfo = ctypes.CDLL(None).mallinfo2
@@ -66,15 +84,16 @@ def take() -> Census:
     heap, kinds, sizes = mallinfo(), Counter[str](), Counter[str]()
     rest, tasks = gc.get_objects(), sys.modules.get("asyncio.tasks")
     kept = [sys.modules, *(each for each in rest if tasks and type(each) is tasks.Task)]
-    cached, seen, caches = list[object](), set[int](), set[int]()
-    seen |= {id(kinds), id(sizes)}
+    cached, seen, caches = list[object](), _Marks(), _Marks()
+    seen.add(kinds)
+    seen.add(sizes)
     while queue := kept or cached or rest:  # the collector knows objects that only C holds, but no frozen ones
-        if id(each := queue.pop()) in seen:
+        if (each := queue.pop()) in seen:
             continue
-        if queue is not cached and (id(each) in caches or _is_cache(each)):
+        if queue is not cached and (each in caches or _is_cache(each)):
             cached.append(each)
             continue
-        seen.add(id(each))
+        seen.add(each)
         sizes["cached" if queue is cached else "kept"] += (size := _size_of(each))
         sizes["large"] += size * (size > SMALL_BYTES_MAX)
         (cached if queue is cached else kept).extend(gc.get_referents(each))
@@ -84,7 +103,7 @@ def take() -> Census:
                 kinds[f"kB of large {name}"] += size // 1000
             for field, value, is_cache in _containers_of(each):
                 if is_cache:
-                    caches.add(id(value))
+                    caches.add(value)
                 else:
                     kinds[f"{name}.{field}"] += len(value)
     common = {name: count for name, count in kinds.items() if count >= 20}
