@@ -13,6 +13,7 @@ import logging
 import random
 import sys
 import tempfile
+import weakref
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import ExitStack
@@ -246,6 +247,10 @@ class Cluster(World):
         self.loop.end_all_tasks()
         for process in self.processes:
             self.disks.close_files(process)
+        # Killed processes have not closed their channels, whose finalizers would keep the whole run in memory.
+        for finalizer in list(weakref.finalize._registry):
+            if (call := finalizer.peek()) and getattr(getattr(call[1], "__self__", None), "_loop", None) is self.loop:
+                finalizer.detach()
         super()._close()
 
     async def _run(self) -> None:
