@@ -174,7 +174,8 @@ class Programs:
     def haste(self, door, folder, keys):
         """Use all kinds of calls on another program's new objects and on new files, and then delete them."""
         for key in keys:
-            assert self.read(door, key) == digest(key.encode()), key
+            found = self.read(door, key)
+            assert found == digest(key.encode()), f"{key} has the digest {found}, and then {self.read(door, key)}"
         assert self.read(door, f"{keys[0]}.missing") is None
         self.names(door, folder)
         self.write(door, own := f"{keys[0]}.tmp", own, 2000)
