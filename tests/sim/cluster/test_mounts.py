@@ -97,7 +97,8 @@ class _LostCreation(MountedCluster):
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_a_log_opens_although_its_creation_may_have_won(seed):
     """The repeated creation finds a file. Nobody knows whose it is, but without O_EXCL that does not matter."""
-    _LostCreation(seed).run()
+    (cluster := _LostCreation(seed)).run()
+    assert len(cluster._pieces) >= 2, "both hosts have to close the log"
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.full) for name in BUGS])
