@@ -46,8 +46,6 @@ def test_an_event_explains_only_its_own_errors(failing, step, kind, is_allowed):
     ("failing", "host", "name", "allowed_s"),
     [
         (WORKER, "c1", "write", 30),
-        (WORKER, "c1", "churn", 120),
-        (MASTER, "c1", "churn", 60),
         (MASTER, "c1", "reread", 15),
         (BUCKET, "c1", "reread", 15),
         (BUCKET, "c1", "read", 90),

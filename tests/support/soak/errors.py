@@ -103,9 +103,7 @@ class Event:
         gets_503 = step.door == "endpoint" and step.name in ONE_REQUEST
         is_cut_off = NETWORK in self.failing and step.host == self.host and not gets_503
         lacks_bucket = BUCKET in self.failing and step.name != "reread"
-        # Only `churn` reads files that are not stored, and of which one worker has the only copy.
-        needs_worker = (step.is_in_parts or step.name == "churn") and self._takes_worker_of(step)
-        return is_cut_off or lacks_bucket or SLOW in self.failing or needs_worker
+        return is_cut_off or lacks_bucket or SLOW in self.failing or (step.is_in_parts and self._takes_worker_of(step))
 
     def _takes_worker_of(self, step: Step) -> bool:
         return WORKER in self.failing and step.own_worker in ("", self.host)
