@@ -11,6 +11,8 @@ import ctypes
 import os
 import signal
 import struct
+import sys
+import time
 from collections.abc import Callable, Sequence
 from functools import cache, partial
 from pathlib import Path
@@ -26,6 +28,7 @@ _OPENS: dict[int, int | None] = {
     "aarch64": {56: 3, 221: None},
 }.get(os.uname().machine, {})
 _OPENAT2 = 437  # its flags are in the caller's memory
+_POLL_S = 0.005
 
 
 class File(NamedTuple):
@@ -85,15 +88,25 @@ def _is_being_killed(pid: int) -> bool:
     return bool(int(after_name[_STAT_FLAGS]) & _PF_SIGNALED)
 
 
-def is_opening(pid: int) -> bool | None:
-    """Return whether a thread is opening a file that it will not create. May block while a process is in exec(2)."""
-    return _ask(pid, _is_opening) if _OPENS else None
+def is_opening(pid: int, timeout_s: float) -> bool | None:
+    """Return whether a thread may be opening a file that it will not create. May block while a process is in exec(2).
+
+    timeout_s  for the thread to fall asleep in its request; on a busy host it may still be waiting for a processor
+    """
+    return _ask(pid, partial(_is_opening, time.monotonic() + timeout_s)) if _OPENS else None
 
 
-def _is_opening(pid: int) -> bool | None:
-    call = Path(f"/proc/{pid}/syscall").read_text().split()  # its number and its arguments, or "running"
-    if not call or not call[0].isdigit() or int(call[0]) == _OPENAT2:
+def _is_opening(ends_s: float, pid: int) -> bool | None:
+    while (call := Path(f"/proc/{pid}/syscall").read_text().split()) == ["running"]:  # else its number and arguments
+        if time.monotonic() >= ends_s:
+            return True
+        time.sleep(_POLL_S)
+    if not call or not call[0].isdigit():
         return None
+    if int(call[0]) == _OPENAT2:
+        with Path(f"/proc/{pid}/mem").open("rb", buffering=0) as memory:
+            memory.seek(int(call[3], 16))
+            return not int.from_bytes(memory.read(8), sys.byteorder) & os.O_CREAT
     if int(call[0]) not in _OPENS:
         return False
     position = _OPENS[int(call[0])]

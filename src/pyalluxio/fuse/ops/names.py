@@ -102,9 +102,9 @@ class Names:
         the caller, all lookups count as those of opens unless names are being created.
         """
         try:
-            is_opening = await wait_for(asyncio.to_thread(callers.is_opening, pid), PROC_WAIT_S)
-        except TimeoutError:
-            is_opening = None
+            is_opening = await wait_for(asyncio.to_thread(callers.is_opening, pid, PROC_WAIT_S), PROC_WAIT_S)
+        except TimeoutError:  # a busy host must cost a request, and not give a wrong answer
+            return True
         return monotonic() > self._created_s + CREATING_S if is_opening is None else is_opening
 
     async def create(
