@@ -21,13 +21,15 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Collection, Hashable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, Unavailable
 from pyalluxio.hedging.policy import REPLICA_AFTER_S, SAMPLES_MAX, STORAGE_AFTER_S, Hedges, stuck_after_s
 from pyalluxio.hedging.waits import Wait, Watchdog
-from pyalluxio.shielding import cancel_and_wait, quiet_task, shield
+from pyalluxio.shielding import cancel_and_wait, quiet_task, shield, wait_for
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.client.worker_probe import answers_probe
 
@@ -50,6 +52,7 @@ LOSES_AGAIN_WITHIN_S = 1.0
 
 # Whether another worker can do a step instead of the one that it waits for.
 CanTakeOver = Callable[["WorkerAddress"], bool]
+LookAgain = Callable[[], Awaitable[object]]
 
 
 class Counts(Protocol):
@@ -180,15 +183,18 @@ class SilentWorkers:
         can_take_over: CanTakeOver | None = None,
         *,
         is_replaceable: bool = False,
+        look_again: LookAgain | None = None,
     ) -> WorkerWait:
         """Return a context manager that watches a step, and reports it if it takes long.
 
         is_replaceable  the caller can do without any worker
+        look_again      renews what `can_take_over` knows, while the worker is silent and no other one can
 
         Raises:   Unavailable, from the `with` statement: the worker is silent, and another one can take over.
                   DeadlineExceeded: it has been silent for `timeout_s`.
         """
-        return WorkerWait(self, path, self._worker(address), timeout_s, can_take_over, is_replaceable)
+        watch = partial(self._until_given_up, path, address, timeout_s, can_take_over, is_replaceable, look_again)
+        return WorkerWait(self, self._worker(address), watch)
 
     def leaving(
         self,
@@ -238,6 +244,7 @@ class SilentWorkers:
         timeout_s: float,
         can_take_over: CanTakeOver | None,
         is_replaceable: bool,
+        look_again: LookAgain | None,
     ) -> AlluxioError:
         """Probe the worker of a step, and report the wait. Return the step's error if it has to end."""
         context = self._context
@@ -250,6 +257,9 @@ class SilentWorkers:
             silent_s = 0.0 if answers else silent_s + min(waited_s - before_s, ASK_AFTER_S + ANSWERS_WITHIN_S)
             if not answers:
                 context.report_wait(path, f"{address} does not answer", waited_s, max(0.0, timeout_s - silent_s))
+                if look_again and can_take_over and not (is_replaceable or self._substitutes(can_take_over)):
+                    with suppress(AlluxioError, TimeoutError):  # the worker may still have a file that was renamed
+                        await wait_for(look_again(), ANSWERS_WITHIN_S)
                 if is_replaceable or (can_take_over and await self._any_answers(self._substitutes(can_take_over))):
                     return Unavailable(f"The worker at {address} does not answer: it hangs, or its host is gone.")
                 if silent_s >= timeout_s:
@@ -355,18 +365,12 @@ class WorkerWait(Wait):
     _unwatched_s = 0.0
 
     def __init__(
-        self,
-        workers: SilentWorkers,
-        path: str,
-        worker: _Worker,
-        timeout_s: float,
-        can_take_over: CanTakeOver | None,
-        is_replaceable: bool,
+        self, workers: SilentWorkers, worker: _Worker, until_given_up: Callable[[], Awaitable[AlluxioError]]
     ) -> None:
         super().__init__(workers._watchdog)
         self._workers = workers
         self._worker = worker
-        self._step_of = (path, worker.address, timeout_s, can_take_over, is_replaceable)
+        self._until_given_up = until_given_up
 
     def hedged(
         self, kind: Hashable, find_detour: Callable[[], Detour | None], *, is_cold: bool, is_request: bool = True
@@ -463,4 +467,4 @@ class WorkerWait(Wait):
         self._workers._avoid(self._worker, self.watchdog.hedges.replica_after_s(self._kind))
 
     async def _give_up_if_silent(self) -> None:
-        self.end(await self._workers._until_given_up(*self._step_of))
+        self.end(await self._until_given_up())

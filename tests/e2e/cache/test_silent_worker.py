@@ -199,6 +199,21 @@ async def test_steps_that_only_it_can_do_wait_for_it(
     assert await reading == LARGE
 
 
+async def test_a_reader_finds_that_its_file_has_been_persisted(served, fs):
+    """It knew only the status from its open, and so waited three minutes for bytes that the storage had."""
+    await fs.write_bytes("/persisted", LARGE, write_type="MUST_CACHE", policy=FirstWorker(served))
+
+    async def is_persisted():
+        return (await fs.get_status("/persisted")).is_persisted
+
+    async with await fs.open_file("/persisted") as file:
+        await fs.persist("/persisted")
+        await until_answered(is_persisted, WITHIN_S)
+        with paused(served):
+            async with asyncio.timeout(WITHIN_S):
+                assert await file.read() == LARGE
+
+
 async def test_a_file_that_it_was_asked_to_store_replaces_no_newer_one(
     served: Cluster, fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -307,9 +307,10 @@ class FileSources(Sources):
             # The end of a cold stream includes the commit of its block.
             left_bytes = read.end - read.offset if read.is_optional else read.end * is_cold
             return silent.leaving(path, place.address, timeout_s, kind, left_bytes, is_cold=is_cold, is_repeated=False)
-        can_take_over = partial(self._can_take_over, read)
+        can_take_over, is_replaceable = partial(self._can_take_over, read), self._can_do_without_workers()
+        # The file may have been persisted or copied since it was opened.
         wait = silent.waiting(
-            path, place.address, timeout_s, can_take_over, is_replaceable=self._can_do_without_workers()
+            path, place.address, timeout_s, can_take_over, is_replaceable=is_replaceable, look_again=self._refresh
         )
         return wait.hedged(kind, partial(self._hedge, read, place), is_cold=is_cold, is_request=step != CONNECT)
 
