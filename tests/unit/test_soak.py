@@ -59,6 +59,15 @@ def test_only_a_step_that_needs_the_failed_part_waits_for_it(failing, host, name
     assert limit_s(Step(host, "python", name, 10, 100), [Event("", "g1", (failing,), 0.0, 70.0)]) == allowed_s
 
 
+@pytest.mark.parametrize(
+    ("failing", "calls_s", "allowed_s"),
+    [(WORKER, [(12, 71)], 120), (WORKER, [(12, 25), (71, 72)], 60), (WORKER, [], 60), (MASTER, [(12, 71)], 60)],
+)
+def test_a_round_waits_for_a_worker_only_with_a_call_that_needs_its_bytes(failing, calls_s, allowed_s):
+    step = Step("c1", "python", "churn", 10, 100, bound_calls_s=calls_s)
+    assert limit_s(step, [Event("", "g1", (failing,), 0.0, 70.0)]) == allowed_s
+
+
 def test_an_endpoint_that_is_cut_off_answers_in_time():
     events = [Event("", "g1", (NETWORK,), 0.0, 70.0)]
     assert [limit_s(Step("g1", "endpoint", name, 10, 100), events) for name in ("delete", "read")] == [30, 90]

@@ -69,7 +69,7 @@ async def _write(place: Place, pause: int = 0, overwrite: bool = True) -> None:
         f", pause of {pause}" if pause else ""
     )
     effect = model.put(path, version) if overwrite else model.create(path, version)
-    await place.change(what, effect, work, absent=model.nothing)
+    await place.change(what, effect, work, absent=model.nothing, is_bound=write_type in ("MUST_CACHE", "ASYNC_THROUGH"))
 
 
 async def write_small(place: Place) -> None:

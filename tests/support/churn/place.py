@@ -144,6 +144,8 @@ class Place:
     changes: list[Call] = field(default_factory=list)
     # The errors of this round that only a fault explains: call, status and message.
     interruptions: list[tuple[str, str, str]] = field(default_factory=list)
+    # The calls of this round that only one worker could finish, since it has bytes that are not stored.
+    bound: list[Call] = field(default_factory=list)
     present: set[tuple[str, int]] = field(default_factory=set)  # versions that are there or written in this round
 
     @property
@@ -194,7 +196,7 @@ class Place:
 
     async def round(self, quick: Sequence[Operation], slow: Sequence[Operation]) -> None:
         self.turns = Turns(len(quick))
-        self.calls, self.changes, self.gone, self.interruptions = [], [], [], []
+        self.calls, self.changes, self.gone, self.interruptions, self.bound = [], [], [], [], []
         self.present = {file for state in self.states for file in state}
         names = [operation.__name__ for operation in (*quick, *slow)]
         self.log.add(self.root, f"--- round {self.rounds}: {' '.join(names)}")
@@ -264,6 +266,8 @@ class Place:
                 call.found = f"{type(error).__name__}: {error}"
                 is_gone = True
                 return model.nothing
+            finally:
+                call.is_bound = not opened.status.is_persisted
             version = version_of(data, self.lengths)
             call.found = f"version {version}"
             return model.holds(path, version)
@@ -281,6 +285,7 @@ class Place:
         work: Callable[[], Awaitable[object]],
         absent: Effect,
         refused: Callable[[str], Effect] | None = None,
+        is_bound: bool = False,
     ) -> None:
         """Make a call that has an effect.
 
@@ -292,7 +297,7 @@ class Place:
             await work()
             return effect
 
-        await self.call(_Running(what), made, model.maybe(effect), absent, refused)
+        await self.call(_Running(what, is_bound=is_bound), made, model.maybe(effect), absent, refused)
         self.changes.append(self.calls[-1])
 
     async def call(
@@ -329,6 +334,7 @@ class Place:
         finally:
             self.log.add(self.root, f"{running.what}: {running.found}", number)
         self.calls.append(Call(running.what, effect, began_ns, time.monotonic_ns()))
+        self.bound += self.calls[-1:] * running.is_bound
         return is_answered
 
 
@@ -348,6 +354,7 @@ class Mix(NamedTuple):
 class _Running:
     what: str
     found: str = "done"
+    is_bound: bool = False
 
 
 async def together(*works: Awaitable[None]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -44,8 +45,9 @@ FAILED = {
 class Step(NamedTuple):
     """A call of a job that has ended. `reread` reads a cached file.
 
-    own_worker   the host of the worker that takes its writes; "" if any may
-    is_in_parts  it may end with the completion of an upload, for which SeaweedFS decides no condition
+    own_worker     the host of the worker that takes its writes; "" if any may
+    is_in_parts    it may end with the completion of an upload, for which SeaweedFS decides no condition
+    bound_calls_s  of a round: when each read of an only copy, and each stream to one, began and ended
     """
 
     host: str
@@ -55,6 +57,7 @@ class Step(NamedTuple):
     ended_s: float
     own_worker: str = ""
     is_in_parts: bool = False
+    bound_calls_s: Sequence[Sequence[float]] = ()
 
 
 @dataclass(slots=True)
@@ -103,7 +106,8 @@ class Event:
         gets_503 = step.door == "endpoint" and step.name in ONE_REQUEST
         is_cut_off = NETWORK in self.failing and step.host == self.host and not gets_503
         lacks_bucket = BUCKET in self.failing and step.name != "reread"
-        return is_cut_off or lacks_bucket or SLOW in self.failing or (step.is_in_parts and self._takes_worker_of(step))
+        is_bound = step.is_in_parts or any(began_s <= self.over_s <= ended_s for began_s, ended_s in step.bound_calls_s)
+        return is_cut_off or lacks_bucket or SLOW in self.failing or (is_bound and self._takes_worker_of(step))
 
     def _takes_worker_of(self, step: Step) -> bool:
         return WORKER in self.failing and step.own_worker in ("", self.host)

@@ -293,7 +293,8 @@ async def outsider(team: Team, rng: random.Random) -> None:
 
     async for number in _turns(team, rng, 1.0):
         recent = list(ends_s)[-30:]
-        key = f"inbox/{number}" if number % 4 == 0 or not recent else rng.choice(recent)
+        new_key = f"inbox/{number}/in-a-new-folder" if number % 8 == 0 else f"inbox/{number}"
+        key = new_key if number % 4 == 0 or not recent else rng.choice(recent)
         if number % 2 == 0 and time.monotonic() < team.ends_s - FILE_AGE_S:  # the end finds all changes known
             data = None if key in ends_s and rng.random() < 0.3 else rng.randbytes(rng.choice((1000, 400_000)))
             if data is None:
@@ -323,7 +324,7 @@ async def churn(team: Team, rng: random.Random) -> None:
                 if power_cuts < (power_cuts := team.power_cuts):
                     await team.step(OWNER, "end_churn", "python", "churn")
                 began_s, seed = time.monotonic(), rng.getrandbits(32)
-                files, team.only_cached, interruptions = await team.step(OWNER, "churn", "python", "churn", seed)
+                files, team.only_cached, interruptions, _ = await team.step(OWNER, "churn", "python", "churn", seed)
             for call, kind, message in interruptions:
                 step = team.ended(OWNER, "python", "churn", began_s)._replace(name=call.split()[0])
                 team.judge(step, kind, f"churn, {call}: {message}")

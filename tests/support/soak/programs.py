@@ -191,7 +191,10 @@ class Programs:
             self.delete(door, key)
 
     def churn(self, door, key, seed):
-        """Run a round of the churn test. Return the files' digests, those that are only cached, and the errors."""
+        """Run a round of the churn test.
+
+        Returns:  the files' digests, those that are only cached, the errors, and the times for `Step.bound_calls_s`.
+        """
         return asyncio.run_coroutine_threadsafe(self._churn(f"/lake/{key}", seed), self.loop).result()
 
     async def _churn(self, root, seed):
@@ -204,12 +207,14 @@ class Programs:
             await place.next_round(operations.mix_without([each.__name__ for each in operations.OUTSIDE]))
         except AssertionError as error:
             raise AssertionError("\n".join([str(error), *place.log.last(root, 4)])) from error
+        if any(call.ended_ns - call.began_ns > LOST_AFTER_S * 1e9 for call in place.calls):
+            print(*place.log.last(root, 1), sep="\n", flush=True)
         (state,) = place.states
         files = {path.removeprefix("/lake/"): digest(churned(each, place.lengths[each])) for path, each in state}
         cached = [
             path.removeprefix("/lake/") for path, each in state if place.versions[each].write_type == "MUST_CACHE"
         ]
-        return files, cached, place.interruptions
+        return files, cached, place.interruptions, [(call.began_ns / 1e9, call.ended_ns / 1e9) for call in place.bound]
 
     def end_churn(self, door, key):
         """Delete the files of `churn` after a power cut. Each is intact, or was not written through and is refused."""
