@@ -15,6 +15,8 @@ from pyalluxio.master.master import StorePathConfiguration
 from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
 from pyalluxio.master.namespace.storage.storage_health import StorageHealth
 from pyalluxio.master.namespace.sync import revalidation, tree_sync
+from pyalluxio.master.namespace.sync.loader import health_at
+from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.rpc.files.file_service import SERVICE
 from pyalluxio.master.rpc.files.used_paths import with_paths_in_use
 from pyalluxio.ufs.patience import Throttled
@@ -213,6 +215,32 @@ async def test_a_bucket_that_throttles_hides_no_new_file(refused_count: int, lis
         master.clock.ms += listed_ms_ago
         bucket.requests, bucket.on_request = [], throttle
         assert bucket.store("d/new").length_bytes == await length(master, "/d/new", **OPENS[0])
+
+
+@pytest.mark.parametrize("key", ["d/new", "d/folder/new"])
+async def test_a_bucket_that_is_away_for_a_moment_hides_no_new_file(key):
+    """After one failed probe the listing answered, although the bucket was back a second later."""
+    bucket = MemoryBucket(["d/old"])
+    async with bucket.disk(**{"alluxio.master.ufs.outage.wait": "60s"}).master() as master:
+        await master.names("/d")
+        stored, bucket.is_away = bucket.store(key).length_bytes, True
+        opening = asyncio.ensure_future(length(master, f"/{key}", **OPENS[0]))
+        await until(lambda: health_at(master.master.file_system, "/d").is_away)
+        bucket.is_away = False
+        assert await opening == stored
+
+
+async def test_an_open_that_cannot_load_a_new_file_does_not_call_it_missing(monkeypatch):
+    async def fail(*_, **__):
+        raise StalePlan.at("/d/new")
+
+    bucket = MemoryBucket(["d/old"])
+    async with bucket.disk().master() as master:
+        await master.names("/d")
+        bucket.store("d/new")
+        monkeypatch.setattr(master.master.metadata.loader, "load_path", fail)
+        with pytest.raises(StalePlan):
+            await length(master, "/d/new", **OPENS[0])
 
 
 async def test_one_lost_probe_does_not_end_the_wait_for_a_bucket_that_throttles() -> None:

@@ -91,6 +91,14 @@ class StorageHealth:
         is_busy = since_s <= self._throttled_s and now_s() < self._throttled_s + self._wait_s + SILENCE_S
         return not is_busy or now_s() >= since_s + self._busy_wait_s
 
+    async def stays_down(self) -> bool:
+        """Like `is_down`, but wait out the first seconds, as the retries of a program without the cache would."""
+        if self.away_since_s is not None and self.is_down:
+            left_s = self.away_since_s + min(self._wait_s, LATE_WAIT_S) - now_s()
+            if left_s > 0:
+                await wait_for_event(self._is_back, left_s)
+        return self.is_down
+
     def check(self, what: str) -> None:
         """Raise StorageFailed if the storage is away; `what` says what cannot be done."""
         if self.away_since_s is not None:

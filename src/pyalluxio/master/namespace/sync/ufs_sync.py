@@ -217,7 +217,7 @@ class Metadata:
     async def access_to_open(self, path: str, wanted: Wanted, *, may_be_directory: bool) -> bool:
         """Like `access` to one path, but under the default ages a listing does not prove that it is missing.
 
-        Only in an outage does that answer. A storage that throttles, or has failed a single request, is waited for.
+        Only in an outage does that answer. A storage that throttles, or fails only for a moment, is waited for.
         """
         now_s = self.freshness.now_s()
         is_answered = await self.access(path, wanted, Descendants.NONE)
@@ -226,14 +226,14 @@ class Metadata:
             try:
                 await self.revalidation.confirm_absence(path, wanted, now_s, may_be_directory=may_be_directory)
             except StorageFailed as error:
-                if not health_at(self._master, path).is_down:
+                if not await health_at(self._master, path).stays_down():
                     raise
                 wanted.note(error)
 
         if is_answered or wanted.unanswered:
             try:
                 await self.insist(path, confirm)
-            except AlluxioError as error:
+            except StorageFailed as error:
                 self.path_sync.bear(error, path, wanted, Descendants.NONE)
         return is_answered
 
