@@ -17,7 +17,7 @@ from pyalluxio.fuse.write.draft import Draft
 from tests.sim.checker import Violation
 from tests.sim.cluster import system
 from tests.sim.cluster.kernel import FOLDER, Mount
-from tests.sim.cluster.mounts import KILLED, MountedCluster
+from tests.sim.cluster.mounts import APPENDING, KILLED, MountedCluster
 
 SEEDS_MAX = 60
 _add, _note_stored = Log.add, Log.note_stored
@@ -98,6 +98,42 @@ class _LostCreation(MountedCluster):
 def test_a_log_opens_although_its_creation_may_have_won(seed):
     """The repeated creation finds a file. Nobody knows whose it is, but without O_EXCL that does not matter."""
     (cluster := _LostCreation(seed)).run()
+    assert len(cluster._pieces) >= 2, "both hosts have to close the log"
+
+
+class _LostRotation(_LostCreation):
+    """An open log is deleted. The workers die when the bucket gets its successor, and another host appends to that."""
+
+    _is_deleted = False
+
+    async def _make_trouble(self):
+        self.mounts = [Mount(self, f"host{number}", "CACHE_THROUGH") for number in (1, 2, 3)]
+        for mount in self.mounts:
+            mount.start()
+        self._is_created = asyncio.Event()
+        await asyncio.gather(self._outlast_the_log(), self._append_later())
+        self.is_calm = True
+
+    async def _outlast_the_log(self):
+        async with await self.mounts[1].open("log", APPENDING, next(self._pids)) as file:
+            await self._write_line(file)
+            await file.sync()
+            await self.mounts[0].unlink("log", next(self._pids))
+            self._is_deleted = True
+            line = await self._write_line(file)
+        self._pieces.append([line])
+
+    def object_changed(self, key):
+        if self._is_deleted and self.bucket.content(key) is not None:
+            super().object_changed(key)
+        else:
+            MountedCluster.object_changed(self, key)
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_a_deleted_log_goes_on_although_its_new_creation_may_have_won(seed):
+    """Its close failed with EIO. The line has to be in the new log, once."""
+    (cluster := _LostRotation(seed)).run()
     assert len(cluster._pieces) >= 2, "both hosts have to close the log"
 
 
