@@ -270,9 +270,18 @@ class World:
         self.versions, self.leases, self.sequence = self.copy
         self.has_gone_back = True
 
+    def force_quorum(self) -> None:
+        """Its first leader ends the holders. It may commit much, and be replaced, before any worker calls."""
+        (self.versions, self.leases, self.sequence), self.copy = self.copy, None
+        self.lead()
+        self.ledger.end_all()
+        self.batch = Batch(self.now_s, {}, self.ledger.unjournaled(()))
+        self.commit(self.batch)
+        self.ledger, self.sequence = None, self.sequence + self.chance.choice((0, 1000))
+
     def fault(self) -> None:
         chance = self.chance
-        if self.has_gone_back:  # workers recognize that only at the first leader after it
+        if self.has_gone_back:  # to copies of the disks: workers recognize that only at the first leader after it
             return
         self.later(chance.uniform(2, 4) if self.is_calm else chance.uniform(0, 2), self.fault)
         worker, end_s, kind = chance.choice(self.workers), self.now_s + chance.uniform(0, 6), chance.random()
@@ -297,4 +306,4 @@ class World:
         elif self.copy is None or self.now_s < 25:
             self.copy = dict(self.versions), set(self.leases), self.sequence
         else:
-            self.lose_leader(DELAY_MAX_S, self.go_back)
+            self.lose_leader(DELAY_MAX_S, self.force_quorum if self.seed % 2 else self.go_back)

@@ -399,7 +399,7 @@ class Master:
             self._used_inodes,
             free_bytes,
         )
-        self.restore = Restore(conf, store, self.pipeline, user)
+        self.restore = Restore(conf, store, self.pipeline, self.recalls, user)
         self._drain = WorkerDrain(self.file_system, self.block_master, fetches.copy, self.persistence)
         # `_end_if_failed` logs their errors.
         self._tasks = BackgroundTasks(expected=Exception)

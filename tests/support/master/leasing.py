@@ -32,17 +32,20 @@ class Holder:
     """A worker without blocks of its own. While it `is_cut_off`, requests and replies get lost."""
 
     def __init__(self, cluster: Harness, worker_id: int, size_bytes: int) -> None:
-        master = cluster.master
         self.id = worker_id
         self.is_cut_off = False
         self.loses_statuses = False  # the replies that have some
         self.table = table.LeaseTable()
-        self._service = LeaseService(
-            master.conf, master.file_system, master.metadata, master.recalls, master.leases, None
-        )
+        self.turn_to(cluster)
         self.renewals = renewals.Renewals(self.table, new_catalog(), self._call)
         self.renewals.open(size_bytes)
         self._task = asyncio.create_task(self.renewals.run(lambda: worker_id))
+
+    def turn_to(self, cluster: Harness) -> None:
+        master = cluster.master
+        self._service = LeaseService(
+            master.conf, master.file_system, master.metadata, master.recalls, master.leases, None
+        )
 
     async def _call(self, rpc: Method, request: Any, timeout_s: float) -> Any:
         await asyncio.sleep(0)

@@ -36,7 +36,7 @@ class JournalFolder:
         self.root = root
         self.path = root / "raft" / GROUP_ID
         self.current = self.path / "current"
-        self.forced_mark = self.path / "forced"  # exists from `force-quorum` until a leader has skipped the lost ids
+        self.forced_mark = self.path / "forced"  # exists from `force-quorum` until a leader has completed it
         self._lock_fd: int | None = None
         self._spare_fd: int | None = None
 

@@ -10,6 +10,7 @@ Rule 3: the entries go through the log like any change, so all members get them.
         is marked. A master that leads in the meantime serves no clients, and starts over with an empty tree.
 Rule 4: a restore lasts at least as long as a lease, since a backup does not name the workers that hold one.
 Rule 5: the ids that the lost journal may have used are skipped (`state/ids.py`), also after a forced quorum.
+Rule 6: after a forced quorum, the journal names no holder either. So workers drop what the lost changes have told them.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ from pyalluxio.journal.backup import Summary, entries_of, inspect
 from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.master.commit.batch import Batch
 from pyalluxio.master.commit.pipeline import Pipeline
+from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.operations import root_mount
 from pyalluxio.master.ops import bootstrap
 from pyalluxio.master.state import acl as acls
@@ -78,11 +80,12 @@ UNUSABLE_BACKUP = (ConfigurationError, DataLoss, UnusableBackup)
 class Restore:
     """Fills an empty journal when this master begins to lead."""
 
-    def __init__(self, conf: Configuration, store: Store, pipeline: Pipeline, user: str) -> None:
+    def __init__(self, conf: Configuration, store: Store, pipeline: Pipeline, recalls: Recalls, user: str) -> None:
         """user   the user that runs this master; it must own the root of the backup"""
         self._conf = conf
         self._store = store
         self._pipeline = pipeline
+        self._recalls = recalls
         self._user = user
         # Of the backup that this process restored; 0 if there was none.
         self.entry_count = 0
@@ -131,6 +134,7 @@ class Restore:
     async def _complete_forced_quorum(self) -> None:
         mark = JournalFolder(Path(self._conf.text("alluxio.master.journal.folder"))).forced_mark
         if os.access(mark, os.F_OK):
+            self._recalls.ledger.end_all()  # the next batch journals that; `force-quorum` has waited for their leases
             await self._pipeline.submit(_skip_lost_ids)
             await asyncio.to_thread(mark.unlink, missing_ok=True)
 

@@ -198,6 +198,11 @@ class Ledger:
         if holder in self.trees:
             self.ended.add(holder)
 
+    def end_all(self) -> None:
+        """End every holder, since the journal has lost changes that their tables may have. No lease may be running."""
+        for holder in list(self.holders):
+            self.end(holder)
+
     def unjournaled(self, granted: Iterable[int]) -> list[Lease]:
         """Return what every batch has to end with: the ends of holders, and the recalls of parked ones.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -15,6 +16,7 @@ from google.protobuf.json_format import MessageToDict
 
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.ids import block_id, container_id
+from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.journal.entries import ForgetEntry, LeaseEntry, PathPropertiesEntry
 from pyalluxio.master.leases import owner_calls, survey, widening
 from pyalluxio.master.leases.id_stock import IdStock
@@ -38,6 +40,7 @@ from pyalluxio.worker.objects.owner_service import OwnerService
 from pyalluxio.worker.objects.pages import Pages
 from pyalluxio.worker.objects.questions import Questions
 from pyalluxio.worker.objects.wishes import version_of
+from tests.support.master.dict_store import DictStore
 from tests.support.master.leasing import Holder, leasing
 from tests.support.master.master_harness import CACHE_THROUGH, OWNER, Harness, settle
 from tests.support.master.memory_bucket import MemoryBucket
@@ -502,3 +505,33 @@ async def test_a_page_confirms_no_older_version_that_is_handed_over_meanwhile(
         await site.list_names()
     site.cluster.clock.ms += 51_000
     assert (await site.cluster.status(path)).length == new.length_bytes
+
+
+async def test_a_change_that_a_forced_quorum_has_lost_opens_no_object_under_a_later_leader(tmp_path) -> None:
+    """A worker that missed the first leader would serve a folder that is closed according to the journal."""
+    async with new_site(0o777) as site:
+        lost, holder, path = site.cluster, site.holder, f"{TOP}/a"
+        await lost.status(TOP)
+        await lost.set(TOP, mode=0o700)
+        await site.own("a")
+        survivor = copy.copy(lost.disk)
+        survivor.log, survivor.store = list(lost.disk.log), DictStore()
+        survivor.properties = {**survivor.properties, "alluxio.master.journal.folder": str(tmp_path)}
+        await lost.set(TOP, mode=0o755)
+        await site.own("a")
+        assert site.owns("a")
+
+        holder.is_cut_off = True
+        (mark := JournalFolder(tmp_path).forced_mark).parent.mkdir(parents=True)
+        mark.touch()
+        lost.clock.ms += 3000
+        async with survivor.master() as site.cluster:
+            for number in range(9):
+                await site.cluster.mkdir(f"/later{number}")
+            await site.fail_over()
+            holder.turn_to(site.cluster)
+            holder.is_cut_off = False
+            await until(lambda: holder.renewals.last.leadership == site.cluster.master.recalls.ledger.leadership)
+            answers = site.owns("a"), holder.find(path, "eve")
+            holder.is_cut_off = True
+    assert answers == (False, None)
