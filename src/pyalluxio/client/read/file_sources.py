@@ -308,9 +308,8 @@ class FileSources(Sources):
             left_bytes = read.end - read.offset if read.is_optional else read.end * is_cold
             return silent.leaving(path, place.address, timeout_s, kind, left_bytes, is_cold=is_cold, is_repeated=False)
         can_take_over, is_replaceable = partial(self._can_take_over, read), self._can_do_without_workers()
-        # The file may have been persisted or copied since it was opened.
         wait = silent.waiting(
-            path, place.address, timeout_s, can_take_over, is_replaceable=is_replaceable, look_again=self._refresh
+            path, place.address, timeout_s, can_take_over, is_replaceable=is_replaceable, look_again=self._find_copies
         )
         return wait.hedged(kind, partial(self._hedge, read, place), is_cold=is_cold, is_request=step != CONNECT)
 
@@ -509,6 +508,15 @@ class FileSources(Sources):
         return None
 
     async def _refresh(self, sync_interval_ms: int | None = None) -> None:
+        self.status, self._status_at_s = await self._present_status(sync_interval_ms), self._context.clock()
+
+    async def _find_copies(self) -> None:
+        """Learn whether the file was persisted or copied, but not that a worker is lost: it may still return."""
+        status = await self._present_status(None)
+        if is_in_ufs(status) or all(block.locations for block in status.blocks):
+            self.status, self._status_at_s = status, self._context.clock()
+
+    async def _present_status(self, sync_interval_ms: int | None) -> FileInfo:
         """Ask the master where the blocks are now.
 
         Raises:   FileReplaced: the path has other content than when it was opened; the two must never be mixed.
@@ -518,7 +526,7 @@ class FileSources(Sources):
         status = await self._context.master.get_status(self.status.path, options)
         if has_other_content(self.status, status):
             raise FileReplaced(self.status, status)
-        self.status, self._status_at_s = status, self._context.clock()
+        return status
 
     # --- after a read -----------------------------------------------------------------------------------------------
 
