@@ -110,11 +110,6 @@ def test_a_folder_without_a_journal_is_reported(alluxio: Run, tmp_path: Path) ->
     assert not list(tmp_path.glob("journal_dump-*"))
 
 
-@pytest.fixture(autouse=True)
-def _no_leases(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("pyalluxio.processes.setup.force_quorum.LEASE_S", 0)
-
-
 def forcing(alluxio: Run, journal: Path, *words: str) -> tuple[int, str, str]:
     return alluxio(
         "journal",

@@ -10,7 +10,7 @@ Rule 3: the entries go through the log like any change, so all members get them.
         is marked. A master that leads in the meantime serves no clients, and starts over with an empty tree.
 Rule 4: a restore lasts at least as long as a lease, since a backup does not name the workers that hold one.
 Rule 5: the ids that the lost journal may have used are skipped (`state/ids.py`), also after a forced quorum.
-Rule 6: after a forced quorum, the journal names no holder either. So workers drop what the lost changes have told them.
+Rule 6: after a forced quorum, too, leases run out, and all holders end. So workers drop what lost changes told them.
 """
 
 from __future__ import annotations
@@ -134,7 +134,8 @@ class Restore:
     async def _complete_forced_quorum(self) -> None:
         mark = JournalFolder(Path(self._conf.text("alluxio.master.journal.folder"))).forced_mark
         if os.access(mark, os.F_OK):
-            self._recalls.ledger.end_all()  # the next batch journals that; `force-quorum` has waited for their leases
+            await asyncio.sleep(LEASE_S)
+            self._recalls.ledger.end_all()  # the next batch journals that
             await self._pipeline.submit(_skip_lost_ids)
             await asyncio.to_thread(mark.unlink, missing_ok=True)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -18,7 +17,6 @@ from pyalluxio.journal.quorum.own_name import name_in_quorum
 from pyalluxio.journal.quorum.survivors import Answer, Witnesses, ask_journal
 from pyalluxio.master.metastore.state_at_rest import StateAtRest
 from pyalluxio.wire.auth.tls import Tls
-from pyalluxio.wire.leases import LEASE_S
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -33,7 +31,6 @@ def plan(conf: Configuration) -> Plan:
 
 def force(conf: Configuration, agreed: Plan) -> None:
     """Carry out a confirmed plan. Raises as `forced_recovery.force`."""
-    time.sleep(LEASE_S)  # the plan has found no leader, but this journal may lack the last one's leases
     forced_recovery.force(agreed, _state(conf), witnesses(conf))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import inspect
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
@@ -32,7 +33,7 @@ from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks.read_frames import FETCHES
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import OWNERS
+from pyalluxio.wire.leases import LEASE_S, OWNERS
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.objects import questions, versions
 from pyalluxio.worker.objects.lookups import expected_bytes
@@ -535,3 +536,16 @@ async def test_a_change_that_a_forced_quorum_has_lost_opens_no_object_under_a_la
             answers = site.owns("a"), holder.find(path, "eve")
             holder.is_cut_off = True
     assert answers == (False, None)
+
+
+async def test_the_mark_of_an_interrupted_force_ends_no_running_lease(tmp_path) -> None:
+    """A master that later leads the old quorum would commit changes while a worker that is cut off still answers."""
+    disk = MemoryBucket([]).disk(alluxio__master__journal__folder=str(tmp_path))
+    async with disk.master() as cluster:
+        (mark := JournalFolder(tmp_path).forced_mark).parent.mkdir(parents=True)
+        mark.touch()
+        cluster.journal.lose()
+        began_s = time.monotonic()
+        cluster.journal.lead()
+        await until(lambda: cluster.master.is_serving)
+        assert time.monotonic() - began_s >= LEASE_S - 0.01 and not mark.exists()
