@@ -9,7 +9,14 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import FileDoesNotExist, InvalidArgument, InvalidPath, StorageUnavailable, UfsError
+from pyalluxio.errors import (
+    FileDoesNotExist,
+    InvalidArgument,
+    InvalidPath,
+    StorageUnavailable,
+    UfsAccessDenied,
+    UfsError,
+)
 from pyalluxio.master.forgetting.forgetting import BUDGET, GRACE
 from pyalluxio.master.master import StorePathConfiguration
 from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
@@ -241,6 +248,22 @@ async def test_an_open_that_cannot_load_a_new_file_does_not_call_it_missing(monk
         monkeypatch.setattr(master.master.metadata.loader, "load_path", fail)
         with pytest.raises(StalePlan):
             await length(master, "/d/new", **OPENS[0])
+
+
+@pytest.mark.parametrize("error", [UfsError("500"), UfsAccessDenied("403")])
+async def test_a_bucket_that_fails_only_for_a_new_file_does_not_make_it_look_missing(error):
+    def fail():
+        if bucket.requests[-1] == "HEAD d/new":
+            raise error
+
+    bucket = MemoryBucket(["d/old"])
+    async with bucket.disk(**{"alluxio.master.ufs.outage.wait": "200ms"}).master() as master:
+        await master.names("/d")
+        bucket.store("d/new")
+        bucket.on_request = fail
+        for options in OPENS:
+            with pytest.raises(StorageUnavailable, match=str(error)):
+                await length(master, "/d/new", **options)
 
 
 async def test_one_lost_probe_does_not_end_the_wait_for_a_bucket_that_throttles() -> None:

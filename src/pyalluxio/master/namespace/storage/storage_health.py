@@ -163,6 +163,14 @@ class StorageHealth:
         """Like `check`, by a probe. It shows whether a change has failed because an outage has just begun."""
         await self.ask(self._probe, what)
 
+    async def answers_probe(self) -> bool:
+        """Return whether the storage works now, so that a request has failed only because of its path."""
+        try:
+            await self.check_now(self._uri)
+        except StorageFailed:
+            return False
+        return True
+
     def note_failure(self) -> None:
         """Probe the storage soon, unless it answers another request first."""
         self._has_failed = True

@@ -218,6 +218,8 @@ class Metadata:
         """Like `access` to one path, but under the default ages a listing does not prove that it is missing.
 
         Only in an outage does that answer. A storage that throttles, or fails only for a moment, is waited for.
+
+        Raises:   StorageFailed: the storage works, but refuses this path or keeps failing for it.
         """
         now_s = self.freshness.now_s()
         is_answered = await self.access(path, wanted, Descendants.NONE)
@@ -234,6 +236,8 @@ class Metadata:
             try:
                 await self.insist(path, confirm)
             except StorageFailed as error:
+                if await health_at(self._master, path).answers_probe():
+                    raise
                 self.path_sync.bear(error, path, wanted, Descendants.NONE)
         return is_answered
 
