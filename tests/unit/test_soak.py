@@ -4,7 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.soak.errors import BUCKET, LOCKS, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event, Step, limit_s
+from tests.support.soak.errors import (
+    BUCKET,
+    ENDPOINT,
+    KILLED,
+    LOCKS,
+    MASTER,
+    MOUNT,
+    NETWORK,
+    SLOW,
+    WORKER,
+    Event,
+    Step,
+    limit_s,
+)
 from tests.support.soak.on_hosts.census import Census
 from tests.support.soak.resources import Life, Use, excesses
 
@@ -14,6 +27,7 @@ from tests.support.soak.resources import Life, Use, excesses
     [
         (WORKER, Step("c1", "mount", "write", 0, 11), "EIO", True),
         (WORKER, Step("c1", "mount", "write", 0, 5), "EIO", False),
+        (WORKER, Step("c1", "mount", "write", 78, 79), "EIO", False),
         (WORKER, Step("h1", "mount", "write", 0, 11, own_worker="h1"), "EIO", False),
         (WORKER, Step("c1", "python", "write_whole", 0, 11), "UNAVAILABLE", False),
         (WORKER, Step("c1", "mount", "read", 0, 11), "EIO", False),
@@ -22,6 +36,7 @@ from tests.support.soak.resources import Life, Use, excesses
         (WORKER, Step("c1", "mount", "count", 0, 60), "ESTALE", False),
         (MASTER, Step("c1", "python", "write", 0, 60), "UNAVAILABLE", False),
         (MOUNT, Step("g1", "mount", "write", 0, 1), "EIO", True),
+        (MOUNT, Step("g1", "mount", "write", 82, 83), "EIO", False),
         (MOUNT, Step("g1", "mount", "rename", 0, 1), "EIO", False),
         (NETWORK, Step("g1", "python", "write", 0, 60), "UNAVAILABLE", True),
         (NETWORK, Step("g1", "python", "write_whole", 0, 60), "UNAVAILABLE", False),
@@ -40,6 +55,17 @@ from tests.support.soak.resources import Life, Use, excesses
 )
 def test_an_event_explains_only_its_own_errors(failing, step, kind, is_allowed):
     assert Event("", "g1", (failing,), 0.0, 70.0).explains(step, kind) == is_allowed
+
+
+def test_a_power_cut_explains_no_quick_failure_of_a_later_write():
+    event = Event("", "h2", (MASTER, WORKER, KILLED), 0.0, 70.0)
+    steps = [Step("c1", "mount", "write", began_s, began_s + 2) for began_s in (-1, 60)]
+    assert [event.explains(step, "EIO") for step in steps] == [True, False]
+
+
+def test_no_endpoint_and_no_other_mount_excuses_a_late_log():
+    events = [Event("", host, (role,), 0.0) for host in ("g1", "c1") for role in (MOUNT, ENDPOINT)]
+    assert [event.delays_log_of("g1") for event in events] == [True, False, False, False]
 
 
 @pytest.mark.parametrize(

@@ -81,7 +81,9 @@ class Event:
             return kind in FAILED[door] and (BUCKET in self.failing or SLOW in self.failing or NETWORK in own)
         back_s = self.over_s + NOTICE_S
         has_lasted = step.began_s <= back_s and min(step.ended_s, back_s) - self.began_s >= OUTAGE_S - 1
-        silent_s = min(step.ended_s, self.over_s) - self.began_s
+        # A log's call can report what has happened to earlier bytes.
+        since_s = self.began_s if name in APPENDS else max(self.began_s, step.began_s)
+        silent_s = min(step.ended_s, self.over_s) - since_s
         lacks_bucket = BUCKET in self.failing and has_lasted and name != "reread"
         is_cut_off = NETWORK in own and has_lasted
         if (door, kind) == ("endpoint", "disconnected"):  # an answer that has begun can only be broken off
@@ -91,15 +93,21 @@ class Event:
         if name in APPENDS and self.failing == (MOUNT,):  # the bytes of a log survive the mount's process
             return False
         if (name, kind) == ("count", "ESTALE"):  # the holder of a lock has lost its session
-            return NETWORK in own and silent_s >= SILENT_SESSION_S
+            return NETWORK in own and min(step.ended_s, self.over_s) - self.began_s >= SILENT_SESSION_S
         if kind not in FAILED[door] and not (kind == "ESTALE" and name in APPENDS):  # a failure during a rotation
             return False
         if lacks_bucket or (is_cut_off and door == "endpoint"):
             return True
         if name in (*READS, *WITHOUT_WORKER):
             return False
-        has_lost_worker = self._takes_worker_of(step) and (KILLED in self.failing or silent_s >= SILENT_WORKER_S)
-        return ((has_lost_worker or is_cut_off) and name not in STARTING_OVER) or (MOUNT in own and door == "mount")
+        has_met_kill = KILLED in self.failing and since_s <= self.began_s + NOTICE_S
+        has_lost_worker = self._takes_worker_of(step) and (has_met_kill or silent_s >= SILENT_WORKER_S)
+        has_lost_mount = MOUNT in own and door == "mount" and step.began_s <= back_s
+        return ((has_lost_worker or is_cut_off) and name not in STARTING_OVER) or has_lost_mount
+
+    def delays_log_of(self, host: str) -> bool:
+        """Return whether the bytes of a host's log may take more than LOG_S meanwhile."""
+        return self.failing != (ENDPOINT,) and (self.failing != (MOUNT,) or host == self.host)
 
     def holds_up(self, step: Step) -> bool:
         """Return whether a step may have to wait until the fault is over."""

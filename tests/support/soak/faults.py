@@ -150,7 +150,7 @@ FAULTS = (kill, kill, kill, pause, pause, cut_power, cut_network, cut_network, f
 FAULTS += (restart_in_turn, leave_and_join, slow_down, throttle, rotate_keys, move_host, stay_calm)
 # What a short run has time for. The outage lasts until calls give up, and the worker's pause until writes move.
 MOST_IMPORTANT = (
-    partial(pause, role=MASTER),
+    partial(pause, role=MASTER, duration_s=8),
     partial(stop_bucket, duration_s=errors.OUTAGE_S + 5),
     cut_power,
     partial(kill, role=MOUNT),

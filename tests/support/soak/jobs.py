@@ -214,7 +214,8 @@ async def open_logs(team: Team, rng: random.Random) -> None:
         await team.step_in_break(host, "log_line", "mount", key, line)
         began_s = time.monotonic()
         while f"{line}\n".encode() not in (await asyncio.to_thread(team.stored, key) or b""):
-            step, events = team.ended(host, "mount", "log_line", began_s), team.events_since(began_s)
+            step = team.ended(host, "mount", "log_line", began_s)
+            events = [event for event in team.events_since(began_s) if event.delays_log_of(host)]
             if step.ended_s - began_s > (errors.limit_s(step, events) if events else 0) + errors.LOG_S:
                 team.check(False, f"{line!r} of {key} is not stored after {step.ended_s - began_s:.0f} s")
                 return
