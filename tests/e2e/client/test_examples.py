@@ -99,8 +99,8 @@ def test_concepts(running: Cluster, tmp_path: Path) -> None:
     (for_a_folder,) = pages.blocks((OPERATE.parent / "concepts.md").read_text())
     typed(for_a_folder.text)
     with running.file_system() as fs:
-        fs.write_bytes("/important/result", b"42", recursive=True)
-        assert fs.get_status("/important/result").is_persisted
+        fs.write_bytes("/raw/important/result", b"42", recursive=True)
+        assert fs.get_status("/raw/important/result").is_persisted
 
 
 def test_prefetching(running: Cluster) -> None:
