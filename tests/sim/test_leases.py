@@ -139,7 +139,7 @@ def test_readers_do_not_notice_a_fail_over() -> None:
 
 def test_faults_never_cause_an_old_answer_for_an_object() -> None:
     """A deleted file would return, or a reader would get an object in a folder that was closed to it."""
-    counts = sum((OwningWorld(seed).run() for seed in range(SEEDS // 2)), Counter[str]())
+    counts = sum((OwningWorld(seed).run(50) for seed in range(SEEDS // 2)), Counter[str]())
     assert all(counts[name] > SEEDS // 2 for name in EVENTS), counts
 
 

@@ -114,6 +114,8 @@ class Team:
         events, took_s = self.events_since(began_s), time.monotonic() - began_s
         step = self.ended(host, door, name, began_s)
         step = step._replace(is_in_parts=name.startswith("write") and arguments[-1] > PART_BYTES)
+        if step.is_in_parts and door == "endpoint":  # the upload's id chooses its worker, see `SameWorker`
+            step = step._replace(own_worker="")
         if name == "churn" and "result" in reply:
             step = step._replace(bound_calls_s=reply["result"][-1])
         if took_s > 10:
