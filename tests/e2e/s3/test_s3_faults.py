@@ -23,6 +23,7 @@ from tests.support.e2e.cluster import Cluster
 from tests.support.e2e.proxy import MB, content, keys_of, refused
 from tests.support.e2e.uploads import data_of, upload
 from tests.support.ports import free_port
+from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.e2e
@@ -97,6 +98,31 @@ def test_an_upload_outlives_its_proxy_and_a_restart_of_its_worker(tmp_path: Path
             s3 = second.s3()
             s3.complete_multipart_upload(**named)
             assert (servers.ufs / "b/k").read_bytes() == content(s3, "b", "k") == b"".join(parts.values())
+
+
+@pytest.mark.full
+def test_an_upload_goes_on_at_another_worker_when_its_own_hangs(tmp_path: Path) -> None:
+    """Its id chooses the worker, so every repetition of a part could end at the same one."""
+    parts = {number: data_of(5 * MB, number) for number in (1, 2)}
+    with (
+        s3_server() as service,
+        cluster.spread(tmp_path) as servers,
+        servers.file_system() as fs,
+        proxy.running(tmp_path / "proxy", servers.client) as endpoint,
+    ):
+        bucket, s3 = service.new_bucket(), endpoint.s3(attempts=3)
+        fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=service.options)
+        named = upload(s3, bucket, "k", {1: parts[1]})
+        where = {name: named[name] for name in ("Bucket", "Key", "UploadId")}
+        for worker in servers.workers:  # one of them is the upload's
+            worker.process.send_signal(signal.SIGSTOP)
+            try:
+                etag = s3.upload_part(**where, PartNumber=2, Body=parts[2])["ETag"]
+            finally:
+                worker.process.send_signal(signal.SIGCONT)
+        named["MultipartUpload"]["Parts"].append({"PartNumber": 2, "ETag": etag})
+        s3.complete_multipart_upload(**named)
+        assert content(service.client, bucket, "k") == content(s3, bucket, "k") == parts[1] + parts[2]
 
 
 def test_lost_data_is_an_error_and_never_a_short_object(tmp_path: Path) -> None:
