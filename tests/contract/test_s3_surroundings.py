@@ -6,9 +6,11 @@ address is always given.
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import sys
+import weakref
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -19,7 +21,7 @@ from tests.support.storage.environment import storage_environment
 from tests.support.storage.odd_buckets import put
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import KEY_ID, SECRET, VARIABLE, S3Server
-from tests.support.waiting import pace
+from tests.support.waiting import pace, until
 
 from pyalluxio import ufs
 from pyalluxio.errors import ConfigurationError, UfsAccessDenied, UfsError
@@ -210,4 +212,24 @@ async def test_refused_credentials_are_read_from_their_file_again(
     (tmp_path / "credentials").write_text(profile + "second")
     assert await store.status("/f") is not None
     assert await store.read("/f", 0, 9) == b"data"
+    await store.close()
+
+
+async def test_new_keys_leave_no_old_client_and_no_second_description(
+    odd: OddService, bucket: str, tmp_path: Path
+) -> None:
+    """Each change of the keys parsed 7 MB again, and a request that outlived its connection kept the old copy."""
+    del os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]
+    profile = f"[default]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\naws_session_token = "
+    store = ufs.open(f"s3://{bucket}", {"alluxio.underfs.s3.endpoint": odd.endpoint})
+    odd.answer(lambda request: request.headers["x-amz-security-token"] != str(number), s3_error(400, "ExpiredToken"))
+    clients, loaders = weakref.WeakSet(), set()
+    for number in range(6):
+        (tmp_path / "credentials").write_text(f"{profile}{number}")
+        await put(store, "/f", b"data")
+        assert await store.read("/f", 0, 9) == b"data"
+        clients.add(store._objects._connection.client)
+        loaders.add(store._objects._connection.client._loader)
+    await until(lambda: gc.collect() >= 0 and len(clients) == 1, what="the end of the old clients")
+    assert len(loaders) == 1
     await store.close()

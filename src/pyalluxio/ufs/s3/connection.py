@@ -316,6 +316,20 @@ def load_description() -> None:
 @functools.cache
 def _session(profile: str | None) -> Any:
     """Return botocore's session, which all mounts with that profile share. Raises ProfileNotFound."""
+    from botocore.session import Session
+
+    # Its debug log contains whole requests, including tokens and signatures.
+    logging.getLogger("botocore").setLevel(logging.INFO)
+    session = Session(profile=profile)
+    if profile is not None:
+        session.get_scoped_config()  # raises, so that a profile which is added later is found
+    session.register_component("data_loader", _descriptions())
+    return session
+
+
+@functools.cache
+def _descriptions() -> Any:
+    """Return the loader of botocore's descriptions. All sessions share it, also those that new keys have replaced."""
     from botocore.loaders import JSONFileLoader
     from botocore.session import Session
 
@@ -328,15 +342,9 @@ def _session(profile: str | None) -> Any:
             with open_method(full_path, "rb") as file:
                 return json.load(file, object_hook=_without_documentation)
 
-    # Its debug log contains whole requests, including tokens and signatures.
-    logging.getLogger("botocore").setLevel(logging.INFO)
-    session = Session(profile=profile)
-    if profile is None:
-        session.get_component("data_loader").file_loader = Loader()
-    else:
-        session.get_scoped_config()  # raises, so that a profile which is added later is found
-        session.register_component("data_loader", _session(None).get_component("data_loader"))
-    return session
+    loader = Session().get_component("data_loader")
+    loader.file_loader = Loader()
+    return loader
 
 
 def _without_documentation(part: dict[str, Any]) -> dict[str, Any]:
