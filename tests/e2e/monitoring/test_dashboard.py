@@ -150,6 +150,7 @@ def test_an_alert_fires_for_a_problem_of_the_doctor_and_ends_with_it(watched: tu
         files.write_bytes("/only-copy", b"x", write_type="MUST_CACHE")
     cluster.worker.kill()
     expected = {("AlluxioServerDown", ""), ("AlluxioError", "lost-files"), ("AlluxioWarning", "silent-workers")}
+    expected.add(("AlluxioError", "no-workers"))
     wait_until(lambda: firing() == expected, 2 * TIMEOUT_S, "the alerts of a dead worker")
     problems = json.loads(cluster.alluxio("info", "doctor", "problems", "--json").stdout)["problems"]
     assert {each["kind"] for each in problems} == {each["metric"]["kind"] for each in ask("alluxio_problem")}

@@ -149,8 +149,8 @@ async def test_levels_of_logs_change_while_processes_run(watched: Watched) -> No
         return done.returncode, done.stdout, done.stderr
 
     leader = await watched.masters.leader()
-    code, out, _ = log("pyalluxio", "--level", "debug")
-    assert (code, out.count("is now DEBUG")) == (0, 4)
+    code, out, err = log("pyalluxio", "--level", "debug")
+    assert (code, out.count("is now DEBUG")) == (0, 4), out + err
     code, out, _ = log("pyalluxio.journal")
     assert (code, out.count("pyalluxio.journal is DEBUG")) == (0, 3)
     port = watched.worker.properties["alluxio.worker.web.port"]
