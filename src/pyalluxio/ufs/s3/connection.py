@@ -321,8 +321,7 @@ def _session(profile: str | None) -> Any:
     # Its debug log contains whole requests, including tokens and signatures.
     logging.getLogger("botocore").setLevel(logging.INFO)
     session = Session(profile=profile)
-    if profile is not None:
-        session.get_scoped_config()  # raises, so that a profile which is added later is found
+    session.get_scoped_config()  # raises, so that a profile which is added later is found
     session.register_component("data_loader", _descriptions())
     return session
 
