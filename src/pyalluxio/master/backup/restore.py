@@ -10,7 +10,7 @@ Rule 3: the entries go through the log like any change, so all members get them.
         is marked. A master that leads in the meantime serves no clients, and starts over with an empty tree.
 Rule 4: a restore lasts at least as long as a lease, since a backup does not name the workers that hold one.
 Rule 5: the ids that the lost journal may have used are skipped (`state/ids.py`), also after a forced quorum.
-Rule 6: after a forced quorum, too, leases run out, and all holders end. So workers drop what lost changes told them.
+Rule 6: a forced quorum waits out all leases and ends their holders, whose tables may show changes that it has lost.
 """
 
 from __future__ import annotations
