@@ -24,7 +24,7 @@ from tests.support.storage.s3_server import KEY_ID, SECRET, VARIABLE, S3Server
 from tests.support.waiting import pace, until
 
 from pyalluxio import ufs
-from pyalluxio.errors import ConfigurationError, UfsAccessDenied, UfsError
+from pyalluxio.errors import AlluxioError, ConfigurationError, UfsAccessDenied, UfsError
 
 any_region = pytest.mark.skipif(VARIABLE in os.environ, reason="needs a service that takes any region, as moto's does")
 KEYS = {"s3a.accessKeyId": KEY_ID, "s3a.secretKey": SECRET, "alluxio.underfs.s3.max.error.retry": "0"}
@@ -218,18 +218,36 @@ async def test_refused_credentials_are_read_from_their_file_again(
 async def test_new_keys_leave_no_old_client_and_no_second_description(
     odd: OddService, bucket: str, tmp_path: Path
 ) -> None:
-    """Each change of the keys parsed 7 MB again, and a request that outlived its connection kept the old copy."""
+    """Each change of the keys parsed 7 MB again, and the error of a failed probe kept the old copy."""
     del os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]
     profile = f"[default]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\naws_session_token = "
-    store = ufs.open(f"s3://{bucket}", {"alluxio.underfs.s3.endpoint": odd.endpoint})
+    options = {"alluxio.underfs.s3.endpoint": odd.endpoint, "alluxio.underfs.s3.max.error.retry": "0"}
+    store = ufs.open(f"s3://{bucket}", options)
     odd.answer(lambda request: request.headers["x-amz-security-token"] != str(number), s3_error(400, "ExpiredToken"))
+    odd.answer(lambda request: ".alluxio_probe" in request.path, s3_error(500, "InternalError"), times=1)
     clients, loaders = weakref.WeakSet(), set()
     for number in range(6):
         (tmp_path / "credentials").write_text(f"{profile}{number}")
         await put(store, "/f", b"data")
         assert await store.read("/f", 0, 9) == b"data"
+        if number == 0:
+            with pytest.raises(UfsError):
+                await store.write("/g", b"data", condition=ufs.ABSENT)
         clients.add(store._objects._connection.client)
         loaders.add(store._objects._connection.client._loader)
     await until(lambda: gc.collect() >= 0 and len(clients) == 1, what="the end of the old clients")
     assert len(loaders) == 1
+    await store.close()
+
+
+@any_region
+async def test_a_profile_that_is_added_later_is_found(odd: OddService, bucket: str, tmp_path: Path) -> None:
+    """botocore's session keeps what it has read, and a login tool may be rewriting the file."""
+    del os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]
+    os.environ["AWS_PROFILE"] = "late"
+    store = ufs.open(f"s3://{bucket}", {"alluxio.underfs.s3.endpoint": odd.endpoint})
+    with pytest.raises(AlluxioError, match="late"):
+        await store.status("/f")
+    (tmp_path / "credentials").write_text(f"[late]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}")
+    assert await store.status("/f") is None
     await store.close()

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import gc
+import weakref
 from collections.abc import AsyncIterator
 from contextlib import suppress
 
@@ -93,6 +95,15 @@ async def test_a_check_does_not_vouch_for_later_requests(world: World, monkeypat
     world.fault = DENIED
     with pytest.raises(WorkerOutOfUse):
         await world.request(DENIED)
+
+
+async def test_the_result_of_a_probe_does_not_keep_its_error(world: World) -> None:
+    """The last one stays for good, and an error refers to the connection of its request."""
+    world.fault = UfsError("S3 cannot be reached.")
+    assert await world.checks.check(MOUNT_ID) == "S3 cannot be reached."
+    error, world.fault = weakref.ref(world.fault), None
+    gc.collect()
+    assert error() is None
 
 
 @pytest.mark.parametrize("end", ["repair", "unmount"])

@@ -258,10 +258,14 @@ class ConditionalWrites:
             await self._probing.acquire()
             # The probe continues if its caller is cancelled, so that it can delete its object.
             self._prober = asyncio.create_task(self._learn(operation, header, beside))
-            self._prober.add_done_callback(lambda _: self._probing.release())
-            self._prober.add_done_callback(retrieve_error)
+            self._prober.add_done_callback(self._end_probe)
             await shield(self._prober)
         return self._support[operation, header]
+
+    def _end_probe(self, prober: asyncio.Task[None]) -> None:
+        retrieve_error(prober)
+        self._prober = None  # its error refers to the frames of the request, and so to its connection
+        self._probing.release()
 
     async def _learn(self, operation: str, header: str, beside: str) -> None:
         if (operation, header) not in self._support:

@@ -19,7 +19,7 @@ import asyncio
 import logging
 import socket
 from contextvars import Context
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from pyalluxio.background import BackgroundTasks
 from pyalluxio.bounded_map import BoundedMap
@@ -42,7 +42,19 @@ VERDICT_WAIT_S: Final = 15.0
 MOUNTS_MAX: Final = 1000
 REASON_CHARACTERS_MAX: Final = 600
 
-_Result = tuple[AlluxioError | None, float]  # of a probe, and when it ended
+
+class _Failure(NamedTuple):
+    """What is kept of an error. The error itself refers to the frames of its request, and so to its connection."""
+
+    text: str
+    is_refusal: bool
+
+    @property
+    def reason(self) -> str:
+        return self.text.removesuffix(f" {StorageRefused.MARKS[0]}.")[:REASON_CHARACTERS_MAX]
+
+
+_Result = tuple[_Failure | None, float]  # of a probe, and when it ended
 
 
 class Storages(Protocol):
@@ -136,7 +148,7 @@ class StorageChecks:
             return ""
         if (watch := self._watch_of(mount_id)).fault is None:
             watch.is_urgent.set()
-        return _reason(error)
+        return error.reason
 
     async def close(self) -> None:
         await self._tasks.close()
@@ -179,24 +191,25 @@ class StorageChecks:
                 log.info("The fault of mount %d has ended.", mount_id)
                 self._others.report_soon()
 
-    async def _record(self, mount_id: int, watch: _Watch, error: AlluxioError, failure_count: int) -> None:
+    async def _record(self, mount_id: int, watch: _Watch, error: _Failure, failure_count: int) -> None:
         """A single failure other than a refusal may be chance, so it is not reported yet."""
-        is_refusal = isinstance(error, REFUSED)
+        is_refusal = error.is_refusal
         if not is_refusal and failure_count == 1:
             return
         is_out = is_refusal and await self._others.is_any_accepted(mount_id)
         before, watch.may_try_read = watch.fault, is_out
-        watch.fault = pb.StorageFault(mountId=mount_id, reason=_reason(error), isRefusal=is_refusal, isOutOfUse=is_out)
+        watch.fault = pb.StorageFault(mountId=mount_id, reason=error.reason, isRefusal=is_refusal, isOutOfUse=is_out)
         if before is None or before.isOutOfUse != is_out:
             result = "is left to other workers, which it accepts" if is_out else "cannot be used"
-            log.warning("The under storage of mount %d %s: %s", mount_id, result, error)
+            log.warning("The under storage of mount %d %s: %s", mount_id, result, error.text)
             self._others.report_soon()
 
     async def _probe(self, mount_id: int) -> _Result:
         """Return the result of a probe that is under way or has just ended, or else of a new one."""
 
         async def probe() -> _Result:
-            return await self._storages.probe(mount_id), now_s()
+            error = await self._storages.probe(mount_id)
+            return None if error is None else _Failure(str(error), isinstance(error, REFUSED)), now_s()
 
         task = self._probes.get(mount_id)
         if task is None or (task.done() and not _is_recent(task)):
@@ -206,7 +219,3 @@ class StorageChecks:
 
 def _is_recent(probe: asyncio.Task[_Result]) -> bool:
     return not probe.cancelled() and probe.exception() is None and now_s() - probe.result()[1] < RESULT_KEPT_S
-
-
-def _reason(error: AlluxioError) -> str:
-    return str(error).removesuffix(f" {StorageRefused.MARKS[0]}.")[:REASON_CHARACTERS_MAX]
