@@ -25,7 +25,7 @@ from msgspec import Struct, field
 
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument, Unavailable
+from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument, Unavailable, reworded
 from pyalluxio.master.namespace.operations import root_mount
 from pyalluxio.master.state.mount_table import is_local, join_uri, split_uri
 from pyalluxio.ufs.interface import CreateOptions, Ufs, UfsWriter
@@ -247,5 +247,6 @@ async def _mark_complete(ufs: Ufs, uri: str) -> None:
 
 
 def _failed(backup: Backup, error: AlluxioError) -> None:
-    backup.state, backup.error = State.FAILED, error
+    # A copy: the error's frames refer to the parts that were being sent, and to the clients of the storage.
+    backup.state, backup.error = State.FAILED, reworded(error, str(error))
     log.error("No backup could be taken: %s", error)

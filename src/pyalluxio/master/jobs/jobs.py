@@ -626,9 +626,10 @@ class Jobs:
                 _show(job, *found)
             job.done = tuple(job.run.done_paths)
             job.record, job.run = record, None
-        if job.task is not None and job.task is not asyncio.current_task():
-            job.task.cancel()
-            await asyncio.wait({job.task})  # the same job may begin again at once
+        if (task := job.task) is not None and task is not asyncio.current_task():
+            job.task = None  # a cancelled task keeps its frames, and so the whole run
+            task.cancel()
+            await asyncio.wait({task})  # the same job may begin again at once
         self._count(job)
         job.has_ended.set()
         log.info(

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from msgspec import Struct
 
-from pyalluxio.errors import ResourceExhausted, Unavailable
+from pyalluxio.errors import ResourceExhausted, Unavailable, reworded
 from pyalluxio.master.backup.backups import Backup, Backups
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import WorkerState
@@ -142,7 +142,7 @@ class MetaMasterClientService:
 
     def _backup_status(self, backup: Backup) -> pb.BackupPStatus:
         if backup.error is not None:
-            raise backup.error
+            raise reworded(backup.error, str(backup.error))  # the kept one would collect the frames of all calls
         return pb.BackupPStatus(
             backupId=backup.id,
             backupState=backup.state.value,

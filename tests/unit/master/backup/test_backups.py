@@ -106,6 +106,7 @@ async def test_nothing_is_left_of_a_backup_that_fails(tmp_path: Path, failure: s
     await taking.backups.finished()
     assert backup.state is State.FAILED
     assert backup.error is not None
+    assert (backup.error.__traceback__, backup.error.__context__) == (None, None), "frames would keep its buffers"
     assert taking.backups.ended == {State.COMPLETED: 0, State.FAILED: 1}
     assert not target.is_dir() or list(target.iterdir()) == []
     assert not taking.is_frozen

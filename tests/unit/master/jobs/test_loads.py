@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 
 import pytest
 
@@ -199,6 +200,25 @@ async def test_stopping_changing_and_going_on(workers: Workers) -> None:
             JobState.CREATED,
             JobState.SUCCEEDED,
         ]
+
+
+async def test_a_stopped_load_keeps_nothing_of_its_work(workers: Workers) -> None:
+    """A leader remembers a hundred ended jobs."""
+
+    def count_of_works() -> int:
+        gc.collect()
+        return sum(type(each) is LoadJob for each in gc.get_objects())
+
+    disk = Disk()
+    async with disk.master() as workers.cluster:
+        await workers.cluster.worker()
+        await stored_files(disk, "a", 100)
+        workers.goes_on.clear()
+        await submit(workers.cluster, "/a")
+        await until(lambda: bool(workers.calls))
+        before = count_of_works()
+        assert await stop(workers.cluster, "/a")
+        await until(lambda: count_of_works() < before, what="the end of the work")
 
 
 async def test_a_load_of_which_nothing_works_ends_before_the_last_file(
