@@ -18,6 +18,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.listing_calls import batch, keys, length, tree_of
 from tests.support.master.master_harness import MUST_CACHE, Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket, methods
+from tests.support.master.whole_files import identified
 from tests.support.scale import rounds
 from tests.support.waiting import until
 
@@ -333,6 +334,27 @@ async def test_a_new_page_does_not_confirm_what_is_loaded_from_an_old_one(turn_c
         await asyncio.gather(master.status("/d/f"), listing)
         master.clock.ms += 20_000
         assert await length(master, "/d/f") == new
+
+
+@pytest.mark.parametrize("with_ids", [False, True])
+@pytest.mark.parametrize("reason", ["a new object", "an upload"])
+async def test_a_folder_that_a_page_lacks_stays_without_its_deleted_files(with_ids: bool, reason: str) -> None:
+    """Its lookup keeps the folder, and the page then confirmed all that the folder once had."""
+    bucket = MemoryBucket(["d/a", "d/x/old", "d/x/y/old"])
+    async with bucket.disk().master() as master:
+        await master.names("/d", recursive=True)
+        bucket.remove("d/x/old"), bucket.remove("d/x/y/old")
+        if reason == "an upload":
+            await master.worker()
+            options = messages.CreateFilePOptions(
+                writeType=MUST_CACHE, blockSizeBytes=10, lengthBytes=1, hiddenUntilComplete=True, withAllBlocks=True
+            )
+            await master.call("create_file", messages.CreateFilePRequest(path="/d/x/new", options=identified(options)))
+        else:
+            bucket.on_request = lambda: "d/x" in bucket.requests[-1] and bucket.store("d/x/new")
+        master.clock.ms += 60_000
+        listed = await master.names("/d", recursive=True, withoutIds=not with_ids)
+        assert listed == ["/d/a", "/d/x", *["/d/x/new"] * (reason == "a new object")]
 
 
 @pytest.mark.parametrize("with_ids", [False, True])

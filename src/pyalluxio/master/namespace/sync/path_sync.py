@@ -172,7 +172,8 @@ class PathSync:
             with self._master.view() as context:
                 decision = sync_metadata.decide_path(context, path, found)
             if decision.change is Change.DELETE and wanted.is_revalidation and self._master.reserved.has_any_in(path):
-                return PathResult()  # the file that a client is writing there will bring it back
+                # The file that a client is writing there will bring it back, but not its other files.
+                return PathResult(compares_children=True)
             deleted = await self._carry_out(path, decision, found, wanted, lock)
         if decision.change in (Change.DELETE, Change.RELOAD):
             self._loader.note_changed(path, asked_s)

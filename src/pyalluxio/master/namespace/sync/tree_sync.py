@@ -693,7 +693,7 @@ class TreeSync:
     ) -> None:
         """Compare a single path, and the content of a directory that it adds.
 
-        was_missing  the listing lacks the path: if the directory has appeared since, nothing in it was compared
+        was_missing  the listing lacks the path: if the directory stays nevertheless, nothing in it was compared
         listed       its status in the listing; a lookup may have loaded the same file meanwhile
         """
         path = path_of(area, at)
@@ -704,8 +704,8 @@ class TreeSync:
             result = await self._compare_path(path, wanted)
             tally.change_count += result.changed
             tally.deleted_count += result.deleted
-            has_returned = was_missing and result.compares_children
-            if at.endswith("/") and area.recursive and area.loads and (has_returned or self._is_unlisted(path)):
+            has_stayed = was_missing and result.compares_children
+            if at.endswith("/") and area.recursive and (has_stayed or (area.loads and self._is_unlisted(path))):
                 await self.compare(path, wanted, tally, recursive=True)
         except (NotLeader, Busy):
             raise
