@@ -337,24 +337,27 @@ async def test_a_new_page_does_not_confirm_what_is_loaded_from_an_old_one(turn_c
 
 
 @pytest.mark.parametrize("with_ids", [False, True])
-@pytest.mark.parametrize("reason", ["a new object", "an upload"])
-async def test_a_folder_that_a_page_lacks_stays_without_its_deleted_files(with_ids: bool, reason: str) -> None:
-    """Its lookup keeps the folder, and the page then confirmed all that the folder once had."""
+@pytest.mark.parametrize("uploads", [(), ("x",), ("x/y",), ("x", "x/y")])
+async def test_a_folder_that_a_page_lacks_stays_without_its_deleted_files(with_ids: bool, uploads) -> None:
+    """An upload or a newer object keeps the folder, and the page then confirmed all that the folder once had."""
     bucket = MemoryBucket(["d/a", "d/x/old", "d/x/y/old"])
     async with bucket.disk().master() as master:
         await master.names("/d", recursive=True)
         bucket.remove("d/x/old"), bucket.remove("d/x/y/old")
-        if reason == "an upload":
-            await master.worker()
+        await master.worker()
+        for folder in uploads:
             options = messages.CreateFilePOptions(
                 writeType=MUST_CACHE, blockSizeBytes=10, lengthBytes=1, hiddenUntilComplete=True, withAllBlocks=True
             )
-            await master.call("create_file", messages.CreateFilePRequest(path="/d/x/new", options=identified(options)))
-        else:
+            creation = messages.CreateFilePRequest(path=f"/d/{folder}/new", options=identified(options))
+            await master.call("create_file", creation)
+        if not uploads:
             bucket.on_request = lambda: "d/x" in bucket.requests[-1] and bucket.store("d/x/new")
         master.clock.ms += 60_000
         listed = await master.names("/d", recursive=True, withoutIds=not with_ids)
-        assert listed == ["/d/a", "/d/x", *["/d/x/new"] * (reason == "a new object")]
+        assert listed == ["/d/a", "/d/x", *["/d/x/y"] * ("x/y" in uploads), *["/d/x/new"] * (with_ids and not uploads)]
+        master.clock.ms += 60_000
+        assert uploads or "/d/x/new" in await master.names("/d", recursive=True, withoutIds=not with_ids)
 
 
 @pytest.mark.parametrize("with_ids", [False, True])

@@ -704,9 +704,13 @@ class TreeSync:
             result = await self._compare_path(path, wanted)
             tally.change_count += result.changed
             tally.deleted_count += result.deleted
+            if not (at.endswith("/") and area.recursive):
+                return
             has_stayed = was_missing and result.compares_children
-            if at.endswith("/") and area.recursive and (has_stayed or (area.loads and self._is_unlisted(path))):
+            if area.loads and (has_stayed or self._is_unlisted(path)):
                 await self.compare(path, wanted, tally, recursive=True)
+            elif has_stayed:
+                await self._look_at_children(replace(area, path=path), wanted, tally, budget)
         except (NotLeader, Busy):
             raise
         except InvalidPath:
@@ -715,6 +719,14 @@ class TreeSync:
             wanted.note(error)
             log.warning("Metadata of %s could not be updated from its under storage: %s", path, error)
             tally.failed(path, str(error))
+
+    async def _look_at_children(self, area: Area, wanted: Wanted, tally: SyncTally, budget: LoopBudget) -> None:
+        """Compare the inodes in a directory of which a page has nothing. Its newer objects wait for the next page."""
+        nothing = Part[Sequence[tuple[str, FoundStatus]]]((), "", None)
+        with suppress(StalePlan):  # it was deleted meanwhile
+            found = await self._master.read_in_parts(None, lambda context: sync_tree.compare(context, area, nothing))
+            look = functools.partial(self._look, area, wanted=wanted, tally=tally, budget=budget, was_missing=True)
+            await in_parallel([functools.partial(look, at) for at in found.unclear], LOOKS_AT_ONCE)
 
     def _has_file(self, path: str, listed: FoundStatus) -> bool:
         with self._master.view() as context:
