@@ -73,12 +73,13 @@ class ReservedFiles:
         """Return the paths of the files that may still be created."""
         return [each.file.request.path for each in self._by_id.values() if self._is_usable(each)]
 
-    def has_any_in(self, directory: str) -> bool:
-        """Return whether a file is about to be created below a directory, which then does not count as empty."""
+    def has_any_in(self, directory: str, *, recursive: bool = False) -> bool:
+        """Return whether a file is about to be created in a directory, which therefore does not count as empty."""
         now_s = self._clock.monotonic_s()
         return any(
             now_s - each.began_s < each.holds_directory_s
             and paths.is_below(each.file.request.path, directory)
+            and (recursive or paths.parent(each.file.request.path) == directory)
             and self._is_usable(each)
             for each in self._by_id.values()
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import Any
 
 import pytest
@@ -50,6 +50,13 @@ async def names(master: Harness, path: str, **options: Any) -> list[str]:
 async def first_names(master: Harness, path: str, **options: Any) -> list[str]:
     async with aclosing(master.pages(path, **options)) as pages:  # type: ignore[type-var]
         return [info.name for info in messages.ListStatusPResponse.FromString(await anext(pages)).fileInfos]
+
+
+async def begin_upload(master: Harness, path: str) -> None:
+    options = messages.CreateFilePOptions(
+        writeType=MUST_CACHE, blockSizeBytes=10, lengthBytes=1, hiddenUntilComplete=True, withAllBlocks=True
+    )
+    await master.call("create_file", messages.CreateFilePRequest(path=path, options=identified(options)))
 
 
 # --- costs ---------------------------------------------------------------------------------------------------------
@@ -346,11 +353,7 @@ async def test_a_folder_that_a_page_lacks_stays_without_its_deleted_files(with_i
         bucket.remove("d/x/old"), bucket.remove("d/x/y/old")
         await master.worker()
         for folder in uploads:
-            options = messages.CreateFilePOptions(
-                writeType=MUST_CACHE, blockSizeBytes=10, lengthBytes=1, hiddenUntilComplete=True, withAllBlocks=True
-            )
-            creation = messages.CreateFilePRequest(path=f"/d/{folder}/new", options=identified(options))
-            await master.call("create_file", creation)
+            await begin_upload(master, f"/d/{folder}/new")
         if not uploads:
             bucket.on_request = lambda: "d/x" in bucket.requests[-1] and bucket.store("d/x/new")
         master.clock.ms += 60_000
@@ -358,6 +361,17 @@ async def test_a_folder_that_a_page_lacks_stays_without_its_deleted_files(with_i
         assert listed == ["/d/a", "/d/x", *["/d/x/y"] * ("x/y" in uploads), *["/d/x/new"] * (with_ids and not uploads)]
         master.clock.ms += 60_000
         assert uploads or "/d/x/new" in await master.names("/d", recursive=True, withoutIds=not with_ids)
+
+
+async def test_an_upload_further_down_does_not_keep_the_marker_of_a_folder() -> None:
+    bucket = MemoryBucket(["d/", "d/x/old"])
+    async with bucket.disk().master() as master:
+        await master.names("/d", recursive=True)
+        await master.worker()
+        await begin_upload(master, "/d/x/new")
+        with suppress(DirectoryNotEmpty):  # the folder stays
+            await master.delete("/d", isKey=True)
+        assert list(bucket.objects) == ["d/x/old"]
 
 
 @pytest.mark.parametrize("with_ids", [False, True])

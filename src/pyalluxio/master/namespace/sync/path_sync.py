@@ -171,7 +171,8 @@ class PathSync:
             found = await self._master.published.settled(path, await self._loader.status_of(path), lock)
             with self._master.view() as context:
                 decision = sync_metadata.decide_path(context, path, found)
-            if decision.change is Change.DELETE and wanted.is_revalidation and self._master.reserved.has_any_in(path):
+            has_vanished = decision.change is Change.DELETE and wanted.is_revalidation
+            if has_vanished and self._master.reserved.has_any_in(path, recursive=True):
                 # The file that a client is writing there will bring it back, but not its other files.
                 return PathResult(compares_children=True)
             deleted = await self._carry_out(path, decision, found, wanted, lock)
