@@ -90,6 +90,26 @@ async def test_a_busy_leader_refuses_no_one() -> None:
         assert newcomer.refusal == ""
 
 
+@pytest.mark.parametrize("missed_count", [0, 1, 2, 100])
+async def test_a_leader_that_misses_an_admission_has_not_refused(missed_count: int) -> None:
+    """Only a standby answered in time, so `up` failed with a refusal a second before its master was added."""
+    leader = FakeMember(status_of(Configuration((Peer.at("a:1"),)), PeerId("a_1"), Role.LEADER))
+    refusals, invited = [], set()
+
+    async def invite() -> None:
+        refusals.append(newcomer.refusal)
+        if len(refusals) > missed_count:
+            invited.add(STRANGER)
+
+    async with served(leader, Peer.at("a:1"), invited) as leads:
+        newcomer = Newcomer(leader)
+        newcomer.address = STRANGER
+        asking = asyncio.create_task(Joining(newcomer, STRANGER, [leads], invite=invite).run())
+        await until(lambda: asking.done() or bool(newcomer.refusal))
+        asking.cancel()
+        assert (asking.done(), any(refusals), bool(newcomer.refusal)) == (missed_count < 3, False, missed_count >= 3)
+
+
 async def test_no_one_leads() -> None:
     """During an election, or while all are starting, there is nothing to be said but "later"."""
     follower = FakeMember(status_of(Configuration(()), NO_PEER, Role.FOLLOWER))

@@ -44,6 +44,8 @@ RETRY_S: Final = 0.5
 LOOK_S: Final = 0.25
 # After a refusal, a person has to act: the quorum must be free for other changes meanwhile. The pause doubles.
 REFUSED_RETRIES: Final = RetryPolicy.endless(1_000, 8_000).without_jitter()
+# An admission succeeds if any master gets it, and a busy leader may miss it. So a refusal is final only after so many.
+INVITATIONS_MAX: Final = 3
 CONNECT_TIMEOUT_MS: Final = 1000
 # Longer chains of redirects are caused by a configuration mistake.
 HINTS_MAX: Final = 3
@@ -79,7 +81,7 @@ class Joining:
         self._tls = tls
         self._invite = invite
         self._feature_level = feature_level
-        self._was_invited = False
+        self._invitation_count = 0
         self._refusals = 0
         self._client_id = uuid.uuid4().bytes
         self._call_id = 0
@@ -130,7 +132,7 @@ class Joining:
         return await self._refused(refusal, is_busy=is_busy) if refusal else RETRY_S
 
     async def _refused(self, refusal: str, *, is_busy: bool) -> float:
-        """Request this master's admission; return after how many seconds to ask again. The first refusal is not logged.
+        """Request this master's admission; return after how many seconds to ask again. Only a final refusal is logged.
 
         is_busy  the leader may only be busy with another change
         """
@@ -140,8 +142,8 @@ class Joining:
             except AlluxioError as error:
                 refusal = f"{refusal} Adding it as its own user failed, too: {error}"
             else:
-                if not self._was_invited:
-                    self._was_invited = True
+                self._invitation_count += 1
+                if self._invitation_count <= INVITATIONS_MAX:
                     # The reply to the next request only follows once the leader has added this master.
                     self._node.join_answered(None)
                     return 0.0
