@@ -157,7 +157,7 @@ async def prepared(site: Site) -> Private:
         alice.write_bytes(FILE, CONTENT, write_type="CACHE_THROUGH")
         file = alice.get_status(FILE)
     with site.running.file_system("bob") as bob:
-        bob.write_bytes("/all/bobs", b"his")
+        bob.write_bytes("/all/bobs", b"his", write_type="CACHE_THROUGH")  # a later persist would change the state
     options = {"blockSizeBytes": 1 << 20, "replicationMax": -1, "writeType": "CACHE_THROUGH"}
     options |= {"commonOptions": {"ttl": -1}, "mode": dict.fromkeys(("ownerBits", "groupBits", "otherBits"), "ALL")}
     unfinished = (await site.call("alice", FILES, "CreateFile", path=UNFINISHED, options=options)).fileInfo
