@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from tests.support.hosts.network import Host
 from tests.support.soak.errors import ENDPOINT, MASTER, MOUNT, WORKER
@@ -26,6 +26,7 @@ CENSUSES = 12  # in a run; each takes a server a second or two
 # The first part of a life, in which imports end and pools fill, is only held to `CEILINGS`. So is a life with fewer
 # censuses after that.
 YOUTH_SHARE, CENSUSES_MIN = 0.2, 6
+STATE_SAMPLES_MIN = 12  # of each third, for which a master has to lead, or to stand by, to be judged in that state
 # By words of the command line: the role, and the names of its logs.
 ROLES = {
     "run master": (MASTER, "master*.log*"),
@@ -65,6 +66,7 @@ NOISE = {
 class Life:
     uses: list[Use] = field(default_factory=list)
     censuses: list[Census] = field(default_factory=list)
+    states: list[str] = field(default_factory=list)  # of a master, at each use
 
     def thirds(self) -> dict[str, list[float]]:
         """Return for each resource the lower quartile of each third of the life after its youth. Peaks do not count."""
@@ -72,7 +74,18 @@ class Life:
         series["kept_mb"] = [each.kept_bytes / 1e6 for each in self.censuses]
         series["native_mb"] = [each.native_bytes / 1e6 for each in self.censuses]
         series["cached_mb"] = [each.cached_bytes / 1e6 for each in self.censuses]
-        return {name: [sorted(part)[len(part) // 4] for part in _thirds(values)] for name, values in series.items()}
+        parts = {name: _thirds(values) for name, values in series.items()}
+        if by_state := dict(self._pooled_by_state()):
+            del parts["pooled"]
+        return {name: [sorted(part)[len(part) // 4] for part in each] for name, each in (parts | by_state).items()}
+
+    def _pooled_by_state(self) -> Iterator[tuple[str, list[Sequence[float]]]]:
+        """Only the leader has clients, so a master that leads more and more often would seem to leak connections."""
+        for state in sorted(set(self.states)):
+            samples = _thirds(list(zip(self.uses, self.states, strict=True)))
+            parts = [[use.pooled for use, found in part if found == state] for part in samples]
+            if min(map(len, parts)) >= STATE_SAMPLES_MIN:
+                yield f"pooled as {state}", parts
 
     @property
     def is_long(self) -> bool:
@@ -82,7 +95,7 @@ class Life:
 Lives = defaultdict[tuple[str, str, int], Life]  # by host, role and process
 
 
-def _thirds(values: Sequence[float]) -> list[Sequence[float]]:
+def _thirds(values: Sequence[Any]) -> list[Sequence[Any]]:
     grown = values[int(len(values) * YOUTH_SHARE) :]
     return [grown[number * len(grown) // 3 : (number + 1) * len(grown) // 3] for number in range(3)]
 
@@ -109,11 +122,14 @@ async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
             for pid, role in processes_of(team.site.host(host)):
                 with contextlib.suppress(OSError, KeyError):  # it has just ended
                     status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-                    size = sum(file.stat().st_size for file in files if file.match(logs[role]))
+                    own_logs = [file for file in files if file.match(logs[role])]
+                    size = sum(file.stat().st_size for file in own_logs)
                     logged, sizes[pid] = max(0, size - sizes.get(pid, size)), size
                     memory_mb, threads = int(status["RssAnon"].split()[0]) / 1000, int(status["Threads"])
                     use = Use(memory_mb, *_descriptors(pid), threads, logged / 1000)
-                    (life := lives[host, role, pid]).uses.append(use)
+                    life = lives[host, role, pid]
+                    life.states += [_state(own_logs)] if role == MASTER else []
+                    life.uses.append(use)
                     file = team.site.host(host).root / census.FOLDER.relative_to("/") / status["NSpid"].split()[-1]
                     _collect(file, life)
                     first_s = time.monotonic() + census_s * (len(due_s) % 8) / 8
@@ -123,6 +139,12 @@ async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
                         file.parent.chmod(0o777)
                         file.touch()
         await pace(INTERVAL_S)
+
+
+def _state(logs: Sequence[Path]) -> str:
+    """Return what a master has last logged about itself. A paused one could not be asked."""
+    lines = [line for file in logs for line in re.findall(rb"(?m)^.* This master is \w+ in term", file.read_bytes())]
+    return "leader" if b" LEADER " in max(lines, default=b"") else "standby"
 
 
 def _descriptors(pid: int) -> tuple[int, int]:
@@ -152,10 +174,8 @@ def excesses(life: Life) -> Iterator[str]:
             yield f"{name} reached {max(values):g}"
     if not life.is_long:
         return
-    thirds = life.thirds()
-    for name, noise in NOISE.items():
-        first, second, third = thirds[name]
-        if min(second - first, third - second) > noise:
+    for name, (first, second, third) in life.thirds().items():
+        if name != "cached_mb" and min(second - first, third - second) > NOISE[name.split()[0]]:
             yield f"{name} grew from {first:g} over {second:g} to {third:g}" + _growing(life) * (name == "kept_mb")
     if (usual_kb := statistics.median(use.logged_kb for use in life.uses)) > USUAL_LOGGED_KB_MAX:
         yield f"logged_kb stayed at {usual_kb:g}"
