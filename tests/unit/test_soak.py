@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.fuse.inodes.attributes import Attributes
+from pyalluxio.fuse.inodes.nodes import Nodes
 from tests.support.soak.errors import (
     BUCKET,
     ENDPOINT,
@@ -18,7 +21,7 @@ from tests.support.soak.errors import (
     Step,
     limit_s,
 )
-from tests.support.soak.on_hosts.census import Census
+from tests.support.soak.on_hosts.census import Census, _is_cache
 from tests.support.soak.resources import Life, Use, excesses
 
 
@@ -138,3 +141,12 @@ def test_a_master_that_leads_more_often_has_more_connections_but_may_not_leak_th
     if not leaking:
         life.states = []
         assert list(excesses(life)) == ["pooled grew from 38 over 61 to 93"]
+
+
+def test_of_a_mounts_nodes_only_closed_ones_with_a_name_are_a_cache():
+    """An epoch adds a node for each file that it reaches, but a node that no lookup leads to has to go."""
+    folder, file = (Attributes.of(FileInfo(1, "", "", kind, 1, 0o644, "a", "a")) for kind in (True, False))
+    nodes = Nodes("/", folder, 0)
+    replaced, closed, opened = (nodes.add(nodes.root, name, file, 0) for name in "aab")
+    opened.handles = 1
+    assert [_is_cache(node) for node in (replaced, closed, opened)] == [False, True, False]
