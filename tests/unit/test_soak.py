@@ -143,10 +143,10 @@ def test_a_master_that_leads_more_often_has_more_connections_but_may_not_leak_th
         assert list(excesses(life)) == ["pooled grew from 38 over 61 to 93"]
 
 
-def test_of_a_mounts_nodes_only_closed_ones_with_a_name_are_a_cache():
+def test_of_a_mounts_nodes_only_closed_ones_that_the_kernel_knows_by_name_are_a_cache():
     """An epoch adds a node for each file that it reaches, but a node that no lookup leads to has to go."""
     folder, file = (Attributes.of(FileInfo(1, "", "", kind, 1, 0o644, "a", "a")) for kind in (True, False))
     nodes = Nodes("/", folder, 0)
-    replaced, closed, opened = (nodes.add(nodes.root, name, file, 0) for name in "aab")
-    opened.handles = 1
-    assert [_is_cache(node) for node in (replaced, closed, opened)] == [False, True, False]
+    replaced, closed, opened, forgotten = (nodes.add(nodes.root, name, file, 0) for name in "aabc")
+    replaced.lookups = closed.lookups = opened.lookups = opened.handles = 1
+    assert [_is_cache(node) for node in (replaced, closed, opened, forgotten)] == [False, True, False, False]

@@ -114,7 +114,8 @@ def _is_cache(each: object) -> bool:
     kind = type(each)
     if kind.__name__ == "Node" and kind.__module__ == "pyalluxio.fuse.inodes.nodes":
         # The kernel's cache of names, which the mount prunes at `NODES_WANTED`. Open and replaced files are not in it.
-        return getattr(each, "has_name", False) and not getattr(each, "handles", 1)
+        with contextlib.suppress(AttributeError):  # another thread is still making it
+            return each.lookups > 0 and each.has_name and not each.handles
     return kind.__name__ == "BoundedMap" or kind is _LRU_CACHE or (kind is deque and each.maxlen is not None)
 
 
