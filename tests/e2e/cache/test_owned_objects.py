@@ -13,6 +13,7 @@ import pytest
 
 from pyalluxio.client import FileSystem
 from pyalluxio.client.admin import cache_use
+from pyalluxio.client.read.predictors.interface import GuessedFiles
 from pyalluxio.errors import NotFound, PermissionDenied
 from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE, WITH_ATTRIBUTES, WITH_STATUS
 from tests.support.e2e import secure
@@ -274,6 +275,28 @@ def test_a_listing_answers_for_many_missing_names(shared):
     ages = 1 + (time.monotonic() - began_s) // 5
     assert len(tree.requests()) <= ages * (32 + 16)
     assert (calls(tree.servers.master) - before)["GetStatus"] <= ages * 4
+
+
+@pytest.mark.parametrize("asked", ["worker", "leader"])
+def test_guesses_of_deleted_files_hide_no_new_one(shared, asked):
+    """The prefetcher follows a listing that may be old. Its lookups must not count like opens of missing names."""
+    tree = Tree(shared)
+    tree.open()
+    ttl = {"alluxio.user.file.create.ttl": "1d"} if asked == "leader" else {}  # objects then need inodes
+    with FileSystem(properties=tree.site.certified("ann") | REMOTE | ttl) as fs:
+        scheduler = fs._core.prefetcher.scheduler
+
+        async def guess():
+            scheduler.want_guessed(GuessedFiles([f"{tree.top}/deleted{number}" for number in range(64)], print))
+            await scheduler.tasks.wait(30)
+
+        assert fs.read_bytes(tree.put("first")) == b"stored"
+        fs._run(guess())
+        fs.list_status(tree.top)
+        for number in range(31):  # one fewer than the limit
+            with pytest.raises(NotFound):
+                fs.read_bytes(f"{tree.top}/missing{number}")
+        assert fs.read_bytes(tree.put("new")) == b"stored"
 
 
 @pytest.mark.parametrize("way", ["read_bytes", "open", "damaged"])

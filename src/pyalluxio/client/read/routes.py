@@ -149,10 +149,17 @@ class Routes:
         )
 
     async def stat_ahead(
-        self, path: str, *, may_fetch: bool = False, with_attributes: bool = False, confirm_uncached: bool = False
+        self,
+        path: str,
+        *,
+        is_guess: bool,
+        may_fetch: bool = False,
+        with_attributes: bool = False,
+        confirm_uncached: bool = False,
     ) -> FileVersion:
         """Like `stat`, for prefetching: it needs the permission to read the file, and never asks the under storage.
 
+        is_guess          no program has named the file. If it is missing, that must not count like a program's open
         confirm_uncached  the status of a file that is not cached must have its current locations
         """
         flags = frames.WITH_STATUS | frames.IS_AHEAD | (frames.FETCHES if may_fetch else 0)
@@ -161,6 +168,8 @@ class Routes:
             return hit
         request = options.get_status(self._context.defaults_at(path), for_reading=True, update_timestamps=False)
         request.willRead = True
+        if is_guess:
+            request.confirmsAbsence = False
         if with_attributes:
             request.withObjectAttributes = True
         return FileVersion(await self._context.master.get_status(path, request))

@@ -40,9 +40,7 @@ from pyalluxio.wire.blocks.read_frames import (
     CONFIRMS_ABSENCE,
     FETCHES,
     IS_AHEAD,
-    IS_GUESS,
     LOOKS,
-    OPENS,
     PASSES_FOLDER,
     STORAGE_WAIT_S,
     WITH_ATTRIBUTES,
@@ -322,8 +320,7 @@ class Lookups:
         if not (is_lacking and flags & LOOKS):
             raise _Declined
         is_probed = last is not None and lookup.is_own and last.is_missing and not flags & CONFIRMS_ABSENCE
-        is_open = flags & CONFIRMS_ABSENCE or flags & (OPENS | IS_GUESS) == OPENS
-        if is_probed or not (is_open and self.pages.must_probe(lease, path)):
+        if is_probed or not (lookup.wish.is_open and self.pages.must_probe(lease, path)):
             return Answer(None)
         if not flags & CONFIRMS_ABSENCE:
             await self._ask_bucket(lookup, lease, fetched_bytes)
@@ -332,7 +329,7 @@ class Lookups:
             async with asyncio.timeout(HEAD_TIMEOUT_S):
                 ufs = await versions.bucket_of(self._mounts, lease.form.mount_id)
                 if not (await ufs.may_exist(ufs_path := lease.form.ufs_path(path)) and await ufs.status(ufs_path)):
-                    self.pages.note_missing(lease, path)
+                    self.pages.note_missing(lease, path, is_open=True)
                     return Answer(None)  # as it was when the reader asked
         self.pages.drop(paths.parent(path))
         raise _Declined
@@ -457,7 +454,7 @@ class Lookups:
             if version is not None:
                 raise _Declined
             request.is_missing = True
-            self.pages.note_missing(lease, path)
+            self.pages.note_missing(lease, path, is_open=lookup.wish.is_open)
             return False
         if (row := versions.record(catalog, lease, path, version, asked_s, flags=lookup.wish.flags)) is None:
             request.void()

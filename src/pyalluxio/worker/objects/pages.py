@@ -5,7 +5,8 @@ Rule 2: a worker says that a name is missing only with such a page, which also h
 Rule 3: lookups pay for pages. The first in a folder may take one that the leader has anyway; a listing costs
         PRICE_MIN, and twice as many each time that the last page has answered too few.
 Rule 4: an open asks the bucket for a missing name, until PROBES_MAX of them were missing within the age of listings.
-        Each worker counts its share of these, so that more hosts send no more requests.
+        Each worker counts its share of these, so that more hosts send no more requests. Other lookups do not count:
+        a prefetcher that guesses deleted files would hide a new one from a program.
 Rule 5: under `immutable` the leader lists only for users, since its page would hide all later objects. There the worker
         lists by itself, at the same price. It keeps no such page, but only confirms its void rows with it.
 """
@@ -72,6 +73,7 @@ class _Folder(Struct):
     credit: int = 0
     use_count: int = 0
     calling: asyncio.Event | None = None
+    has_had_misses: bool = False
     probed: set[str] = field(default_factory=set)
     probed_s: float = -math.inf
     has_listed_start: bool = False  # by rule 5
@@ -102,7 +104,7 @@ class Pages:
 
     def has_had_misses(self, path: str) -> bool:
         folder = self._folders.get(paths.parent(path)) if self._folders else None
-        return folder is not None and bool(folder.probed) and self._catalog.now_s() < folder.ends_s
+        return folder is not None and folder.has_had_misses and self._catalog.now_s() < folder.ends_s
 
     async def get(self, lease: FolderLease, path: str) -> None:
         """Count a lookup that no page has answered, and ask for one if that is due."""
@@ -162,8 +164,11 @@ class Pages:
         are_recent = self._catalog.now_s() < folder.probed_s + lease.listing_age_s
         return lease.opens_ask and not (are_recent and len(folder.probed) >= _probes_max(lease))
 
-    def note_missing(self, lease: FolderLease, path: str) -> None:
+    def note_missing(self, lease: FolderLease, path: str, *, is_open: bool) -> None:
         folder, now_s = self._folder(path), self._catalog.now_s()
+        folder.has_had_misses = True
+        if not is_open:
+            return
         if now_s >= folder.probed_s + lease.listing_age_s:
             folder.probed, folder.probed_s = set(), now_s
         if len(folder.probed) < _probes_max(lease):

@@ -29,6 +29,12 @@ class Wish(NamedTuple):
         return bool(is_reading) and isinstance(error, FINAL_IN_STORAGE)
 
     @property
+    def is_open(self) -> bool:
+        """Whether a program has named the path, and a young listing does not prove to it that the path is missing."""
+        is_sure = self.flags & (frames.OPENS | frames.IS_GUESS) == frames.OPENS
+        return is_sure or bool(self.flags & frames.CONFIRMS_ABSENCE)
+
+    @property
     def fetched_bytes_max(self) -> int:
         """The length up to which a file is fetched as a whole. Whoever only opens it may need little of it."""
         is_read_whole = self.flags & frames.IS_AHEAD or (

@@ -207,6 +207,33 @@ async def test_many_new_files_can_be_opened_at_once(opens: dict[str, Any]) -> No
         assert bucket.store("d/last").length_bytes == await length(master, "/d/last", **opens)
 
 
+@pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_AGE_SEEDS", 6, 300)))
+async def test_only_opens_of_missing_names_in_its_own_folder_can_hide_a_new_file(seed: int) -> None:
+    """Folders come and go, while programs and their prefetchers look for bursts of names that do not exist."""
+    rng, bucket = random.Random(seed), MemoryBucket(["top/old"])
+    folders = ["top", "top/a", "top/a/b", "top/c", "top/d/e", "other"]
+    missed: list[tuple[int, str]] = []
+    async with bucket.disk().master() as master:
+        for step in range(80):
+            folder, opens, kind = rng.choice(folders), rng.choice(OPENS), rng.random()
+            master.clock.ms += rng.choice([0, 0, 100, 2000])
+            if kind < 0.1:
+                await master.names("/", recursive=True)
+            elif kind < 0.2:
+                for key in [key for key in bucket.objects if key.startswith(f"{folder}/") and folder != "top"]:
+                    bucket.remove(key)
+            elif kind < 0.6:
+                options = rng.choice([opens, {}, opens | {"confirmsAbsence": False}])
+                for number in range(rng.choice([1, 20, 40])):
+                    assert await length(master, f"/{folder}/missing-{step}-{number}", **options) is None
+                    missed += [(master.clock.ms, folder)] * (options is opens)
+            else:
+                stored = bucket.store(key := f"{folder}/new-{step}").length_bytes
+                count = sum(at == folder and at_ms >= master.clock.ms - 5000 for at_ms, at in missed)
+                allowed = (stored,) if count < revalidation.PROBES_MAX else (stored, None)
+                assert await length(master, f"/{key}", **opens) in allowed, (seed, key, opens, count)
+
+
 @pytest.mark.parametrize("refused_count", [1, 6])
 @pytest.mark.parametrize("listed_ms_ago", [0, 10_000])
 async def test_a_bucket_that_throttles_hides_no_new_file(refused_count: int, listed_ms_ago: int) -> None:

@@ -83,7 +83,7 @@ class _Flight(Struct):
 class _Folder(Struct):
     """When a name was last found missing in a folder, and when the folder was last listed for such a name.
 
-    probed  the missing paths below it that opens have asked for since `probed_s`
+    probed  the missing paths in it that opens have asked for since `probed_s`
     """
 
     missed_s: float = NEVER_S
@@ -267,7 +267,7 @@ class Revalidation:
                 return
             if self._freshness.is_confirmed(subject, top, now_s):
                 return
-            folder = self._folder(paths.parent(subject.path))
+            folder = self._folder(paths.parent(path))  # even a missing one: the folders beside it are not affected
             if folder.probed_s < now_s - ages.listing_s:
                 folder.probed_s, folder.probed = now_s, set()
             if len(folder.probed) >= PROBES_MAX:

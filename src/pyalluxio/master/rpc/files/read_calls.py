@@ -151,7 +151,7 @@ class ReadCalls:
 
     async def _synced_status(self, path: str, wanted: Wanted, options: Any, call: Call) -> Any:
         began_s = None
-        if options.confirmsAbsence or options.withObjectAttributes or options.HasField("accessMode"):
+        if _confirms_absence(options):
             began_s = now_s()
             is_answered = await self._metadata.access_to_open(path, wanted, may_be_directory=options.confirmsAbsence)
         else:
@@ -423,6 +423,13 @@ def _wanted(options: Any) -> Wanted:
     """Return how a call with a type of loading uses the under storage."""
     wanted = requests.metadata_wanted(options.commonOptions, is_read=True)
     return wanted if options.loadMetadataType == ONCE else replace(wanted, loading=Loading(options.loadMetadataType))
+
+
+def _confirms_absence(options: Any) -> bool:
+    """Return whether the caller of GetStatus needs more than a young listing to take a path for missing."""
+    if options.HasField("confirmsAbsence"):
+        return bool(options.confirmsAbsence)
+    return bool(options.withObjectAttributes or options.HasField("accessMode"))
 
 
 def _reader(path: str, options: Any, call: Call) -> Reader | None:
