@@ -278,7 +278,8 @@ def test_a_listing_answers_for_many_missing_names(shared):
 
 
 @pytest.mark.parametrize("asked", ["worker", "leader"])
-def test_guesses_of_deleted_files_hide_no_new_one(shared, asked):
+@pytest.mark.parametrize("is_guess", [True, False], ids=["guessed", "announced"])
+def test_prefetching_of_missing_files_hides_no_new_one(shared, asked, is_guess):
     """The prefetcher follows a listing that may be old. Its lookups must not count like opens of missing names."""
     tree = Tree(shared)
     tree.open()
@@ -286,12 +287,14 @@ def test_guesses_of_deleted_files_hide_no_new_one(shared, asked):
     with FileSystem(properties=tree.site.certified("ann") | REMOTE | ttl) as fs:
         scheduler = fs._core.prefetcher.scheduler
 
-        async def guess():
-            scheduler.want_guessed(GuessedFiles([f"{tree.top}/deleted{number}" for number in range(64)], print))
+        async def prefetch():
+            guess = GuessedFiles([f"{tree.top}/deleted{number}" for number in range(64)], print)
+            for path in guess.paths:
+                scheduler.want(path, guess=guess if is_guess else None)
             await scheduler.tasks.wait(30)
 
         assert fs.read_bytes(tree.put("first")) == b"stored"
-        fs._run(guess())
+        fs._run(prefetch())
         fs.list_status(tree.top)
         for number in range(31):  # one fewer than the limit
             with pytest.raises(NotFound):

@@ -208,8 +208,7 @@ class Prefetcher:
     async def _open_table(self, path: str, guessed_s: float) -> None:
         from pyalluxio.client.read.file_sources import FileSources
 
-        with_attributes = self.scheduler.wants_object_attributes
-        version = await Routes(self._context).stat_ahead(path, is_guess=True, with_attributes=with_attributes)
+        version = await Routes(self._context).stat_ahead(path, with_attributes=self.scheduler.wants_object_attributes)
         sources = FileSources(self._context, version.status, "CACHE")
         with self._unopened_lock:
             if path not in self._unopened or not self._is_worth_a_footer(sources):

@@ -149,17 +149,10 @@ class Routes:
         )
 
     async def stat_ahead(
-        self,
-        path: str,
-        *,
-        is_guess: bool,
-        may_fetch: bool = False,
-        with_attributes: bool = False,
-        confirm_uncached: bool = False,
+        self, path: str, *, may_fetch: bool = False, with_attributes: bool = False, confirm_uncached: bool = False
     ) -> FileVersion:
         """Like `stat`, for prefetching: it needs the permission to read the file, and never asks the under storage.
 
-        is_guess          no program has named the file. If it is missing, that must not count like a program's open
         confirm_uncached  the status of a file that is not cached must have its current locations
         """
         flags = frames.WITH_STATUS | frames.IS_AHEAD | (frames.FETCHES if may_fetch else 0)
@@ -167,9 +160,8 @@ class Routes:
         if hit is not None and (not confirm_uncached or hit.is_fetched or hit.is_owned or hit.is_cached):
             return hit
         request = options.get_status(self._context.defaults_at(path), for_reading=True, update_timestamps=False)
-        request.willRead = True
-        if is_guess:
-            request.confirmsAbsence = False
+        # A missing file must not count like a program's open: after many of those, opens rely on the listing.
+        request.willRead, request.confirmsAbsence = True, False
         if with_attributes:
             request.withObjectAttributes = True
         return FileVersion(await self._context.master.get_status(path, request))

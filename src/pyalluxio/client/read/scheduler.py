@@ -228,11 +228,7 @@ class Scheduler:
             self._is_sending_due or not self._over_budget
         ) and self._used_bytes + LOOKUPS_MAX * SMALL_BLOCK_BYTES_MAX < self.budget_bytes
         version = await Routes(context).stat_ahead(
-            file.path,
-            is_guess=file.guess is not None,
-            may_fetch=has_room,
-            with_attributes=self.wants_object_attributes,
-            confirm_uncached=True,
+            file.path, may_fetch=has_room, with_attributes=self.wants_object_attributes, confirm_uncached=True
         )
         if version.is_cached:
             return {}

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from pyalluxio import path as paths
 from pyalluxio.errors import (
     FileDoesNotExist,
     InvalidArgument,
@@ -208,12 +209,16 @@ async def test_many_new_files_can_be_opened_at_once(opens: dict[str, Any]) -> No
 
 
 @pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_AGE_SEEDS", 6, 300)))
-async def test_only_opens_of_missing_names_in_its_own_folder_can_hide_a_new_file(seed: int) -> None:
+async def test_only_many_opens_of_missing_names_nearby_can_hide_a_new_file(seed: int) -> None:
     """Folders come and go, while programs and their prefetchers look for bursts of names that do not exist."""
     rng, bucket = random.Random(seed), MemoryBucket(["top/old"])
     folders = ["top", "top/a", "top/a/b", "top/c", "top/d/e", "other"]
     missed: list[tuple[int, str]] = []
     async with bucket.disk().master() as master:
+
+        def counted_in(folder: str) -> str:
+            return next(each for each in paths.upwards(f"/{folder}") if master.master.file_system.inode_at(each))
+
         for step in range(80):
             folder, opens, kind = rng.choice(folders), rng.choice(OPENS), rng.random()
             master.clock.ms += rng.choice([0, 0, 100, 2000])
@@ -226,12 +231,12 @@ async def test_only_opens_of_missing_names_in_its_own_folder_can_hide_a_new_file
                 options = rng.choice([opens, {}, opens | {"confirmsAbsence": False}])
                 for number in range(rng.choice([1, 20, 40])):
                     assert await length(master, f"/{folder}/missing-{step}-{number}", **options) is None
-                    missed += [(master.clock.ms, folder)] * (options is opens)
+                    missed += [(master.clock.ms, counted_in(folder))] * (options is opens)
             else:
                 stored = bucket.store(key := f"{folder}/new-{step}").length_bytes
-                count = sum(at == folder and at_ms >= master.clock.ms - 5000 for at_ms, at in missed)
-                allowed = (stored,) if count < revalidation.PROBES_MAX else (stored, None)
-                assert await length(master, f"/{key}", **opens) in allowed, (seed, key, opens, count)
+                if await length(master, f"/{key}", **opens) != stored:
+                    count = sum(at == counted_in(folder) and at_ms >= master.clock.ms - 5000 for at_ms, at in missed)
+                    assert count >= revalidation.PROBES_MAX, (seed, key, opens)
 
 
 @pytest.mark.parametrize("refused_count", [1, 6])
@@ -344,6 +349,17 @@ async def test_opens_of_missing_names_cost_one_request_until_they_are_many() -> 
         assert bucket.store("d/new").length_bytes == await length(master, "/d/new", **opens)
         bucket.is_away = True
         assert await length(master, "/d/missing", **opens) is None
+
+
+@pytest.mark.parametrize("opens", OPENS)
+async def test_opens_in_many_missing_folders_cost_no_more_requests(opens: dict[str, Any]) -> None:
+    """Zarr 3 has a folder for each row of chunks."""
+    bucket = MemoryBucket(["c/old/0"])
+    async with bucket.disk().master() as master:
+        await master.names("/c")
+        bucket.taken()
+        assert not any([await length(master, f"/c/{number // 10}/{number % 10}", **opens) for number in range(300)])
+        assert len(bucket.taken()) == revalidation.PROBES_MAX
 
 
 async def test_other_storages_have_no_maximum_age_unless_one_is_set() -> None:

@@ -83,7 +83,7 @@ class _Flight(Struct):
 class _Folder(Struct):
     """When a name was last found missing in a folder, and when the folder was last listed for such a name.
 
-    probed  the missing paths in it that opens have asked for since `probed_s`
+    probed  the missing paths below it that opens have asked for since `probed_s`
     """
 
     missed_s: float = NEVER_S
@@ -254,7 +254,8 @@ class Revalidation:
         """Ask the storage for a missing path that is being opened, and load it if it is there.
 
         A catalog or a queue can name a file that is younger than any listing. A program that probes many missing names
-        in one folder, such as the chunks of a sparse array, gets the listing's answer after PROBES_MAX of them.
+        in one folder, such as the chunks of a sparse array, gets the listing's answer after PROBES_MAX of them. Such
+        chunks often lie in many missing folders, so names count in the nearest folder that exists.
 
         now_s  when the call arrived, from `now_s`; an answer from after that suffices
 
@@ -267,7 +268,7 @@ class Revalidation:
                 return
             if self._freshness.is_confirmed(subject, top, now_s):
                 return
-            folder = self._folder(paths.parent(path))  # even a missing one: the folders beside it are not affected
+            folder = self._folder(paths.parent(subject.path))
             if folder.probed_s < now_s - ages.listing_s:
                 folder.probed_s, folder.probed = now_s, set()
             if len(folder.probed) >= PROBES_MAX:
