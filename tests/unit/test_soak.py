@@ -21,6 +21,7 @@ from tests.support.soak.errors import (
     Step,
     limit_s,
 )
+from tests.support.soak.on_hosts import census
 from tests.support.soak.on_hosts.census import Census, _is_cache
 from tests.support.soak.resources import Life, Use, excesses
 
@@ -143,6 +144,14 @@ def test_a_master_that_leads_more_often_has_more_connections_but_may_not_leak_th
         assert list(excesses(life)) == ["pooled grew from 38 over 61 to 93"]
 
 
+def test_a_master_that_begins_to_lead_late_is_judged_as_a_leader_too():
+    life = an_hour()
+    life.states = ["leader" if n >= 336 and n % 48 >= 5 else "standby" for n in range(720)]
+    for n, state in enumerate(life.states):
+        life.uses[n] = life.uses[n]._replace(pooled=38 if state == "standby" else 93 + (n - 336) / 2)
+    assert [phrase.split(" grew")[0] for phrase in excesses(life)] == ["pooled as leader"]
+
+
 def test_of_a_mounts_nodes_only_closed_ones_that_the_kernel_knows_by_name_are_a_cache():
     """An epoch adds a node for each file that it reaches, but a node that no lookup leads to has to go."""
     folder, file = (Attributes.of(FileInfo(1, "", "", kind, 1, 0o644, "a", "a")) for kind in (True, False))
@@ -150,3 +159,15 @@ def test_of_a_mounts_nodes_only_closed_ones_that_the_kernel_knows_by_name_are_a_
     replaced, closed, opened, forgotten = (nodes.add(nodes.root, name, file, 0) for name in "aabc")
     replaced.lookups = closed.lookups = opened.lookups = opened.handles = 1
     assert [_is_cache(node) for node in (replaced, closed, opened, forgotten)] == [False, True, False, False]
+
+
+def test_forgotten_nodes_count_as_kept_although_only_a_cached_folder_holds_them(monkeypatch):
+    folder, file = (Attributes.of(FileInfo(1, "", "", kind, 1, 0o644, "a", "a")) for kind in (True, False))
+    nodes = Nodes("/", folder, 0)
+    monkeypatch.setattr(census, "planted", nodes, raising=False)  # a census begins at the modules
+    parent = nodes.add(nodes.root, "d", folder, 0)
+    parent.lookups = 1
+    for number in range(1000):
+        del nodes._by_id[nodes.add(parent, str(number), file, 0).id]
+    nodes.unsaved.clear()
+    assert census.take().kinds["Node"] >= 1000

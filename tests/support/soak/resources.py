@@ -84,6 +84,8 @@ class Life:
         for state in sorted(set(self.states)):
             samples = _thirds(list(zip(self.uses, self.states, strict=True)))
             parts = [[use.pooled for use, found in part if found == state] for part in samples]
+            if min(map(len, parts)) < STATE_SAMPLES_MIN:  # it may have had that state only for a part of its life
+                parts = _thirds([pooled for part in parts for pooled in part])
             if min(map(len, parts)) >= STATE_SAMPLES_MIN:
                 yield f"pooled as {state}", parts
 

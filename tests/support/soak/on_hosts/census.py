@@ -93,6 +93,9 @@ def take() -> Census:
         if queue is not cached and (each in caches or _is_cache(each)):
             cached.append(each)
             continue
+        if queue is cached and _is_node(each) and not _is_cache(each):  # its folder may be all that holds it
+            kept.append(each)
+            continue
         seen.add(each)
         sizes["cached" if queue is cached else "kept"] += (size := _size_of(each))
         sizes["large"] += size * (size > SMALL_BYTES_MAX)
@@ -110,9 +113,13 @@ def take() -> Census:
     return Census(sizes["kept"], sizes["cached"], heap.used + heap.mapped - sizes["large"], common)
 
 
+def _is_node(each: object) -> bool:
+    return type(each).__name__ == "Node" and type(each).__module__ == "pyalluxio.fuse.inodes.nodes"
+
+
 def _is_cache(each: object) -> bool:
     kind = type(each)
-    if kind.__name__ == "Node" and kind.__module__ == "pyalluxio.fuse.inodes.nodes":
+    if _is_node(each):
         # The kernel's cache of names, which the mount prunes at `NODES_WANTED`. Open and replaced files are not in it.
         with contextlib.suppress(AttributeError):  # another thread is still making it
             return each.lookups > 0 and each.has_name and not each.handles
