@@ -24,6 +24,7 @@ from tests.support.soak.errors import (
 from tests.support.soak.on_hosts import census
 from tests.support.soak.on_hosts.census import Census, _is_cache
 from tests.support.soak.resources import Life, Use, excesses
+from tests.support.soak.versions import Versions
 
 
 @pytest.mark.parametrize(
@@ -171,3 +172,16 @@ def test_forgotten_nodes_count_as_kept_although_only_a_cached_folder_holds_them(
         del nodes._by_id[nodes.add(parent, str(number), file, 0).id]
     nodes.unsaved.clear()
     assert census.take().kinds["Node"] >= 1000
+
+
+def test_only_in_an_outage_may_a_read_get_an_expired_version_and_none_before_the_last_one_read():
+    versions = Versions(0)
+    for at_s, version in enumerate("abc"):
+        versions.add(version, 100 * at_s)
+    versions.note_read("b")
+    assert versions.valid(250, []) == {"b", "c"}
+    assert versions.valid(300, []) == {"c"}
+    assert versions.valid(300, [290]) == {"b", "c"}
+    versions.note_read("c")
+    assert versions.valid(300, [290]) == {"c"}
+    assert versions.valid(300, [250]) == {"b", "c"}

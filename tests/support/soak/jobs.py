@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import io
 import itertools
-import math
 import random
 import time
 from collections import defaultdict
@@ -21,6 +20,7 @@ from tests.support.churn.place import together
 from tests.support.soak import errors
 from tests.support.soak.programs import DOORS, content, digest
 from tests.support.soak.team import CHURN, COLLEAGUE, OWNER, USERS, StepFailed, Team
+from tests.support.soak.versions import FILE_AGE_S, Versions
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import pace
 
@@ -29,7 +29,6 @@ FOLDERS, SAMPLES, SAMPLE_BYTES_MAX, SHARDS, SHARD_BYTES = 5, 300, 150_000, 3, 14
 TABLES, COLUMNS, ROWS = 4, "abcdefgh", 100_000
 CHECKPOINT_BYTES = (30_000, 700_000, 6_000_000, 18_000_000)
 COMMITS_OF_A_WRITER = 8
-FILE_AGE_S = 60.0 + 1.0  # the default, and the timeout of a mount
 COUNTER, LOG = "counter/number", "logs/job.log"
 # Read so often that they stay cached: one that a worker owns, and one with an inode.
 HOT = {"model/config": 20_000, "model/weights": 5_000_000}
@@ -283,37 +282,33 @@ async def delta(team: Team, rng: random.Random) -> None:
 
 async def outsider(team: Team, rng: random.Random) -> None:
     """A program adds, replaces and deletes objects in the bucket. No reader gets one that is older than its age."""
-    ends_s: dict[str, dict[str | None, float]] = {}  # when each version of a key was replaced
-    created_s: dict[str, float] = {}
+    versions: dict[str, Versions] = {}
 
     def valid_versions(key: str, began_s: float) -> set[str | None]:
         outages_s = [event.began_s for event in team.events_since(began_s) if errors.BUCKET in event.failing]
-        missing = {None: created_s[key]} if outages_s else {}  # only then does a listing answer for an open
-        oldest_s = min([began_s, *outages_s]) - FILE_AGE_S
-        return {each for each, end_s in (missing | ends_s[key]).items() if end_s >= oldest_s}
+        return versions[key].valid(began_s, outages_s)
 
     async for number in _turns(team, rng, 1.0):
-        recent = list(ends_s)[-30:]
+        recent = list(versions)[-30:]
         new_key = f"inbox/{number}/in-a-new-folder" if number % 8 == 0 else f"inbox/{number}"
         key = new_key if number % 4 == 0 or not recent else rng.choice(recent)
         if number % 2 == 0 and time.monotonic() < team.ends_s - FILE_AGE_S:  # the end finds all changes known
-            data = None if key in ends_s and rng.random() < 0.3 else rng.randbytes(rng.choice((1000, 400_000)))
+            data = None if key in versions and rng.random() < 0.3 else rng.randbytes(rng.choice((1000, 400_000)))
             if data is None:
                 await asyncio.to_thread(team.s3.client.delete_object, Bucket="lake", Key=key)
             else:
                 await asyncio.to_thread(team.s3.put, "lake", key, data)
-            earlier = {each: min(end_s, time.monotonic()) for each, end_s in ends_s.get(key, {}).items()}
-            created_s.setdefault(key, time.monotonic())
-            ends_s[key] = earlier | {data and digest(data): math.inf}
+            versions.setdefault(key, Versions(time.monotonic())).add(data and digest(data), time.monotonic())
             team.contents[key] = {data and digest(data)}
-        elif key not in ends_s:
+        elif key not in versions:
             continue
         host, door, began_s = rng.choice(USERS), rng.choice(DOORS), time.monotonic()
         team.outdated = {key} if len(valid_versions(key, began_s)) > 1 else set()
         with suppress(StepFailed):
             found = await team.step(host, "read", door, key)
-            finding = f"{host} read {found} of {key} by {door} at {began_s}; it had {ends_s[key]}"
+            finding = f"{host} read {found} of {key} by {door} at {began_s}; it had {versions[key].ends_s}"
             team.check(found in valid_versions(key, began_s), finding)
+            versions[key].note_read(found)
 
 
 async def churn(team: Team, rng: random.Random) -> None:
