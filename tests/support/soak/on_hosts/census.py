@@ -28,6 +28,7 @@ LARGE_BYTES = 10_000
 CONTAINERS = (dict, list, set, deque, bytearray)
 # The caches that keep their limit themselves, unlike a BoundedMap or a deque with `maxlen`.
 OTHER_CACHES = {
+    "Catalog": ("containers",),  # a stock of ids, which doubles up to IDS_PER_CALL
     "Hits": ("_routes", "_kept"),
     "Inheritance": ("_log", "_positions"),
     "LogStore": ("_cache",),
