@@ -131,18 +131,19 @@ def test_a_cache_may_fill_for_hours_but_nothing_may_pass_its_ceiling():
     assert list(excesses(Life([Use(80, 40, 40, 900, 0)]))) == ["threads reached 900"]
 
 
+@pytest.mark.parametrize("resource", ["pooled", "memory_mb"])
 @pytest.mark.parametrize("leaking", ["", "leader", "standby"])
-def test_a_master_that_leads_more_often_has_more_connections_but_may_not_leak_them(leaking):
+def test_a_master_that_leads_more_often_uses_more_but_may_not_leak(leaking, resource):
     life = an_hour()
     # After its youth it leads for 45, 75 and 90 % of the three periods, and needs a moment to collect its clients.
     life.states = ["leader" if n % 48 >= (26, 26, 12, 5)[(n + 48) // 192] else "standby" for n in range(720)]
     for n, state in enumerate(life.states):
         usual = 38 if state == "standby" else 61 if life.states[n - 1] == "standby" else 93
-        life.uses[n] = life.uses[n]._replace(pooled=usual + (state == leaking) * 100 * n / 720)
-    assert [phrase.split(" grew")[0] for phrase in excesses(life)] == [f"pooled as {leaking}"] * bool(leaking)
+        life.uses[n] = life.uses[n]._replace(**{resource: usual + (state == leaking) * 100 * n / 720})
+    assert [phrase.split(" grew")[0] for phrase in excesses(life)] == [f"{resource} as {leaking}"] * bool(leaking)
     if not leaking:
         life.states = []
-        assert list(excesses(life)) == ["pooled grew from 38 over 61 to 93"]
+        assert list(excesses(life)) == [f"{resource} grew from 38 over 61 to 93"]
 
 
 def test_a_master_that_begins_to_lead_late_is_judged_as_a_leader_too():

@@ -75,19 +75,21 @@ class Life:
         series["native_mb"] = [each.native_bytes / 1e6 for each in self.censuses]
         series["cached_mb"] = [each.cached_bytes / 1e6 for each in self.censuses]
         parts = {name: _thirds(values) for name, values in series.items()}
-        if by_state := dict(self._pooled_by_state()):
-            del parts["pooled"]
-        return {name: [sorted(part)[len(part) // 4] for part in each] for name, each in (parts | by_state).items()}
+        for name in ("memory_mb", "pooled"):
+            if by_state := dict(self._by_state(name)):
+                del parts[name]
+                parts |= by_state
+        return {name: [sorted(part)[len(part) // 4] for part in each] for name, each in parts.items()}
 
-    def _pooled_by_state(self) -> Iterator[tuple[str, list[Sequence[float]]]]:
-        """Only the leader has clients, so a master that leads more and more often would seem to leak connections."""
+    def _by_state(self, name: str) -> Iterator[tuple[str, list[Sequence[float]]]]:
+        """Only the leader has clients and 15 MB of tables, so a master that leads more often would seem to leak."""
         for state in sorted(set(self.states)):
             samples = _thirds(list(zip(self.uses, self.states, strict=True)))
-            parts = [[use.pooled for use, found in part if found == state] for part in samples]
+            parts = [[getattr(use, name) for use, found in part if found == state] for part in samples]
             if min(map(len, parts)) < STATE_SAMPLES_MIN:  # it may have had that state only for a part of its life
-                parts = _thirds([pooled for part in parts for pooled in part])
+                parts = _thirds([value for part in parts for value in part])
             if min(map(len, parts)) >= STATE_SAMPLES_MIN:
-                yield f"pooled as {state}", parts
+                yield f"{name} as {state}", parts
 
     @property
     def is_long(self) -> bool:
