@@ -112,7 +112,7 @@ def an_hour(**growth):
 
     uses = [Use(*(at(name, n / 720, 0.5) for name in Use._fields)) for n in range(720)]
     sizes = [[at(name, n / 12, 40) * 1e6 for name in ("kept_mb", "cached_mb", "native_mb")] for n in range(12)]
-    return Life(uses, [Census(*each, {"Table.rows": 100 * n}) for n, each in enumerate(sizes)])
+    return Life(uses, [Census(*each, {"Table.rows": 100 * n}, {"Row": 5000 * n}) for n, each in enumerate(sizes)])
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def an_hour(**growth):
 def test_steady_growth_is_a_finding_and_a_plateau_is_none(name, in_an_hour):
     (phrase,) = excesses(an_hour(**{name: lambda share: share * in_an_hour}))
     assert phrase.startswith(f"{name} grew from")
-    assert ("700 Table.rows" in phrase) == (name == "kept_mb")
+    assert ("700 Table.rows, 35 kB of Row" in phrase) == (name == "kept_mb")
     assert not list(excesses(an_hour(**{name: lambda share: min(share, 0.4) * 10 * in_an_hour})))
 
 

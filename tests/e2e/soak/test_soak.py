@@ -71,6 +71,7 @@ def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path)
 
     with team_before(seaweedfs, tmp_path) as team:
         asyncio.run(soak())
+    resources.save(lives, tmp_path / "lives.json")
     resources.report(lives)
     team.findings += [f"{process}: {phrase}" for process, life in lives.items() for phrase in resources.excesses(life)]
     assert not team.findings, "\n".join(team.findings[:10])

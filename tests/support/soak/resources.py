@@ -8,7 +8,7 @@ import os
 import re
 import statistics
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -186,9 +186,17 @@ def excesses(life: Life) -> Iterator[str]:
 
 
 def _growing(life: Life) -> str:
-    before, after = life.censuses[len(life.censuses) // 3].kinds, life.censuses[-1].kinds
-    most = sorted(after, key=lambda name: before.get(name, 0) - after[name])[:10]
-    return ", by " + ", ".join(f"{after[name] - before.get(name, 0)} {name}" for name in most)
+    before, after = life.censuses[len(life.censuses) // 3], life.censuses[-1]
+    counts = Counter(after.kinds) - Counter(before.kinds)
+    sizes = Counter(after.kinds_bytes) - Counter(before.kinds_bytes)
+    phrases = [f"{count} {name}" for name, count in counts.most_common(10)]
+    phrases += [f"{size // 1000} kB of {name}" for name, size in sizes.most_common(5)]
+    return ", by " + ", ".join(phrases)
+
+
+def save(lives: Lives, file: Path) -> None:
+    """Keep all samples, so that a finding can be studied without another run."""
+    file.write_text(json.dumps([[*process, life.uses, life.states, life.censuses] for process, life in lives.items()]))
 
 
 def report(lives: Lives) -> None:

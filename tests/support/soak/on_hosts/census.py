@@ -24,7 +24,6 @@ FOLDER = Path("/tmp/census")
 LEAK = Path("/tmp/leak")  # if it exists, all servers of the host leak; it has the amounts for a second
 LOOK_S = 1.0
 SMALL_BYTES_MAX = 512  # Python takes larger objects from malloc
-LARGE_BYTES = 10_000
 CONTAINERS = (dict, list, set, deque, bytearray)
 # The caches that keep their limit themselves, unlike a BoundedMap or a deque with `maxlen`.
 OTHER_CACHES = {
@@ -47,12 +46,14 @@ class Census(NamedTuple):
     kept_bytes    of the objects that are in no cache
     native_bytes  what malloc has handed out for other things than Python's objects
     kinds         the kept objects by their class, and their entries by their container
+    kinds_bytes   the size of the kept objects by their class
     """
 
     kept_bytes: int
     cached_bytes: int
     native_bytes: int
     kinds: dict[str, int]
+    kinds_bytes: dict[str, int]
 
 
 class _Malloc(ctypes.Structure):
@@ -82,11 +83,12 @@ def take() -> Census:
     gc.collect()
     mallinfo = ctypes.CDLL(None).mallinfo2
     mallinfo.restype = _Malloc
-    heap, kinds, sizes = mallinfo(), Counter[str](), Counter[str]()
+    heap, kinds, kinds_bytes, sizes = mallinfo(), Counter[str](), Counter[str](), Counter[str]()
     rest, tasks = gc.get_objects(), sys.modules.get("asyncio.tasks")
     kept = [sys.modules, *(each for each in rest if tasks and type(each) is tasks.Task)]
     cached, seen, caches = list[object](), _Marks(), _Marks()
     seen.add(kinds)
+    seen.add(kinds_bytes)
     seen.add(sizes)
     while queue := kept or cached or rest:  # the collector knows objects that only C holds, but no frozen ones
         if (each := queue.pop()) in seen:
@@ -103,15 +105,15 @@ def take() -> Census:
         (cached if queue is cached else kept).extend(gc.get_referents(each))
         if queue is not cached:
             kinds[name := type(each).__qualname__] += 1
-            if size > LARGE_BYTES:
-                kinds[f"kB of large {name}"] += size // 1000
+            kinds_bytes[name] += size
             for field, value, is_cache in _containers_of(each):
                 if is_cache:
                     caches.add(value)
                 else:
                     kinds[f"{name}.{field}"] += len(value)
     common = {name: count for name, count in kinds.items() if count >= 20}
-    return Census(sizes["kept"], sizes["cached"], heap.used + heap.mapped - sizes["large"], common)
+    large = {name: size for name, size in kinds_bytes.items() if size >= 2000}
+    return Census(sizes["kept"], sizes["cached"], heap.used + heap.mapped - sizes["large"], common, large)
 
 
 def _is_node(each: object) -> bool:
