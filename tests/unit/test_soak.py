@@ -154,6 +154,31 @@ def test_a_master_that_begins_to_lead_late_is_judged_as_a_leader_too():
     assert [phrase.split(" grew")[0] for phrase in excesses(life)] == ["pooled as leader"]
 
 
+def a_master(state_at, leak_mb=0, kept_leak_mb=0):
+    """Return an hour with the memory that was measured in each state, and with leaks of so much in that hour."""
+    memory_mb = {"standby": 79, "former leader": 124, "leader": 140}
+    kept_mb = {"standby": 40.7, "former leader": 56.9, "leader": 71.7}
+    states, counted = [state_at(n / 12) for n in range(720)], range(15, 720, 30)
+    uses = [Use(memory_mb[state] + leak_mb * n / 720, 30, 30, 40, 0) for n, state in enumerate(states)]
+    censuses = [Census((kept_mb[states[n]] + kept_leak_mb * n / 720) * 1e6, 0, 0, {}, {}) for n in counted]
+    return Life(uses, censuses, states, [states[n] for n in counted])
+
+
+@pytest.mark.parametrize(
+    "state_at",
+    [
+        lambda minute: "standby" if minute < 25 else "former leader" if 28 < minute < 43 else "leader",
+        lambda minute: "standby" if minute < 30 else "leader",
+        lambda minute: "standby" if minute < 36 else "leader",
+        lambda minute: "leader" if minute < 28 else "former leader",
+        lambda minute: "leader" if minute % 10 < 5 else "former leader",
+    ],
+)
+def test_a_masters_changes_of_state_neither_look_like_a_leak_nor_hide_one(state_at):
+    assert not list(excesses(a_master(state_at)))
+    assert {phrase.split()[0] for phrase in excesses(a_master(state_at, 70, 4))} == {"memory_mb", "kept_mb"}
+
+
 def test_of_a_mounts_nodes_only_closed_ones_that_the_kernel_knows_by_name_are_a_cache():
     """An epoch adds a node for each file that it reaches, but a node that no lookup leads to has to go."""
     folder, file = (Attributes.of(FileInfo(1, "", "", kind, 1, 0o644, "a", "a")) for kind in (True, False))
@@ -173,6 +198,12 @@ def test_forgotten_nodes_count_as_kept_although_only_a_cached_folder_holds_them(
         del nodes._by_id[nodes.add(parent, str(number), file, 0).id]
     nodes.unsaved.clear()
     assert census.take().kinds["Node"] >= 1000
+
+
+def test_answers_have_their_age_again_as_soon_as_the_servers_see_the_bucket():
+    outage, slow_line = (Event("", "", (failing,), 0, over_s=60, ended_s=62) for failing in (BUCKET, SLOW))
+    assert [outage.hides_bucket_at(at_s) for at_s in (30, 64, 66)] == [True, True, False]
+    assert not slow_line.hides_bucket_at(30)
 
 
 def test_only_in_an_outage_may_a_read_get_an_expired_version_and_none_before_the_last_one_read():

@@ -105,6 +105,10 @@ class Event:
         has_lost_mount = MOUNT in own and door == "mount" and step.began_s <= back_s
         return ((has_lost_worker or is_cut_off) and name not in STARTING_OVER) or has_lost_mount
 
+    def hides_bucket_at(self, began_s: float) -> bool:
+        """Return whether a read that has met the event may get an answer of any age. A mount keeps one for a second."""
+        return BUCKET in self.failing and began_s <= self.over_s + NOTICE_S + 1
+
     def delays_log_of(self, host: str) -> bool:
         """Return whether the bytes of a host's log may take more than LOG_S meanwhile."""
         return self.failing != (ENDPOINT,) and (self.failing != (MOUNT,) or host == self.host)

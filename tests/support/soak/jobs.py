@@ -285,7 +285,7 @@ async def outsider(team: Team, rng: random.Random) -> None:
     versions: dict[str, Versions] = {}
 
     def valid_versions(key: str, began_s: float) -> set[str | None]:
-        outages_s = [event.began_s for event in team.events_since(began_s) if errors.BUCKET in event.failing]
+        outages_s = [event.began_s for event in team.events_since(began_s) if event.hides_bucket_at(began_s)]
         return versions[key].valid(began_s, outages_s)
 
     async for number in _turns(team, rng, 1.0):

@@ -11,6 +11,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -22,11 +23,15 @@ from tests.support.soak.team import HOSTS, Team
 from tests.support.waiting import pace
 
 INTERVAL_S = 5.0
-CENSUSES = 12  # in a run; each takes a server a second or two
+CENSUSES, CENSUS_S_MIN = 24, 40.0  # in a run, and between two; each takes a server a second or two
 # The first part of a life, in which imports end and pools fill, is only held to `CEILINGS`. So is a life with fewer
 # censuses after that.
 YOUTH_SHARE, CENSUSES_MIN = 0.2, 6
-STATE_SAMPLES_MIN = 12  # of each third, for which a master has to lead, or to stand by, to be judged in that state
+# A leader has clients and 15 MB of tables, and a former one keeps the libraries of its storages. So a master is judged
+# within each state of which each period has so many samples.
+STATE_SAMPLES_MIN = {"memory_mb": 12, "pooled": 12, "kept_mb": 2, "native_mb": 2}
+# The limit of all memory allows for caches that fill, so it falls with the time between periods, down to this share.
+MEMORY_SHARE_MIN = 0.5
 # By words of the command line: the role, and the names of its logs.
 ROLES = {
     "run master": (MASTER, "master*.log*"),
@@ -62,34 +67,35 @@ NOISE = {
 }
 
 
+class Trend(NamedTuple):
+    lows: list[float]  # the lower quartile of each of three periods; peaks do not count
+    shares: list[float]  # the time from each to the next, in thirds of the grown life
+
+
 @dataclass
 class Life:
     uses: list[Use] = field(default_factory=list)
     censuses: list[Census] = field(default_factory=list)
-    states: list[str] = field(default_factory=list)  # of a master, at each use
+    # Of a master, at each use and at each census.
+    states: list[str] = field(default_factory=list)
+    census_states: list[str] = field(default_factory=list)
 
-    def thirds(self) -> dict[str, list[float]]:
-        """Return for each resource the lower quartile of each third of the life after its youth. Peaks do not count."""
+    def trends(self) -> dict[str, Trend]:
+        """Return that of each resource after the youth; for some of a master, one for each state."""
         series = dict(zip(Use._fields, zip(*self.uses, strict=True), strict=True))
         series["kept_mb"] = [each.kept_bytes / 1e6 for each in self.censuses]
         series["native_mb"] = [each.native_bytes / 1e6 for each in self.censuses]
         series["cached_mb"] = [each.cached_bytes / 1e6 for each in self.censuses]
-        parts = {name: _thirds(values) for name, values in series.items()}
-        for name in ("memory_mb", "pooled"):
-            if by_state := dict(self._by_state(name)):
-                del parts[name]
-                parts |= by_state
-        return {name: [sorted(part)[len(part) // 4] for part in each] for name, each in parts.items()}
-
-    def _by_state(self, name: str) -> Iterator[tuple[str, list[Sequence[float]]]]:
-        """Only the leader has clients and 15 MB of tables, so a master that leads more often would seem to leak."""
-        for state in sorted(set(self.states)):
-            samples = _thirds(list(zip(self.uses, self.states, strict=True)))
-            parts = [[getattr(use, name) for use, found in part if found == state] for part in samples]
-            if min(map(len, parts)) < STATE_SAMPLES_MIN:  # it may have had that state only for a part of its life
-                parts = _thirds([value for part in parts for value in part])
-            if min(map(len, parts)) >= STATE_SAMPLES_MIN:
-                yield f"{name} as {state}", parts
+        trends = {}
+        for name, values in series.items():
+            states = self.states if name in Use._fields else self.census_states
+            by_state = dict(_by_state(states, STATE_SAMPLES_MIN[name])) if name in STATE_SAMPLES_MIN else {}
+            whole = _thirds(range(len(values)))
+            for suffix, periods in (by_state or {"": whole}).items():
+                lows = [sorted(values[at] for at in period)[len(period) // 4] for period in periods]
+                times = [period[len(period) // 4] / len(whole[0]) for period in periods]
+                trends[name + suffix] = Trend(lows, [later - earlier for earlier, later in pairwise(times)])
+        return trends
 
     @property
     def is_long(self) -> bool:
@@ -102,6 +108,16 @@ Lives = defaultdict[tuple[str, str, int], Life]  # by host, role and process
 def _thirds(values: Sequence[Any]) -> list[Sequence[Any]]:
     grown = values[int(len(values) * YOUTH_SHARE) :]
     return [grown[number * len(grown) // 3 : (number + 1) * len(grown) // 3] for number in range(3)]
+
+
+def _by_state(states: Sequence[str], samples_min: int) -> Iterator[tuple[str, list[Sequence[int]]]]:
+    """Yield for each state that has enough samples their numbers, in three periods."""
+    for state in sorted(set(states)):
+        periods = [[at for at in third if states[at] == state] for third in _thirds(range(len(states)))]
+        if min(map(len, periods)) < samples_min:  # it may have had that state only for a part of its life
+            periods = _thirds([at for period in periods for at in period])
+        if min(map(len, periods)) >= samples_min:
+            yield f" as {state}", periods
 
 
 def processes_of(host: Host) -> Iterator[tuple[int, str]]:
@@ -119,7 +135,7 @@ def processes_of(host: Host) -> Iterator[tuple[int, str]]:
 async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
     """Sample all processes until the run is over. The servers on the `counted` hosts also take censuses, in turns."""
     logs, sizes = dict(ROLES.values()), {}
-    census_s, due_s = (team.ends_s - time.monotonic()) / CENSUSES, {}
+    census_s, due_s = max(CENSUS_S_MIN, (team.ends_s - time.monotonic()) / CENSUSES), {}
     while not team.is_over:
         for host in (host for host in HOSTS if team.site.host(host).process):
             files = [Path(at, name) for at, _, names in os.walk(team.disk(host)) for name in names if name[0].isalpha()]
@@ -132,7 +148,7 @@ async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
                     memory_mb, threads = int(status["RssAnon"].split()[0]) / 1000, int(status["Threads"])
                     use = Use(memory_mb, *_descriptors(pid), threads, logged / 1000)
                     life = lives[host, role, pid]
-                    life.states += [_state(own_logs)] if role == MASTER else []
+                    life.states += [_state(own_logs, life.states)] if role == MASTER else []
                     life.uses.append(use)
                     file = team.site.host(host).root / census.FOLDER.relative_to("/") / status["NSpid"].split()[-1]
                     _collect(file, life)
@@ -145,10 +161,12 @@ async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
         await pace(INTERVAL_S)
 
 
-def _state(logs: Sequence[Path]) -> str:
+def _state(logs: Sequence[Path], earlier: Sequence[str]) -> str:
     """Return what a master has last logged about itself. A paused one could not be asked."""
     lines = [line for file in logs for line in re.findall(rb"(?m)^.* This master is \w+ in term", file.read_bytes())]
-    return "leader" if b" LEADER " in max(lines, default=b"") else "standby"
+    if b" LEADER " in max(lines, default=b""):
+        return "leader"
+    return "former leader" if "leader" in earlier else "standby"
 
 
 def _descriptors(pid: int) -> tuple[int, int]:
@@ -168,6 +186,7 @@ def _descriptors(pid: int) -> tuple[int, int]:
 def _collect(file: Path, life: Life) -> None:
     if file.exists() and (text := file.read_text()):
         life.censuses.append(Census(*json.loads(text)))
+        life.census_states += life.states[-1:]
         file.unlink()
 
 
@@ -178,9 +197,14 @@ def excesses(life: Life) -> Iterator[str]:
             yield f"{name} reached {max(values):g}"
     if not life.is_long:
         return
-    for name, (first, second, third) in life.thirds().items():
-        if name != "cached_mb" and min(second - first, third - second) > NOISE[name.split()[0]]:
-            yield f"{name} grew from {first:g} over {second:g} to {third:g}" + _growing(life) * (name == "kept_mb")
+    for name, ((first, second, third), shares) in life.trends().items():
+        resource = name.split()[0]
+        scales = [min(max(MEMORY_SHARE_MIN, share), 1) if resource == "memory_mb" else 1 for share in shares]
+        if (
+            resource != "cached_mb"
+            and min((second - first) / scales[0], (third - second) / scales[1]) > NOISE[resource]
+        ):
+            yield f"{name} grew from {first:g} over {second:g} to {third:g}" + _growing(life) * (resource == "kept_mb")
     if (usual_kb := statistics.median(use.logged_kb for use in life.uses)) > USUAL_LOGGED_KB_MAX:
         yield f"logged_kb stayed at {usual_kb:g}"
 
@@ -196,11 +220,12 @@ def _growing(life: Life) -> str:
 
 def save(lives: Lives, file: Path) -> None:
     """Keep all samples, so that a finding can be studied without another run."""
-    file.write_text(json.dumps([[*process, life.uses, life.states, life.censuses] for process, life in lives.items()]))
+    file.write_text(json.dumps([[process, vars(life)] for process, life in lives.items()]))
 
 
 def report(lives: Lives) -> None:
     for process, life in sorted(lives.items()):
         if life.is_long:
-            print(*process, *(f"{name} {'/'.join(f'{x:.1f}' for x in part)}" for name, part in life.thirds().items()))
+            lows = {name: "/".join(f"{low:.1f}" for low in trend.lows) for name, trend in life.trends().items()}
+            print(*process, *(f"{name} {text}" for name, text in lows.items()))
             print("   ", _growing(life)[2:])

@@ -28,6 +28,7 @@ CONTAINERS = (dict, list, set, deque, bytearray)
 # The caches that keep their limit themselves, unlike a BoundedMap or a deque with `maxlen`.
 OTHER_CACHES = {
     "Catalog": ("containers",),  # a stock of ids, which doubles up to IDS_PER_CALL
+    "History": ("buckets",),
     "Hits": ("_routes", "_kept"),
     "Inheritance": ("_log", "_positions"),
     "LogStore": ("_cache",),
@@ -36,6 +37,7 @@ OTHER_CACHES = {
     "Replication": ("_removed",),
     "SyncTimes": ("_spans", "_pages", "_removed_s"),
     "UnreportedReads": ("_bytes",),
+    "WithheldBlocks": ("_groups", "_folders"),  # one id for each row of the catalog, as test_catalog.py checks
     "_Sequence": ("paths",),
 }
 _LRU_CACHE = type(functools.cache(int))
