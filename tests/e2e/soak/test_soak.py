@@ -78,7 +78,7 @@ def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path)
     assert team.steps.keys() >= STEPS
     assert MINUTES < 60 or len(team.events) >= len(faults.FAULTS), "not every fault has had its turn"
     assert MINUTES < 60 or team.steps["line in time"], "every line of a log had an excuse for being late"
-    long_lived = {role for (_, role, _), life in lives.items() if life.is_long}
+    long_lived = {role for (_, role, _), life in lives.items() if len(life.censuses) >= resources.CENSUSES * 2 / 3}
     assert MINUTES < 60 or long_lived >= {MASTER, WORKER, ENDPOINT, MOUNT}, "too short a life hides a leak"
     assert {role for _, role, _ in lives} == dict(resources.ROLES.values()).keys()
 

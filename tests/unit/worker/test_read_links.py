@@ -35,7 +35,7 @@ from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.disk.disk import Disk
-from pyalluxio.worker.hits import disk_hits, hit_log, replies
+from pyalluxio.worker.hits import cached_blocks, disk_hits, hit_log, replies
 from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks
 from pyalluxio.worker.leases.table import Leased
 from pyalluxio.worker.serving.link import Link
@@ -197,6 +197,17 @@ async def test_a_large_miss_is_neither_read_back_nor_relayed(
     assert sum(read_back) <= PIECE_BYTES and sum(copied) < len(LONG) // 100
     assert (sum(hosted) >= len(LONG) - 7, A in site.worker.committed) == (is_lent, is_admitted)
     assert not files_of_uncached_ranges()
+
+
+async def test_only_the_newest_large_blocks_keep_their_checksums(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+    """They outlive their blocks, so a worker would grow with each one that it has ever served."""
+    site, remember, remembered = await start(), CachedBlocks._remember, []
+    monkeypatch.setattr(cached_blocks, "REMEMBERED_BYTES_MAX", 2 * len(LONG))
+    monkeypatch.setattr(CachedBlocks, "_remember", lambda *of: remembered.append(of[0]._remembered) or remember(*of))
+    for block in (A, B, C):
+        await site.worker.new_blocks.put(block, LONG)
+        assert await site.link.read(block, 0, len(LONG), CACHED_ONLY) == LONG
+    assert [block for block, _ in remembered[-1]] == [B, C]
 
 
 async def test_a_load_is_fetched_by_a_serving_process(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -16,6 +16,7 @@ import mmap
 import os
 import sys
 import threading
+from array import array
 from collections import Counter, defaultdict, deque
 from pathlib import Path
 from typing import NamedTuple
@@ -24,9 +25,10 @@ FOLDER = Path("/tmp/census")
 LEAK = Path("/tmp/leak")  # if it exists, all servers of the host leak; it has the amounts for a second
 LOOK_S = 1.0
 SMALL_BYTES_MAX = 512  # Python takes larger objects from malloc
-CONTAINERS = (dict, list, set, deque, bytearray)
+CONTAINERS = (dict, list, set, deque, bytearray, array)
 # The caches that keep their limit themselves, unlike a BoundedMap or a deque with `maxlen`.
 OTHER_CACHES = {
+    "CachedBlocks": ("_remembered",),
     "Catalog": ("containers",),  # a stock of ids, which doubles up to IDS_PER_CALL
     "History": ("buckets",),
     "Hits": ("_routes", "_kept"),
@@ -35,6 +37,7 @@ OTHER_CACHES = {
     "Passes": ("_passes",),
     "ReadOrder": ("_positions",),
     "Replication": ("_removed",),
+    "Segment": ("offsets",),  # until a snapshot shortens the log
     "SyncTimes": ("_spans", "_pages", "_removed_s"),
     "UnreportedReads": ("_bytes",),
     "WithheldBlocks": ("_groups", "_folders"),  # one id for each row of the catalog, as test_catalog.py checks
