@@ -6,6 +6,8 @@ Servers run on Linux only, and use its calls directly or through `system_calls.p
 from __future__ import annotations
 
 import os
+import socket
+import struct
 import sys
 from collections.abc import Callable
 
@@ -17,6 +19,11 @@ def at_fork(**hooks: Callable[[], object]) -> None:
     """Register the hooks of `os.register_at_fork`, if this system has forks."""
     if sys.platform != "win32":
         os.register_at_fork(**hooks)
+
+
+def reset_on_close(connection: socket.socket) -> None:
+    """Let a close of the socket, also by the death of the process, discard what the kernel has not delivered yet."""
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("HH" if IS_WINDOWS else "ii", 1, 0))
 
 
 def cpu_count() -> int:

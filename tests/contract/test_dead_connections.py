@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import os
 import secrets
+import socket
+import struct
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -26,6 +29,7 @@ from pyalluxio.ufs.hdfs import name_node
 from pyalluxio.ufs.objects import dead_connections
 
 IDLE_S = 1.0
+SO_ATTACH_FILTER, SO_DETACH_FILTER = 26, 27
 
 
 @pytest.fixture(autouse=True)
@@ -71,6 +75,40 @@ async def test_s3(s3: S3Server) -> None:
         address = {"alluxio.underfs.s3.endpoint": f"http://{HOST}:{relay.port}"}
         await use_before_and_after(relay, f"s3://{s3.new_bucket()}", s3.options | address)
         assert not relay.dropped_count
+
+
+def lose_data(listener: socket.socket) -> None:
+    """Let the kernel drop the packets to a socket that are longer than a TCP header, until the filter is detached."""
+    load_length, if_greater, keep = 0x80, 0x25, 0x06  # of classic BPF
+    steps = ((load_length, 0, 0, 0), (if_greater, 0, 1, 60), (keep, 0, 0, 0), (keep, 0, 0, 60))
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+    listener.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", len(steps), ctypes.addressof(code)))
+
+
+@pytest.mark.parametrize("length", [10, 2 << 20])
+async def test_a_request_that_was_given_up_does_not_arrive_later(
+    s3: S3Server, monkeypatch: pytest.MonkeyPatch, length: int
+) -> None:
+    """The kernel went on sending a PUT after an outage, and brought back a file that had been deleted since."""
+    monkeypatch.setattr(dead_connections, "SILENT_S", IDLE_S)
+    with socket.create_server((HOST, 0)) as listener:
+        listener.settimeout(30)
+        lose_data(listener)
+        address = {"alluxio.underfs.s3.endpoint": f"http://{HOST}:{listener.getsockname()[1]}"}
+        store = ufs.open("s3://lake", s3.options | address)
+        writing = asyncio.create_task(store.write("s3://lake/a", bytes(length)))
+        try:
+            (first, _), (repeated, _) = [await asyncio.to_thread(listener.accept) for _ in range(2)]
+            with first, repeated:
+                first.setsockopt(socket.SOL_SOCKET, SO_DETACH_FILTER, 0)
+                first.settimeout(30)
+                with pytest.raises(ConnectionResetError):
+                    pytest.fail(f"{await asyncio.to_thread(first.recv, 20)!r} has arrived")
+        finally:
+            listener.close()
+            writing.cancel()
+            await asyncio.wait([writing])
+            await store.close()
 
 
 @pytest.mark.azure

@@ -9,6 +9,8 @@ Rule 1: a connection that has been idle for `IDLE_S` is not used again.
 Rule 2: a connection is dead if its peer has acknowledged nothing for `SILENT_S`. A service that is only slow still
         acknowledges. obstore has no option for this, but its HTTP library does the same after 30 s.
 Rule 3: a request has stalled if no byte has moved in either direction for its timeout.
+Rule 4: a connection ends with a reset; obstore's do not. After a plain close, the kernel would go on sending a request
+        that was given up. It could arrive long after its repetition, and bring back a file that was deleted since.
 
 So a request loses one such wait at most: by then, the other dead connections have expired. TCP_USER_TIMEOUT cannot
 enforce rule 2, since it also ends connections whose peer reads slowly.

@@ -16,6 +16,7 @@ import time
 from collections import deque
 from typing import Any
 
+from pyalluxio.portable import reset_on_close
 from pyalluxio.ufs.objects.dead_connections import end_when_silent
 
 NEXT_ADDRESS_AFTER_S = 0.25
@@ -61,4 +62,5 @@ def _connected(connection: socket.socket) -> socket.socket:
         raise OSError(code, os.strerror(code))
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     end_when_silent(connection)
+    reset_on_close(connection)  # rule 4 of `dead_connections.py`
     return connection

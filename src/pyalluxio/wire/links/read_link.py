@@ -11,7 +11,6 @@ import asyncio
 import select
 import socket
 import ssl
-import struct
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
 from time import monotonic
@@ -19,6 +18,7 @@ from time import monotonic
 from google_crc32c import extend
 
 from pyalluxio.errors import DeadlineExceeded, Status, Unreachable, from_status
+from pyalluxio.portable import reset_on_close
 from pyalluxio.wire.blocks import read_frames
 from pyalluxio.wire.blocks.buffers import blank
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
@@ -194,7 +194,7 @@ class ReadLink:
         """Like `close`, but the worker learns of it ahead of the bytes that it has not taken yet."""
         self.has_call = False
         with suppress(OSError):
-            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            reset_on_close(self._socket)
         self.close()
 
     def interrupt(self) -> None:
