@@ -111,6 +111,37 @@ async def test_a_request_that_was_given_up_does_not_arrive_later(
             await store.close()
 
 
+async def test_a_cancelled_request_is_taken_back_although_the_kernel_has_all_of_it(s3: S3Server) -> None:
+    """Its thread kept the connection for 15 s, in which a late DELETE could remove a newer version."""
+    with socket.create_server((HOST, 0)) as listener:
+        listener.settimeout(30)
+        lose_data(listener)
+        address = {"alluxio.underfs.s3.endpoint": f"http://{HOST}:{listener.getsockname()[1]}"}
+        store = ufs.open("s3://lake", s3.options | address)
+        deleting = asyncio.create_task(store._objects.delete(["a"]))
+        try:
+            with (await asyncio.to_thread(listener.accept))[0] as first:
+                await asyncio.to_thread(wait_until, lambda: is_unacknowledged(first))
+                deleting.cancel()
+                await asyncio.to_thread(
+                    wait_until, lambda: not is_unacknowledged(first), timeout_s=dead_connections.SILENT_S - 2
+                )
+        finally:
+            deleting.cancel()
+            await asyncio.wait([deleting])
+            await store.close()
+
+
+def is_unacknowledged(accepted: socket.socket) -> bool:
+    """Return whether the kernel has bytes to send at the other end of a connection."""
+    try:
+        ends = [f":{port:04X}" for _, port in (accepted.getpeername(), accepted.getsockname())]
+    except OSError:  # it was reset
+        return False
+    rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines()[1:])
+    return any([row[1][-5:], row[2][-5:]] == ends and int(row[4].partition(":")[0], 16) for row in rows)
+
+
 @pytest.mark.azure
 async def test_azure(azure: AzureServer) -> None:
     """It has other connections than S3, which Google Cloud has, too."""

@@ -117,6 +117,7 @@ class _WatchedSocket:
             try:
                 return call(buffer)
             except TimeoutError as error:
+                stop_if_cancelled()  # the kernel may still be sending
                 if error.errno == errno.ETIMEDOUT or progress.has_stalled():  # the first is the kernel's verdict
                     raise
 

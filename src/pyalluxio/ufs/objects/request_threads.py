@@ -28,6 +28,6 @@ async def in_thread(threads: Executor, request: Callable[[], _T]) -> _T:
 
 
 def stop_if_cancelled() -> None:
-    """Call this before sending. Its exception is none that a library would handle."""
+    """Call this before sending, and while waiting. Its exception is none that a library would handle."""
     if (cancelled := _cancelled.get()) is not None and cancelled.is_set():
         raise asyncio.CancelledError
