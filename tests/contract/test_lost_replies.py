@@ -19,7 +19,7 @@ from tests.support.storage.odd_service import Answer, OddService, Request, odd_s
 from pyalluxio import ufs
 from pyalluxio.ufs import ABSENT, Condition, CreateOptions, Ufs
 from pyalluxio.ufs.gcs.uploads import LIMITS
-from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
+from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown, Repetitions
 from pyalluxio.ufs.objects.parted_writer import WHOLE_BYTES_MAX
 from pyalluxio.wire.blocks.checksums import crc32c
 from pyalluxio.worker.uploads.transfer import Destination, LocalTransfer
@@ -93,6 +93,22 @@ async def test_an_upload(bucket: Bucket, is_large: bool, is_overtaken: bool) -> 
         assert await transfer.close(condition=condition) == (await store.status("/f")).content_hash
     await transfer.abort()
     assert await store.read("/f", 0, 1) == (b"t" if is_overtaken else b"o")
+    assert transfer.was_repeated
+
+
+@pytest.mark.parametrize("status", [None, 429, 504])
+async def test_a_success_shows_whether_an_earlier_request_may_follow(bucket: Bucket, status: int | None) -> None:
+    """A proxy that answers 504 may still deliver it, after the file is deleted. A throttled one has done nothing."""
+    await (await bucket.store.create("/first")).close(condition=ABSENT)
+    if status is not None:
+        bucket.odd.answer(
+            lambda request: request.method == "PUT" and request.path.endswith("/f"), Answer(status), times=1
+        )
+    writer = await bucket.store.create("/f")
+    await writer.write(b"ours")
+    with (repetitions := Repetitions()).noting():
+        await writer.close(condition=ABSENT)
+    assert repetitions.has_any == (status == 504)
 
 
 @pytest.mark.parametrize("is_overtaken", [False, True])

@@ -305,3 +305,30 @@ def test_uploads_leave_no_parts_in_the_bucket_if_workers_join(s3: S3Server, tmp_
         for upload in uploads[4:]:
             client.abort_multipart_upload(**upload)
         wait_until(lambda: not s3.unfinished_uploads(bucket), 30, "the end of the uploads in the bucket")
+
+
+@pytest.mark.parametrize(
+    ("way", "length_bytes"), [("bytes", 9), ("stream", 3 << 20), ("endpoint", 9), ("async", 9), ("async", 3 << 20)]
+)
+def test_a_request_that_a_proxy_has_held_brings_back_no_file(
+    setting: Setting, way: str, length_bytes: int, tmp_path: Path
+) -> None:
+    """Its repetition has succeeded, and the file was deleted, before it reaches the bucket."""
+    key, odd, fs = f"held/{way}-{length_bytes}", setting.odd, setting.fs
+    path, data = f"/{setting.bucket}/{key}", os.urandom(length_bytes)
+
+    def stores(request: Request) -> bool:
+        return request.method == "PUT" and request.path.endswith(key)
+
+    odd.answer(stores, Answer(504), times=1)
+    if way == "async":
+        fs.write_bytes(path, data, recursive=True, write_type="ASYNC_THROUGH")
+        fs.persist(path, wait_s=60)
+    else:
+        with ExitStack() as stack:
+            writer_of(setting, way, stack, tmp_path)(key, data)
+    fs.delete(path)
+    assert odd.forwarded(odd.seen(stores)[0]).status == 200
+    assert not fs.exists(path)
+    assert path not in [each.path for each in fs.list_status(f"/{setting.bucket}/held", sync_interval_ms=0)]
+    assert "Contents" not in setting.service.client.list_objects_v2(Bucket=setting.bucket, Prefix=key)

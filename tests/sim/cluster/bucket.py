@@ -2,7 +2,7 @@
 
 A request takes effect at one instant, and its caller does not know which: once it is sent, it also takes effect if the
 caller is cancelled or killed, and its reply may be lost. The request that stores an upload may even take effect after
-its caller has seen it fail. An upload in parts stays open until it is completed or aborted.
+its caller has seen it fail, or its repetition succeed. An upload in parts stays open until it is completed or aborted.
 Both mounts use this bucket, with different prefixes.
 """
 
@@ -20,6 +20,7 @@ from pyalluxio.errors import AlluxioError, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs import Condition
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Ufs, UfsReader, UfsWriter
+from pyalluxio.ufs.objects.lost_replies import note_repetition
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Fetched, Objects, Page, Permissions, Stored, is_unchanged
 from tests.sim.cluster.process import Process, current
@@ -62,6 +63,8 @@ class Bucket:
         self.troubled_s = -math.inf  # until when a request has failed, or was very slow
         self.late_count = 0  # so many of the next uploads fail, and take effect afterwards
         self.late_until_s = -math.inf
+        self.repeated_count = 0  # of so many, the first request is held up, and the second succeeds
+        self._held: dict[str, list[Callable[[], None]]] = {}  # those first requests, by key
         # Uploads and downloads that were begun and not ended.
         self.transfers: dict[object, tuple[Process, str]] = {}
 
@@ -89,6 +92,8 @@ class Bucket:
     def remove(self, key: str) -> None:
         if self.objects.pop(key, None) is not None:
             self._changed(key, f"deletes {key}")
+            for arrive in self._held.pop(key, ()):
+                self._cluster.after(0.1 + self._rng.random(), arrive)
 
     def _changed(self, key: str, what: str) -> None:
         self._cluster.trace("bucket", what)
@@ -97,24 +102,45 @@ class Bucket:
     def _troubled(self, seconds: float) -> None:
         self.troubled_s = max(self.troubled_s, self._cluster.now_s + seconds)
 
-    async def upload(self, effect: Callable[[], _T]) -> _T:
+    def hold_first_request(self, store: _Store) -> None:
+        """Let a request that is about to be repeated arrive soon after its key is deleted, or else after `LATE_S`."""
+        if not store.would_succeed():
+            return
+        pending = [store]
+
+        def arrive() -> None:
+            if pending:
+                self._arrive_late(pending.pop(), "fault: request applied after its repetition")
+
+        self.repeated_count -= 1
+        self._held.setdefault(store.key, []).append(arrive)
+        self.late_until_s = max(self.late_until_s, self._cluster.now_s + LATE_S)
+        self._cluster.after(LATE_S, arrive)
+        note_repetition()
+
+    async def upload(self, store: _Store) -> str:
         """Like `request`; but one that fails may be held up on its way, as by a proxy."""
         cluster, rng = self._cluster, self._rng
         if not (self.late_count or ((self.is_away or self.is_silent) and rng.random() < 0.3)):
-            return await self.request(effect)
-
-        def arrive() -> None:
-            cluster.count("fault: request applied after its failure")
-            with suppress(AlluxioError):
-                effect()
-
+            return await self.request(store)
         self.late_count = max(0, self.late_count - 1)
         fails_s = rng.random() * rng.choice([0.01, 1.0])
         arrives_s = fails_s + rng.random() * rng.choice([0.05, 1.0, LATE_S])
         self.late_until_s = max(self.late_until_s, cluster.now_s + arrives_s)
-        cluster.after(arrives_s, arrive)
+        cluster.after(arrives_s, self._arrive_late, store, "fault: request applied after its failure")
         await asyncio.sleep(fails_s)
         raise UfsError("The simulated bucket does not answer in time.")
+
+    def _arrive_late(self, store: _Store, fault: str) -> None:
+        """Guarantees names two limits: a rename of the key, and a condition that holds again. Neither is met here."""
+        cluster = self._cluster
+        if cluster.is_being_renamed(store.key):
+            self.late_until_s = max(self.late_until_s, cluster.now_s + 0.05)
+            cluster.after(0.05, self._arrive_late, store, fault)
+        elif not store.names_replaced_version():
+            with suppress(AlluxioError):
+                store()
+                cluster.count(fault)
 
     async def request(self, effect: Callable[[], _T]) -> _T:
         """Send a request; return the result of its effect."""
@@ -269,6 +295,25 @@ class _Download(UfsReader):
         self._bucket.transfers.pop(self, None)
 
 
+class _Store:
+    """The effect of the request that stores an upload."""
+
+    def __init__(self, bucket: Bucket, key: str, data: bytes, condition: Condition | None) -> None:
+        self.key = key
+        self._bucket, self._data, self._condition = bucket, data, condition
+        self._before = bucket.objects.get(key)
+
+    def __call__(self) -> str:
+        return self._bucket.store(self.key, self._data, condition=self._condition)
+
+    def would_succeed(self) -> bool:
+        return self._condition in (None, Condition(self._before and self._before.stored.content_hash))
+
+    def names_replaced_version(self) -> bool:
+        has_version = self._condition is not None and self._condition.content_hash is not None
+        return has_version and self._bucket.objects.get(self.key) is not self._before
+
+
 class _Upload(UfsWriter):
     """An object that is sent in parts, and appears when it is closed."""
 
@@ -288,11 +333,12 @@ class _Upload(UfsWriter):
         return hash_of(self._data) if self._bucket.has_predictable_hashes else None
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
+        store = _Store(self._bucket, self._key, bytes(self._data), condition)
         # Like the real writers, it aborts the upload if that cannot be completed.
         try:
-            return await self._bucket.upload(
-                lambda: self._bucket.store(self._key, bytes(self._data), condition=condition)
-            )
+            if self._bucket.repeated_count:
+                self._bucket.hold_first_request(store)
+            return await self._bucket.upload(store)
         finally:
             await self.abort()
 

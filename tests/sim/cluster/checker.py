@@ -36,7 +36,9 @@ OLDER_STAYS = "check: an object is only deleted with its file"
 MOVED_FIRST = "check: a moved file is at its target before its source is deleted"
 TRULY_LOST = "check: a file is only LOST with its worker"
 HAS_METADATA = "check: an object that the cluster stores has its metadata"
+STAYS_DELETED = "check: a deleted file leaves no object"
 CHECKS = (
+    STAYS_DELETED,
     HAS_METADATA,
     TRULY_LOST,
     WHOLE_VERSION,
@@ -174,6 +176,13 @@ class DataChecker:
             is_kept = self._cluster.bucket.content(key_of(change.path)) == last_stored
             check(is_kept, f"deleting the lost file {change.path} has deleted {name}, its last good version")
 
+    def check_left_object(self, path: str) -> None:
+        """A path of a settled cluster has no file. Its key may only have what a sync would be right to load."""
+        self._cluster.count(STAYS_DELETED)
+        stored = self._cluster.bucket.content(key_of(path))
+        allowed = {each.data for each in self._history.contents(path, self._cluster.now_s)}
+        check(stored is None or stored in allowed, f"{self._history.name(stored)} is back at the deleted {path}")
+
     # --- after a step ------------------------------------------------------------------------------------------------
 
     def check_data(self) -> None:
@@ -205,7 +214,9 @@ class DataChecker:
         is_cached = inode is not None and is_only_cached(inode)
         cached = self._content_of(inode) if inode is not None and is_cached else None
         held = cached if is_cached else stored
-        held_before, self._held[path] = self._held.get(path), held if inode is None or inode.completed else None
+        # An object that a late request brings back after its file has left is not the path's content.
+        held_before = self._held.get(path)
+        self._held[path] = held if (held_before is not None if inode is None else inode.completed) else None
         stored_before, self._objects[path] = self._objects.get(path), stored
         allowed = history.contents(path, now_s)
         if stored is None and stored_before is not None:

@@ -35,7 +35,7 @@ from tests.sim.cluster.checker import DataChecker, QuorumChecker, is_only_cached
 from tests.sim.cluster.damage import Damage
 from tests.sim.cluster.disks import Disks
 from tests.sim.cluster.faults import Faults, choose_kinds
-from tests.sim.cluster.history import History
+from tests.sim.cluster.history import History, Outcome
 from tests.sim.cluster.process import CURRENT, ClusterLoop, Process
 from tests.sim.cluster.servers import MasterHost, ServingMaster, Worker
 from tests.sim.cluster.sockets import Sockets
@@ -138,6 +138,16 @@ class Cluster(World):
     def is_file(self, key: str) -> bool:
         """Return whether a key is that of a file which users have, and so may stay in the bucket."""
         return key in map(key_of, PATHS)
+
+    def is_being_renamed(self, key: str) -> bool:
+        """Return whether the leader may be moving the object of a key."""
+        master = self.serving_master()
+        return master is not None and any(
+            change.target and change.outcome is Outcome.UNKNOWN and master.file_system.locks.is_held(path)
+            for path, changes in self.history.changes.items()
+            if key_of(path) == key
+            for change in changes
+        )
 
     def new_master(self, member: Member) -> ServingMaster:
         assert isinstance(member, MasterHost)
@@ -342,6 +352,7 @@ class Cluster(World):
                 if inode is None:
                     check(isinstance(error, NotFound), f"{path} cannot be read: {error}")
                     self.data_checker.missed(admin.name, path, self.now_s)
+                    self.data_checker.check_left_object(path)
                     continue
                 if opened and opened.id != inode.id and self.data_checker.destroyed.intersection(opened.block_ids):
                     unread.append(path)  # it was given up as lost meanwhile, and has its stored version again

@@ -82,7 +82,7 @@ class Faults:
     def heal(self) -> None:
         """End the faults that would last; the others end by their timers."""
         self._ambushes.clear()
-        self._cluster.bucket.late_count = 0
+        self._cluster.bucket.late_count = self._cluster.bucket.repeated_count = 0
         self._cluster.network.weather.clear()
 
     async def until_over(self) -> None:
@@ -264,8 +264,9 @@ class Faults:
             self._for_a_while("the bucket is silent", bucket, "is_silent", True, False, stretch=2.5)
 
     def hold_up_uploads(self) -> None:
-        self._cluster.trace("fault", "the next uploads fail, and take effect later")
-        self._cluster.bucket.late_count = self._rng.randint(1, 3)
+        self._cluster.trace("fault", "the next uploads take effect later, after their failure or repetition")
+        self._cluster.bucket.late_count = count = self._rng.randint(1, 3)
+        self._cluster.bucket.repeated_count = 3 * count
 
     def change_bucket(self) -> None:
         """Another program stores, replaces or deletes an object; a new version often has the length of the old one."""

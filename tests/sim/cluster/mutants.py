@@ -11,7 +11,7 @@ import re
 import sys
 import time
 from collections.abc import Callable, Container, Iterable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -37,6 +37,7 @@ from pyalluxio.master.rpc.files import folder_leases
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.tx import BLOCKS, INTENTS
 from pyalluxio.ufs import ABSENT, Condition
+from pyalluxio.ufs.objects.lost_replies import Repetitions
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.gen.file_system_master_pb2 import ASYNC_THROUGH
 from pyalluxio.wire.gen.lease_pb2 import Owned
@@ -123,6 +124,12 @@ def every_error_counts_as_damage() -> list[Change]:
             return None
 
     return [(BlockFiles, "open_block", open_block)]
+
+
+@mutant("without its metadata|has read|is back at", "hold_up_uploads", calls=("delete", "write_whole"))
+def a_repetition_hides_its_lost_request() -> list[Change]:
+    """The leader hears only of the success, so the first request brings the file back after its deletion."""
+    return [(Repetitions, "noting", lambda self: nullcontext())]
 
 
 @mutant("have both replaced", calls=("append",))

@@ -67,6 +67,7 @@ FAULTS = (
     "request to a bucket that is away",
     "request to a bucket that is silent",
     "request applied after its failure",
+    "request applied after its repetition",
     "bit flipped",
     "object added by another program",
     "object replaced by another program",

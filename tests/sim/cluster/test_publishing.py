@@ -18,7 +18,7 @@ import pytest
 from pyalluxio.client.write.attempt import Attempt
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.small import SmallWrite
-from pyalluxio.errors import AlluxioError, AlreadyExists, UfsAccessDenied, UfsError, Unavailable
+from pyalluxio.errors import AlluxioError, AlreadyExists, FailedPrecondition, UfsAccessDenied, UfsError, Unavailable
 from pyalluxio.journal.entries import FeatureLevelEntry, PublicationClosedEntry, PublicationEntry
 from pyalluxio.master.blocks.unknown_blocks import PATIENCE_MS
 from pyalluxio.master.cluster.level_rise import LevelRise
@@ -27,6 +27,7 @@ from pyalluxio.master.ops import publish, write_through
 from pyalluxio.master.persist import reconciler
 from pyalluxio.master.state import apply, features
 from pyalluxio.ufs import ConditionFailed
+from pyalluxio.ufs.objects.lost_replies import note_repetition
 from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX, overflowed_block_of
 from pyalluxio.worker.ufs import publishing
 from tests.sim.checker import Violation
@@ -436,6 +437,120 @@ def test_a_request_that_arrives_after_its_failure_changes_nothing(write_type: st
     Scripted(script, worker_count=2).run()
 
 
+# --- requests that arrive after their repetition ----------------------------------------------------------------------
+
+
+async def write_repeated(cluster: Scripted, admin: Client, write_type: str, **options: Any) -> Any:
+    """Write a file whose request is repeated; return the effect of each request that was lost."""
+    held = []
+
+    async def upload(effect: Callable[[], object]) -> object:
+        held.append(effect)
+        del cluster.bucket.upload
+        note_repetition()
+        return await cluster.bucket.upload(effect)
+
+    cluster.bucket.upload = upload  # type: ignore[method-assign,assignment]
+    await cluster.write(admin, write_type, **options)
+    await admin.fs.persist(PATH, wait_s=60)
+    return held[0]
+
+
+@pytest.mark.parametrize("fails_over", ["never", "before the report", "after the write"])
+@pytest.mark.parametrize("fate", ["deleted", "renamed"])
+@pytest.mark.parametrize("overwrite", [False, True])
+@pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "CACHE_THROUGH"])
+def test_lost_requests_bring_back_no_file(write_type: str, overwrite: bool, fate: str, fails_over: str) -> None:
+    """The leader heard only of the success, and took their objects for another program's."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        cluster.when_stored = cluster.kill_leader if fails_over == "before the report" else None
+        arrive = await write_repeated(cluster, admin, write_type, overwrite=overwrite)
+        if fails_over == "after the write":
+            await fail_over(cluster, 0.1)
+        if fate == "deleted":
+            await admin.delete(PATH)
+        else:
+            with admin.making(*admin.begin_transfer(PATH, "/c/1")):
+                await admin.fs.create_directory("/c")
+                await admin.fs.rename(PATH, "/c/1")
+        arrive()
+        assert len(await admin.fs.list_status("/b", sync_interval_ms=0)) == 1
+        assert cluster.bucket.content(KEY) is None
+        arrive()
+        await until(lambda: cluster.bucket.content(KEY) is None)
+
+    Scripted(script).run()
+
+
+def test_a_write_that_has_succeeded_takes_back_its_failed_attempt() -> None:
+    """That had a condition, so its object stayed, although the file was deleted after its writer had succeeded."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        held: list[Callable[[], object]] = []
+
+        async def hold(effect: Callable[[], object]) -> None:
+            held.append(effect)
+            del cluster.bucket.upload
+            raise UfsError("The request is held up.")
+
+        cluster.bucket.upload = hold  # type: ignore[method-assign,assignment]
+        await cluster.write(admin, "CACHE_THROUGH", overwrite=False)
+        await admin.delete(PATH)
+        held[0]()
+        await until(lambda: cluster.bucket.content(KEY) is None)
+        assert not await admin.fs.exists(PATH)
+
+    Scripted(script, worker_count=2).run()
+
+
+@pytest.mark.parametrize("is_private", [False, True])
+def test_a_watched_object_stays_if_its_file_only_leaves_the_namespace(is_private: bool) -> None:
+    """Its publication stays open if the caller may not read what was written, as before a `chmod`."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        await write_repeated(cluster, admin, "CACHE_THROUGH")
+        data = cluster.bucket.content(KEY)
+        with changed((publish, "is_private", lambda *_: is_private)):
+            await admin.fs.delete(PATH, alluxio_only=True)
+        cluster.faults.count_as_foreign(PATH)
+        await asyncio.sleep(30)
+        assert cluster.bucket.content(KEY) == data
+
+    Scripted(script).run()
+
+
+def test_an_incomplete_file_is_not_renamed_with_the_object_of_a_deleted_one() -> None:
+    """The object lost its publication on the way, and was loaded at the target without its permissions."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        arrive = await write_repeated(cluster, admin, "CACHE_THROUGH")
+        await admin.delete(PATH)
+        with suppress(EOFError):
+            async with await admin.fs.create_file(PATH, write_type="CACHE_THROUGH"):
+                arrive()
+                with pytest.raises(FailedPrecondition, match="object of an earlier write"):
+                    await admin.fs.rename("/b", "/c")
+                raise EOFError
+        await until(lambda: cluster.bucket.content(KEY) is None)
+
+    Scripted(script).run()
+
+
+@pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "CACHE_THROUGH"])
+def test_the_key_of_a_single_request_is_not_watched(write_type: str) -> None:
+    """That would cost every write three more requests, and endanger equal objects of other programs."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        leader = cluster.serving_master()
+        for _ in ("new", "replaced"):
+            await cluster.write(admin, write_type)
+            await admin.fs.persist(PATH, wait_s=60)
+            assert leader is not None and not leader.file_system.published.open
+
+    Scripted(script).run()
+
+
 # --- objects that the reconciler has to leave -------------------------------------------------------------------------
 
 
@@ -546,6 +661,8 @@ def test_long_comparisons_end_although_there_are_many(monkeypatch: pytest.Monkey
                 await cluster.write(admin, "CACHE_THROUGH", path)
             cluster.bucket.store(key_of(path), list(cluster.history.names)[-1])
         await asyncio.sleep(45)
+        assert cluster.checker.seen[ADOPTED] == 2
+        await asyncio.sleep(sum(reconciler.PAUSES_S))
         assert not leader.file_system.published.open
 
     monkeypatch.setattr(reconciler, "digest_of", slow_digest_of)

@@ -73,7 +73,15 @@ from pyalluxio.master.ops.intents import Intent
 from pyalluxio.master.ops.mount import IN_READ_ONLY, SUPERUSER_REQUIRED, USER_BUCKETS
 from pyalluxio.master.ops.pin_ledger import PinLedger
 from pyalluxio.master.ops.rename import RenameRequest
-from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep, is_bucket_step, replaced_paths
+from pyalluxio.master.ops.ufs_steps import (
+    MakeDirectory,
+    Rename,
+    StalePlan,
+    UfsResults,
+    UfsStep,
+    is_bucket_step,
+    replaced_paths,
+)
 from pyalluxio.master.spare_time import SpareTime
 from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import ChooseContainer, IdAllocator
@@ -398,6 +406,8 @@ class FileSystemMaster:
                     is_new_change = begun is None and any(map(intents.changes_storage, steps))
                     if is_new_change and await self._settle(lock, replaced_paths(steps)):
                         steps = await self.read_in_parts(planned.user, planned.plan)
+                        for moved in (step.path for step in steps if isinstance(step, Rename)):
+                            self.published.check_movable(moved)
                     if not all(any(has_prefix(step.path, held) for held in lock.paths) for step in steps):
                         if begun is not None:
                             raise StalePlan.at(planned.paths[0])

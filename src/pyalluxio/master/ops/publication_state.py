@@ -8,6 +8,9 @@ Two tables decide everything. `TRANSITIONS` follows what the writer says. `RULES
 namespace, and names the step that makes them agree. For example, a bucket stores a file, its reply is lost, and a user
 deletes the file. The attempt is UNKNOWN, the key has its OWN object, and NOBODY has the path: the object is deleted.
 
+A writer may repeat its request, so an object does not prove that no other is on its way. Unless the writer has said
+that it has sent only one, an attempt that would be CLOSED is UNKNOWN again, until its looks are over; see `watched`.
+
 `persist/publications.py` turns calls into events, and `persist/reconciler.py` carries out the steps.
 """
 
@@ -48,6 +51,7 @@ class Event(Enum):
     GRANT = auto()
     ASK_AGAIN = auto()  # an overwrite has met another version than expected, and needs a new condition
     STORE = auto()
+    STORE_ONCE = auto()  # and its writer knows that no other request is on its way
     REFUSE = auto()
     LOSE_TRACK = auto()  # the request has failed, its sender or the storage is silent, or the leader has changed
 
@@ -58,10 +62,11 @@ TRANSITIONS: dict[State, dict[Event, State]] = {
     State.GRANTED: {
         Event.ASK_AGAIN: State.ANNOUNCED,
         Event.STORE: State.STORED,
+        Event.STORE_ONCE: State.STORED,
         Event.REFUSE: State.REFUSED,
         Event.LOSE_TRACK: State.UNKNOWN,
     },
-    State.UNKNOWN: {Event.STORE: State.STORED, Event.REFUSE: State.REFUSED},
+    State.UNKNOWN: {Event.STORE: State.STORED, Event.STORE_ONCE: State.STORED, Event.REFUSE: State.REFUSED},
 }
 
 
@@ -143,6 +148,7 @@ class Publication:
         self.unattended_since_s: float | None = None
         self.next_abort_s = 0.0
         self.is_upload_aborted = False  # or the bucket has refused its parts
+        self._is_stored_once = False
 
     @property
     def needs_abort(self) -> bool:
@@ -151,11 +157,17 @@ class Publication:
         return bool(self.entry.upload_id) and not is_over
 
     @property
+    def may_arrive_again(self) -> bool:
+        """Whether another of its requests may arrive, and be recognized. An upload is completed only once."""
+        is_over = self._is_stored_once or self.state in (State.REFUSED, State.CLOSED)
+        return bool(self.entry.digest) and not (is_over or self.entry.upload_id)
+
+    @property
     def content(self) -> Content:
         return Content(self.entry.length, self.entry.content_hash)
 
     def on(self, event: Event, stored: Content | None = None) -> None:
-        """Follow an event; STORE comes with the object."""
+        """Follow an event; STORE and STORE_ONCE come with the object."""
         if event is Event.REFUSE and self.needs_abort and self.entry.is_unconditional:
             event = Event.LOSE_TRACK  # an earlier request, which had no condition, may still be on its way
         state = TRANSITIONS.get(self.state, {}).get(event)
@@ -163,6 +175,7 @@ class Publication:
             length, content_hash = stored.length_bytes, stored.content_hash
             self.entry = replace(self.entry, length=length, content_hash=content_hash, is_stored=True)
             self.spare(False)
+            self._is_stored_once = event is Event.STORE_ONCE
         self.state = state or self.state
 
     def spare(self, is_spared: bool) -> None:
@@ -173,6 +186,15 @@ class Publication:
         """
         if self.entry.may_overwrite and not self.entry.replaced_hash:
             self.entry = replace(self.entry, is_final=is_spared)
+
+    def watched(self, *, is_object_in_doubt: bool, has_path: bool) -> PublicationEntry:
+        """Return the entry for the requests that may follow. Their object goes if its file is deleted or renamed.
+
+        is_object_in_doubt  the key may have its object, and no file knows that. It has to stay, like any that follows
+        has_path            its file is at the path, and keeps its permissions if the object is stored again
+        """
+        entry = replace(self.entry, is_stored=False, keeps_acl=self.entry.keeps_acl or has_path)
+        return replace(entry, is_final=True) if is_object_in_doubt else replace(entry, is_final=False, replaced_hash="")
 
     def recognize(self, there: Content | None) -> Found | None:
         """Return what the object at the key is; None if only its bytes can tell.

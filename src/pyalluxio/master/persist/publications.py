@@ -48,6 +48,7 @@ from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.retry import now_s
 from pyalluxio.shielding import shield
 from pyalluxio.ufs import Condition, ConditionFailed, UfsWriter
+from pyalluxio.ufs.objects.lost_replies import Repetitions
 from pyalluxio.ufs.reserved_paths import overflowed_block_of
 from pyalluxio.wire.blocks.small_blocks import LENGTH_AS_STORED
 from pyalluxio.wire.gen import publication_pb2 as pb
@@ -101,6 +102,7 @@ class Publications:
         self._master = master
         self._published = master.published
         self._reconciler = reconciler
+        self._is_bucket = reconciler.is_bucket
         self._waiting = waiting
         self._resync = resync
         self._leases: dict[tuple[int, int], _Lease] = {}
@@ -126,7 +128,8 @@ class Publications:
         else:
             if step.arePartsRefused and (refused := self._published.open.get((step.fileId, step.number))):
                 refused.is_upload_aborted = True
-            event = Event.STORE if step.HasField("length") else Event.REFUSE if step.isTaken else Event.LOSE_TRACK
+            stored = Event.STORE if step.wasRepeated else Event.STORE_ONCE
+            event = stored if step.HasField("length") else Event.REFUSE if step.isTaken else Event.LOSE_TRACK
             await self._end(*self._parse(mount_id, step), event)
         return pb.Reply(fileId=step.fileId)
 
@@ -177,9 +180,6 @@ class Publications:
             return await look(publication)
         health = self._master.under_storages.health(publication.entry.mount_id)
         return await health.insist(partial(look, publication), now_s())
-
-    def _is_bucket(self, entry: PublicationEntry) -> bool:
-        return self._master.under_storages.of_mount(entry.mount_id).is_object_store
 
     async def _announce_overflowed(self, mount_id: int, step: pb.Step) -> bool:
         entry = replace(self._parse(mount_id, step)[0], kind=Kind.OVERFLOWED.value, may_overwrite=False)
@@ -242,6 +242,8 @@ class Publications:
                 self._published.add(publication := Publication(replace(report, is_final=write.only_new)))
         if publication is not None:
             publication.on(event, stored)
+            if event is Event.STORE:
+                publication.look_count, publication.due_s = 0, None  # its last lost request may be young
             if gone is not None or report.kind != Kind.HIDDEN:  # CompleteFile settles a hidden file
                 await self._for_writer(publication, self._reconciler.look)
         if gone is not None and report.kind != Kind.PERSISTED:
@@ -253,8 +255,10 @@ class Publications:
         (entry, write), event = self._parse(mount_id, step), Event.LOSE_TRACK
         try:
             granted = await self._begin(entry, write, expires=False)
-            content_hash = await writer.close(condition=Condition(granted.ifHash or None))
-            entry, event = replace(entry, content_hash=content_hash or ""), Event.STORE
+            with (repetitions := Repetitions()).noting():
+                content_hash = await writer.close(condition=Condition(granted.ifHash or None))
+            entry = replace(entry, content_hash=content_hash or "")
+            event = Event.STORE if repetitions.has_any else Event.STORE_ONCE
         except ConditionFailed:
             event = Event.REFUSE
             raise
@@ -416,14 +420,8 @@ class Publications:
             return (own[-1] if own else None), None
         entry, is_optional = own[-1].entry, lease.granted.done() and lease.granted.result().isEndOptional
         if is_optional and (completion.file_id, completion.ufs_length) == (entry.file_id, entry.length):
-            lease.on(Event.STORE, Content(entry.length, completion.content_hash or entry.content_hash))
+            lease.on(Event.STORE_ONCE, Content(entry.length, completion.content_hash or entry.content_hash))
         return own[-1], lease
-
-    def _close_completed(self, context: OpContext, publication: Publication) -> None:
-        entry = publication.entry
-        publish.close(context, publication.key)
-        repeated = [each for each in self._published.at(entry.path) if each.entry.digest == entry.digest]
-        publish.spare(context, repeated, is_spared=False)
 
     async def complete(self, user: str | None, completion: CompleteFileRequest) -> None:
         """Complete a file at its own path, and close its publication if it has one. Raises like `complete_file.run`."""
@@ -443,7 +441,7 @@ class Publications:
         def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = NO_RESULTS) -> None:
             complete_file.run(context, request, results)
             if publication is not None:
-                self._close_completed(context, publication)
+                self._reconciler.end_written(context, publication, None)
 
         if publication is not None and _has_stored(publication, completion) and self._is_bucket(publication.entry):
             await self._delay.wait(len(self._leases))
@@ -452,7 +450,7 @@ class Publications:
         else:
             await master.write_planned(Planned(user, locked, Operation(complete_file.plan, run), completion))
         if publication is not None:
-            self._reconciler.closed(publication)
+            self._reconciler.ended(publication)
 
     async def _as_stored(self, completion: CompleteFileRequest) -> CompleteFileRequest | None:
         """Return a completion with the length and hash of its file's object; None if the storage lacks that."""
@@ -488,14 +486,14 @@ class Publications:
         known, lease = self._reported_by(completion, move.new_path)
         publication = known or Publication(PublicationEntry(-1, -1, Kind.HIDDEN, mount_id, move.new_path))
 
-        async def finish(found: FoundStatus | None, lock: PathLock) -> None:
+        async def finish(found: FoundStatus | None, lock: PathLock, *, is_current: bool = True) -> None:
             def run(context: OpContext) -> None:
-                target_write.finish(context, completion, move, _as_result(found))
-                self._close_completed(context, publication)
+                target_write.finish(context, completion, move, _as_result(found if is_current else None))
+                self._reconciler.end_written(context, publication, found)
 
             try:
                 await master.write(user, run, locked, lock)
-                self._reconciler.closed(publication)
+                self._reconciler.ended(publication)
             finally:
                 if lease is not None:
                     lease.is_over = True
@@ -511,7 +509,7 @@ class Publications:
         async with master.locks.hold(locked, LOCK_TIMEOUT_S) as lock:
             found = await self._for_writer(publication, self._reconciler.status)
             is_current = content_of(found) == Content(completion.ufs_length, completion.content_hash or "")
-            await finish(found if is_current else None, lock)
+            await finish(found, lock, is_current=is_current)
         if not is_current:
             await self.compare(move.new_path)
 

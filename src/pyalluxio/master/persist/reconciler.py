@@ -15,7 +15,7 @@ from typing import Protocol
 
 from pyalluxio import path as paths
 from pyalluxio.errors import REFUSALS, AlluxioError, FileDoesNotExist
-from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.journal.entries import PERSISTED, PublicationEntry
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -254,13 +254,15 @@ class Reconciler:
                 each for each in self._published.below(lock.paths) if not publish.is_private(context, each.entry)
             ]
         await self._close([each for each in dropped if not each.needs_abort])
+        if kept := self._published.below(lock.paths):
+            await self._master.write(None, partial(publish.keep_objects, publications=kept))
         if kept := [each for each in self._published.below(lock.paths) if each.entry.upload_id]:
             await self._master.write(None, partial(publish.spare, publications=kept, is_spared=True))
 
     async def give_up(self, file_id: int) -> None:
         """Spare what may appear for a file whose writer has seen it fail. In a folder, the hash tells the author."""
         own = [each for key, each in self._published.open.items() if key[0] == file_id and each.state is State.UNKNOWN]
-        if own := [each for each in own if self._has_its_mount(each) and self._place_of(each)[0].is_object_store]:
+        if own := [each for each in own if self._has_its_mount(each) and self.is_bucket(each.entry)]:
             await self._master.write(None, partial(publish.spare, publications=own, is_spared=True))
 
     async def settle(self, path: str, found: FoundStatus | None, lock: PathLock) -> FoundStatus | None:
@@ -273,7 +275,7 @@ class Reconciler:
         while left:
             decisions = [(each, *self._decide(each, what, found)) for each, what in left.items()]
             # An object is that of the attempt which counts as stored. An equal one may still arrive, and stays open.
-            decisions.sort(key=lambda decision: (decision[1].value, decision[0].state is not State.STORED))
+            decisions.sort(key=lambda one: (one[1].value, one[0].state is not State.STORED, not one[0].entry.is_final))
             for each, step, then in decisions:
                 await self._take_step(each, step, then, found, lock)
                 del left[each]
@@ -347,7 +349,7 @@ class Reconciler:
         commit = partial(self._commit, publication, step, then, found, folder, results)
         why = await master.write(None, commit, (entry.path,), lock)
         if then is State.CLOSED:
-            self.closed(publication)
+            self.ended(publication)
         if step is Step.PERSIST:
             self._waiting.stored(entry.file_id, entry.path)
         elif step is Step.REPEAT:
@@ -391,11 +393,42 @@ class Reconciler:
             case Step.REPEAT if publication.state is State.REFUSED:
                 why = "The bucket refused the condition of the write, although that seems to hold."
         if then is State.CLOSED:
-            publish.close(context, publication.key)
+            end = self.end_written if step is Step.PERSIST else self._end
+            end(context, publication, None if step is Step.DELETE else found)
         return why
 
-    def closed(self, publication: Publication) -> None:
-        """Forget a publication that is no longer in the journal."""
+    def end_written(self, context: OpContext, publication: Publication, found: FoundStatus | None) -> None:
+        """Like `_end`, for a write that has succeeded. Its failed attempts no longer have a reason to stay.
+
+        found  what the key has; None will do if the file at its path knows that
+        """
+        entry = publication.entry
+        repeated = [each for each in self._published.at(entry.path) if each.entry.digest == entry.digest]
+        publish.spare(context, repeated, is_spared=False)
+        for each in repeated:
+            if each is not publication and each.state is State.UNKNOWN and self._may_follow(context, each):
+                each.entry = publish.watch(context, each, found)
+        self._end(context, publication, found)
+
+    def _may_follow(self, context: OpContext, publication: Publication) -> bool:
+        entry = publication.entry
+        is_expected = publication.may_arrive_again and publication.look_count < len(PAUSES_S)
+        return is_expected and context.mounts.mount_of(entry.path).mount_id == entry.mount_id and self.is_bucket(entry)
+
+    def _end(self, context: OpContext, publication: Publication, found: FoundStatus | None) -> None:
+        """Close a publication in the journal, or leave it there if a request may follow; `ended` follows the commit."""
+        if self._may_follow(context, publication):
+            publish.watch(context, publication, found)
+        else:
+            publish.close(context, publication.key)
+
+    def ended(self, publication: Publication) -> None:
+        """Go on with what the journal has of a publication, or forget it."""
+        with self._master.view() as context:
+            entry = context.tx.get(PUBLICATIONS, publication.key)
+        if entry is not None:
+            publication.entry, publication.state, publication.awaited_id = entry, State.UNKNOWN, None
+            return
         publication.state = State.CLOSED
         self._published.remove(publication)
         if not self._published.at(publication.entry.path):
@@ -409,7 +442,7 @@ class Reconciler:
         if publications:
             await self._master.write(None, close)
         for each in publications:
-            self.closed(each)
+            self.ended(each)
 
     async def _set_aside(self, file_id: int, path: str, found: FoundStatus) -> None:
         try:
@@ -420,6 +453,9 @@ class Reconciler:
                 self._waiting.repeat(file_id, f"It has met another program's file, and cannot be moved aside: {error}")
 
     # --- the storage -------------------------------------------------------------------------------------------------
+
+    def is_bucket(self, entry: PublicationEntry) -> bool:
+        return self._master.under_storages.of_mount(entry.mount_id).is_object_store
 
     def _place_of(self, publication: Publication) -> tuple[Ufs, str]:
         with self._master.view() as context:

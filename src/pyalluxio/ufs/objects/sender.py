@@ -5,8 +5,8 @@ for as long as bytes move (`dead_connections.py`); a late read is hedged (`hedge
 `error_tables.py` says whether it may pass, and `patience.py` whether there is time left.
 
 Repeating a change has two dangers. An attempt whose reply was lost may have taken place, so the next one can fail
-because of it: `follows_lost_reply` shows that. And what the caller had checked before may no longer hold after a wait,
-so its checks are repeated, too: see `rechecking`.
+because of it; or it may still take place: see `lost_replies.py`. And what the caller had checked before may no longer
+hold after a wait, so its checks are repeated, too: see `rechecking`.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from typing import TypeVar
 from pyalluxio.retry import RetryPolicy, now_s
 from pyalluxio.ufs.limits import CONFIRMED_S, Limiter, confirm_again
 from pyalluxio.ufs.objects.hedged_requests import HedgedRequests, Kind
+from pyalluxio.ufs.objects.lost_replies import note_repetition
 from pyalluxio.ufs.objects.object_errors import Verdict, judged, note_lost_reply
 from pyalluxio.ufs.objects.parted_writer import PART_THREADS, PARTS_AT_ONCE_MAX
 from pyalluxio.ufs.objects.window import Window
@@ -129,6 +130,8 @@ class Sender:
                     raise
                 self._limiter().count_retry(is_throttled=verdict.is_throttled)
                 is_reply_lost = is_reply_lost or verdict.may_have_happened
+                if is_reply_lost and not is_read:
+                    note_repetition()
                 log.debug("A %s is repeated in %.1f s after %s", method, pause_s, type(error).__name__)
             else:
                 self._failed_at_s = -math.inf

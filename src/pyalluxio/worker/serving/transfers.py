@@ -67,6 +67,7 @@ class _Outcome(NamedTuple):
     method: str
     position: int
     digest: Digest | None
+    was_repeated: bool
     result: Any
 
 
@@ -197,12 +198,12 @@ class RemoteTransfer(Transfer):
         if outcome.method == "abort" and not self.is_lost:
             del self._of_process[self.number]
         if outcome.method == self._method and self._result is not None and not self._result.done():
-            self.position, self.digest = outcome.position, outcome.digest
+            self.position, self.digest, self.was_repeated = outcome.position, outcome.digest, outcome.was_repeated
             self._result.set_result(outcome.result)
 
     def lose(self) -> None:
         self.is_lost = True
-        self.take(_Outcome(self.number, self._method, self.position, self.digest, _process_ended()))
+        self.take(_Outcome(self.number, self._method, self.position, self.digest, self.was_repeated, _process_ended()))
 
     async def _call(self, method: str, *arguments: Any, file: ReadFile | None = None, **keywords: Any) -> Any:
         self._method, self._result = method, asyncio.get_running_loop().create_future()
@@ -288,9 +289,8 @@ class HostedTransfers:
         if order.method == "abort":
             del self._transfers[order.number], self._calls[order.number]
         self._report_counts()
-        self._exchange.post(
-            pickle.dumps(_Outcome(order.number, order.method, transfer.position, transfer.digest, result))
-        )
+        state = transfer.position, transfer.digest, transfer.was_repeated
+        self._exchange.post(pickle.dumps(_Outcome(order.number, order.method, *state, result)))
 
     def _count(self, length_bytes: int, uri: str) -> None:
         self._uncounted[uri] += length_bytes

@@ -44,12 +44,14 @@ class Published(Struct):
 
     condition  what must be at its path
     is_fence   the writer has not asked for that condition; see `Publication.close`
+    was_repeated  an earlier request may still arrive, and store it again
     """
 
     condition: Condition | None = None
     is_fence: bool = False
     length_bytes: int | None = None
     content_hash: str | None = None
+    was_repeated: bool = False
 
 
 class Target(Struct, frozen=True):
@@ -124,7 +126,7 @@ class Publication:
         renewing.cancel()
         # After a pause the lease may be over, and the client may have given up.
         is_optional = begun is not None and begun.isEndOptional and now_s() - granted_s < RENEW_S
-        if not (self.is_completed_at_once and is_optional):
+        if published.was_repeated or not (self.is_completed_at_once and is_optional):
             await self._end(published)
 
     async def close(self, writer: UfsWriter, published: Published) -> str | None:
@@ -154,7 +156,8 @@ class Publication:
         return await writer.close(condition=None if is_fence else condition)
 
     async def _end(self, published: Published, **more: Any) -> None:
-        await self._step(publication_pb2.END, length=published.length_bytes, contentHash=published.content_hash, **more)
+        more |= {"length": published.length_bytes, "contentHash": published.content_hash}
+        await self._step(publication_pb2.END, wasRepeated=published.was_repeated, **more)
 
     async def _renew(self, begin: Callable[[], Awaitable[object]]) -> None:
         while True:

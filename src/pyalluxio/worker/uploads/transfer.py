@@ -18,7 +18,7 @@ from pyalluxio.ufs import Condition, CreateOptions, Ufs, UfsWriter
 from pyalluxio.ufs.attributes import of_xattr
 from pyalluxio.ufs.digest import Digest, digest_of
 from pyalluxio.ufs.interface import Original
-from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
+from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown, Repetitions
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.passed_parts import Assembly, BucketUpload, KnownSums, PartWriter, StoredPart
 from pyalluxio.worker.disk.block_io import ReadFile
@@ -64,10 +64,11 @@ class Transfer(UfsWriter):
     position  the length of the file so far
     digest    of its content, in a bucket
     is_lost   its process has ended
+    was_repeated  a request that stores it may still arrive, although a later one has ended
     """
 
     position = 0
-    is_lost = False
+    is_lost = was_repeated = False
     digest: Digest | None = None
 
     @abstractmethod
@@ -180,12 +181,16 @@ class LocalTransfer(Transfer):
         return await self._closed(self._writer.close_fenced(fence), fence)
 
     async def _closed(self, closing: Awaitable[str | None], condition: Condition | None) -> str | None:
+        repetitions = Repetitions()
         try:
-            content_hash = await closing
+            with repetitions.noting():
+                content_hash = await closing
         except OutcomeUnknown:
             if own_hash := await self._hash_if_stored(condition):
                 return own_hash  # `abort` still has to free what the writer holds
             raise
+        finally:
+            self.was_repeated |= repetitions.has_any
         self._is_open = False
         return content_hash
 

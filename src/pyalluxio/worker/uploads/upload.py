@@ -108,7 +108,7 @@ class Upload:
 
     async def _store(self, publication: Publication, published: Published) -> None:
         published.content_hash = await publication.close(self.transfer, published)
-        published.length_bytes = self.transfer.position
+        published.length_bytes, published.was_repeated = self.transfer.position, self.transfer.was_repeated
 
     async def discard(self) -> None:
         """Drop the file unless it is published; may be repeated."""

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.errors import FailedPrecondition
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Kind, Publication, State
@@ -85,6 +86,15 @@ class PublishedFiles:
         """Return the objects that are known to be stored for an incomplete file."""
         stored = [each.content for each in self.at(path, file_id) if each.state is State.STORED]
         return stored if (recorded := self._recorded(file_id)) is None else [*stored, Content(*recorded)]
+
+    def check_movable(self, top: str) -> None:
+        """Refuse a rename that would take an earlier write's object along with an incomplete file; settle first."""
+        for each in self.below([top]):
+            if each.awaited_id is not None and not self.own_at(each.entry.path, each.awaited_id):
+                raise FailedPrecondition(
+                    f'"{top}" cannot be renamed yet: "{each.entry.path}" is being written, and its key still has the '
+                    "object of an earlier write. Try again when that file is complete, or delete it."
+                )
 
     def overwrite(self, file_id: int) -> None:
         """Let a new file replace any object at its path."""

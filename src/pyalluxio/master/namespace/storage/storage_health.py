@@ -105,7 +105,7 @@ class StorageHealth:
             raise StorageFailed(f"{what}: {self.reason}")
 
     async def ask(self, request: Callable[[], Awaitable[T]], what: str) -> T:
-        """Return the result of a request that changes nothing; it is cancelled if the storage turns out to be away.
+        """Return the result of a request that may be given up; it is cancelled if the storage turns out to be away.
 
         Raises:   StorageFailed, whose text begins with `what`.  UfsFileDoesNotExist and UnsortedListing are answers.
         """
