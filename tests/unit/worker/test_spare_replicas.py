@@ -28,6 +28,7 @@ from pyalluxio.worker.store import Role, heat
 from pyalluxio.worker.store.heat import Heat
 from pyalluxio.worker.store.remote_reads import RemoteReads
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 from tests.support.relay import Relay
 from tests.support.waiting import until
 from tests.support.worker.harness import WorkerUnderTest, running_worker
@@ -133,6 +134,29 @@ async def test_a_reader_shares_the_fetch_of_a_load(worker: WorkerUnderTest, monk
     may_read.set()
     assert await asyncio.gather(loading, reading) == [None, DATA]
     assert fetched_bytes(worker) == len(DATA)
+
+
+async def test_the_first_reader_of_a_storage_shares_the_fetch_of_a_load(
+    worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Both wait for the master's record of the mount. The reader had looked for a load before, and fetched again."""
+    is_asking, may_answer, record_of = asyncio.Event(), asyncio.Event(), UfsMounts.record_of
+
+    async def held(mounts: UfsMounts, mount_id: int) -> Any:
+        is_asking.set()
+        await may_answer.wait()
+        return await record_of(mounts, mount_id)
+
+    monkeypatch.setattr(UfsMounts, "record_of", held)
+    loading = asyncio.create_task(load(worker, A))
+    await until(is_asking.is_set)
+    reads = []
+    for block in (B, B, B, A):  # they get the mount in turns, so the load of A has begun before its read
+        reads.append(asyncio.create_task(worker.read_block(block, 0, len(DATA), **stored(worker))))
+        await until(lambda: worker.metrics.active_reads == len(reads))
+    may_answer.set()
+    assert await asyncio.gather(loading, *reads) == [None, *[DATA] * 4]
+    assert fetched_bytes(worker) == 2 * len(DATA)
 
 
 async def test_a_relay_continues_at_the_same_byte_when_the_owner_fails(

@@ -120,7 +120,7 @@ class ReadStreams:
         )
         return hit_bytes + miss_bytes
 
-    async def _open(self, request: Any) -> LocalBlock | Follower | HeldRange:
+    async def _open(self, request: Any, *, may_open_mount: bool = True) -> LocalBlock | Follower | HeldRange:
         block_id = BlockId(request.block_id)
         options = request.open_ufs_block_options
         end, may_cache = request.offset + request.length, not (options.no_cache or options.block_in_ufs_tier)
@@ -146,6 +146,8 @@ class ReadStreams:
         if may_cache and is_copy(request) and self._blocks.store.has_refused(block_id):
             raise BlockDoesNotExist(f"Block {block_id} was not admitted here, and is not fetched again for a copy.")
         end = min(options.block_size, end)
+        if may_open_mount and await self.fetches.open_mount(stored, request.offset, end):
+            return await self._open(request, may_open_mount=False)  # a load may have begun or ended meanwhile
         return await self.fetches.read(stored, request.offset, end, options.contentHash, no_cache=options.no_cache)
 
     async def _try_promote(self, block_id: BlockId) -> None:

@@ -84,12 +84,15 @@ class Fetches(FetchTable):
 
     # --- reads ------------------------------------------------------------------------------------------------------
 
+    async def open_mount(self, block: StoredBlock, begin: int, end: int) -> bool:
+        """Ask the master for the mount if `read` would have to; return whether it did. Pages are read without it."""
+        return _is_small(block, begin, end) and await self.ufs_blocks.open_mount(block.mount_id)
+
     async def read(
         self, block: StoredBlock, begin: int, end: int, content_hash: str, *, no_cache: bool
     ) -> Follower | HeldRange:
         """Return a reader of a range of a block that is not here as a whole. Close it. Raises as `UfsBlocks.open`."""
-        is_small = bool(block.ufs_path) and not begin and 0 < end == block.length_bytes <= SMALL_BLOCK_BYTES_MAX
-        if is_small and await self.ufs_blocks.is_bucket(block.mount_id):
+        if _is_small(block, begin, end) and await self.ufs_blocks.is_bucket(block.mount_id):
             fetch = self.into_memory(block, Use.SMALL_OBJECT, content_hash)
             if fetch is not None:
                 return await fetch.read(begin, end, may_cache=not no_cache)
@@ -167,3 +170,7 @@ class Fetches(FetchTable):
         if load.fetch is not None and isinstance(load.failure, OutOfSpace):
             await asyncio.wait([load.fetch.task], timeout=UNLOCK_WAIT_S)  # so that the caller can replace the pages
         raise load.failure or Unavailable(f"Block {block.block_id} is being read from another path. Try again.")
+
+
+def _is_small(block: StoredBlock, begin: int, end: int) -> bool:
+    return bool(block.ufs_path) and not begin and 0 < end == block.length_bytes <= SMALL_BLOCK_BYTES_MAX

@@ -55,6 +55,12 @@ class UfsBlocks:
         self._mounts = mounts
         self._files = files
 
+    async def open_mount(self, mount_id: int) -> bool:
+        """Get a mount from the master unless it is open; return whether that was needed. Raises as `UfsMounts.get`."""
+        if is_new := not self._mounts.is_open(mount_id):
+            await self._mounts.get(mount_id)
+        return is_new
+
     async def is_bucket(self, mount_id: int) -> bool:
         """Return whether a mount is an object store, which limits the speed of each connection."""
         return (await self._mounts.get(mount_id)).ufs.is_object_store

@@ -146,6 +146,9 @@ class UfsMounts:
         self._locks.pop(mount_id, None)
         return mount
 
+    def is_open(self, mount_id: int) -> bool:
+        return mount_id in self._mounts
+
     def require_in_use(self, mount_id: int) -> None:
         """Raise WorkerOutOfUse if a storage refuses this worker, and accepts others."""
         if self.checks is not None:
