@@ -15,6 +15,7 @@ from pyalluxio.cli.fs.mount import properties_of
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, ConfigurationError
+from pyalluxio.fuse.kernel import device
 from pyalluxio.processes.up import environment, settings, sizes, storage
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.sizes import GB, MB, Room
@@ -73,6 +74,19 @@ def refusal(alluxio: Run, *words: str) -> str:
 def test_wrong_words(alluxio: Run, service: OddService, words: list[str], sentence: str) -> None:
     """A cluster that starts with a mistyped name fails at the first read, far from the cause."""
     assert sentence in refusal(alluxio, *words)
+
+
+@pytest.mark.parametrize("place", ["a file", "a closed folder"])
+def test_a_mount_that_cannot_be_created(alluxio: Run, service: OddService, place: str, monkeypatch) -> None:
+    """The cache was started first, and the error was only "Permission denied"."""
+    monkeypatch.setattr(device, "require_fuse", lambda: None)
+    if place == "a file":
+        Path("theirs").touch()
+    else:
+        Path("theirs").mkdir()
+        access = os.access  # root may write everywhere
+        monkeypatch.setattr(os, "access", lambda at, *rest, **more: Path(at).name != "theirs" and access(at, *rest))
+    assert "/theirs: name a folder of your own" in refusal(alluxio, "--demo", "--mount", "theirs/new/data")
 
 
 def test_wrong_credentials(alluxio: Run, service: OddService) -> None:

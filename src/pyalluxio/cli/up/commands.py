@@ -337,7 +337,10 @@ def _require_ready(cache: HostCache, port: int, mount_at: str | None, storage: S
             raise FailedPrecondition(f"{found.source} is already mounted at {mount_at}: name another folder.")
         return
     folder = Path(mount_at)
-    if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+    nearest = next(filter(os.path.exists, (folder, *folder.parents)))  # `Path.exists` raises below a closed folder
+    if nearest != folder and not (nearest.is_dir() and os.access(nearest, os.W_OK | os.X_OK, effective_ids=True)):
+        raise FailedPrecondition(f"{mount_at} cannot be created in {nearest}: name a folder of your own with --mount.")
+    if nearest == folder and (not folder.is_dir() or any(folder.iterdir())):
         raise FailedPrecondition(f"{mount_at} is not an empty folder: name a new or an empty one with --mount.")
     for used in (str(cache.folder), *(each.uri for each in (*cache.storages.values(), storage) if each)):
         if folder.is_relative_to(used) or Path(used).is_relative_to(folder):
