@@ -65,6 +65,8 @@ class Bucket:
         self.late_until_s = -math.inf
         self.repeated_count = 0  # of so many, the first request is held up, and the second succeeds
         self._held: dict[str, list[Callable[[], None]]] = {}  # those first requests, by key
+        self._once_stored: set[tuple[str, str]] = set()  # keys and hashes
+        self.came_back: dict[str, bytes] = {}  # by key: a deleted version that a late request has stored again
         # Uploads and downloads that were begun and not ended.
         self.transfers: dict[object, tuple[Process, str]] = {}
 
@@ -81,6 +83,8 @@ class Bucket:
         content_hash = hash_of(data)
         now_ms = int((EPOCH_S + UPTIME_S + self.skew_s + self._cluster.now_s) * 1000)
         self.objects[key] = Object(Stored(key, len(data), now_ms, content_hash), data)
+        self._once_stored.add((key, content_hash))
+        self.came_back.pop(key, None)
         self._changed(key, f"stores {key}, {len(data)} bytes")
         return content_hash
 
@@ -139,8 +143,11 @@ class Bucket:
             cluster.after(0.05, self._arrive_late, store, fault)
         elif not store.names_replaced_version():
             with suppress(AlluxioError):
+                is_back = store.key not in self.objects and (store.key, hash_of(store.data)) in self._once_stored
                 store()
                 cluster.count(fault)
+                if is_back:
+                    self.came_back[store.key] = store.data
 
     async def request(self, effect: Callable[[], _T]) -> _T:
         """Send a request; return the result of its effect."""
@@ -299,12 +306,12 @@ class _Store:
     """The effect of the request that stores an upload."""
 
     def __init__(self, bucket: Bucket, key: str, data: bytes, condition: Condition | None) -> None:
-        self.key = key
-        self._bucket, self._data, self._condition = bucket, data, condition
+        self.key, self.data = key, data
+        self._bucket, self._condition = bucket, condition
         self._before = bucket.objects.get(key)
 
     def __call__(self) -> str:
-        return self._bucket.store(self.key, self._data, condition=self._condition)
+        return self._bucket.store(self.key, self.data, condition=self._condition)
 
     def would_succeed(self) -> bool:
         return self._condition in (None, Condition(self._before and self._before.stored.content_hash))

@@ -243,8 +243,13 @@ class DataChecker:
         """A stored version stays until its file is deleted, or a newer version is stored or is never going to be."""
         self._cluster.count(OLDER_STAYS)
         is_wanted = ABSENT in allowed or any(each.kind in CACHE_ONLY for each in self._current(path))
+        # Its file was deleted before, unless that has been written again.
+        written = [each.content for each in self._current(path) if each.outcome is Outcome.ACKNOWLEDGED]
+        is_late = self._cluster.bucket.came_back.get(key_of(path)) == data and not any(
+            each is not None and each.data == data for each in written
+        )
         check(
-            is_wanted or not self._was_promised(data),
+            is_wanted or is_late or not self._was_promised(data),
             f"the object of {path}, {self._history.name(data)}, was deleted before a newer version was stored",
         )
 

@@ -140,10 +140,12 @@ class Cluster(World):
         return key in map(key_of, PATHS)
 
     def is_being_renamed(self, key: str) -> bool:
-        """Return whether the leader may be moving the object of a key."""
+        """Return whether the leader may be moving an object from or to a key."""
         master = self.serving_master()
         return master is not None and any(
-            change.target and change.outcome is Outcome.UNKNOWN and master.file_system.locks.is_held(path)
+            change.kind.startswith(("rename", "move"))
+            and change.outcome is Outcome.UNKNOWN
+            and master.file_system.locks.is_held(path)
             for path, changes in self.history.changes.items()
             if key_of(path) == key
             for change in changes

@@ -520,6 +520,32 @@ def test_a_watched_object_stays_if_its_file_only_leaves_the_namespace(is_private
     Scripted(script).run()
 
 
+def test_a_watch_does_not_read_a_later_version() -> None:
+    """A checkpoint is overwritten with as many bytes. Calls failed while the leader downloaded it for a comparison."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        await write_repeated(cluster, admin, "CACHE_THROUGH")
+        with changed((reconciler, "digest_of", read := Mock(wraps=reconciler.digest_of))):
+            await cluster.write(admin, "CACHE_THROUGH")
+            await admin.delete(PATH)
+        assert read.call_count == 0
+
+    Scripted(script).run()
+
+
+def test_below_feature_level_8_no_watch_is_journaled(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A leader of 0.5 would delete the object of a private file that only leaves the namespace."""
+    monkeypatch.setattr(features, "HIGHEST", 6)
+    monkeypatch.setattr("tests.sim.cluster.servers.LevelRise", partial(LevelRise, supported=6))
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        await write_repeated(cluster, admin, "CACHE_THROUGH")
+        leader = cluster.serving_master()
+        assert leader is not None and not leader.file_system.published.open
+
+    Scripted(script).run()
+
+
 def test_an_incomplete_file_is_not_renamed_with_the_object_of_a_deleted_one() -> None:
     """The object lost its publication on the way, and was loaded at the target without its permissions."""
 

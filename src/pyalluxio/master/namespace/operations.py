@@ -406,8 +406,8 @@ class FileSystemMaster:
                     is_new_change = begun is None and any(map(intents.changes_storage, steps))
                     if is_new_change and await self._settle(lock, replaced_paths(steps)):
                         steps = await self.read_in_parts(planned.user, planned.plan)
-                        for moved in (step.path for step in steps if isinstance(step, Rename)):
-                            self.published.check_movable(moved)
+                        for move in (step for step in steps if isinstance(step, Rename)):
+                            await self.published.before_rename(move.path, move.new_path)
                     if not all(any(has_prefix(step.path, held) for held in lock.paths) for step in steps):
                         if begun is not None:
                             raise StalePlan.at(planned.paths[0])

@@ -9,7 +9,8 @@ namespace, and names the step that makes them agree. For example, a bucket store
 deletes the file. The attempt is UNKNOWN, the key has its OWN object, and NOBODY has the path: the object is deleted.
 
 A writer may repeat its request, so an object does not prove that no other is on its way. Unless the writer has said
-that it has sent only one, an attempt that would be CLOSED is UNKNOWN again, until its looks are over; see `watched`.
+that it has sent only one, a closed attempt leaves a watch: an UNKNOWN publication that belongs to no file. It deletes
+an equal object that no file knows. While the cluster itself may have left one there, it is final, and does nothing.
 
 `persist/publications.py` turns calls into events, and `persist/reconciler.py` carries out the steps.
 """
@@ -32,6 +33,7 @@ class Kind(StrEnum):
     HIDDEN = "hidden"  # one at a temporary path, whose object goes to the key of the path that it is to get
     PERSISTED = "persisted"  # a complete file that is only cached so far
     OVERFLOWED = "overflowed"  # a block for which no cache has space, or its checksums; it needs no lock
+    WATCH = "watch"  # further requests of an attempt that is closed
 
 
 class State(Enum):
@@ -187,14 +189,9 @@ class Publication:
         if self.entry.may_overwrite and not self.entry.replaced_hash:
             self.entry = replace(self.entry, is_final=is_spared)
 
-    def watched(self, *, is_object_in_doubt: bool, has_path: bool) -> PublicationEntry:
-        """Return the entry for the requests that may follow. Their object goes if its file is deleted or renamed.
-
-        is_object_in_doubt  the key may have its object, and no file knows that. It has to stay, like any that follows
-        has_path            its file is at the path, and keeps its permissions if the object is stored again
-        """
-        entry = replace(self.entry, is_stored=False, keeps_acl=self.entry.keeps_acl or has_path)
-        return replace(entry, is_final=True) if is_object_in_doubt else replace(entry, is_final=False, replaced_hash="")
+    @property
+    def is_watch(self) -> bool:
+        return self.entry.kind == Kind.WATCH
 
     def recognize(self, there: Content | None) -> Found | None:
         """Return what the object at the key is; None if only its bytes can tell.

@@ -58,30 +58,6 @@ def close(context: OpContext, key: tuple[int, int]) -> None:
         context.emit(PublicationClosedEntry(*key))
 
 
-def watch(context: OpContext, publication: Publication, found: FoundStatus | None) -> PublicationEntry:
-    """Journal and return `Publication.watched`, once its bytes were stored; `found` is at its key."""
-    entry, inode = publication.entry, inode_at(context.tx, publication.entry.path)
-    is_in_doubt = (
-        found is not None
-        and found.length_bytes == entry.length
-        and holder_of(context, entry, found.fingerprint) is not Holder.OWNER
-    )
-    has_path = inode is not None and inode.id == entry.file_id
-    entry = publication.watched(is_object_in_doubt=is_in_doubt, has_path=has_path)
-    if is_journaled(context):
-        context.emit(entry)
-    return entry
-
-
-def keep_objects(context: OpContext, publications: Iterable[Publication]) -> None:
-    """Keep open publications from deleting the stored files at their paths, which are about to leave the namespace."""
-    for each in publications:
-        inode = inode_at(context.tx, each.entry.path)
-        if each.state is State.UNKNOWN and inode is not None and inode.completed and older_version.is_stored(inode):
-            each.entry = replace(each.entry, is_final=True)
-            save(context, each.entry)
-
-
 def spare(context: OpContext, publications: Iterable[Publication], is_spared: bool) -> None:
     """Journal `Publication.spare` for those whose outcome is unknown."""
     for each in publications:
@@ -155,8 +131,7 @@ def holder_of(context: ReadContext, entry: PublicationEntry, fingerprint: str) -
     """Return what the namespace has at the path of a publication; `fingerprint` is that of the object there."""
     inode = inode_at(context.tx, entry.path)
     if inode is None or inode.is_directory:
-        hidden = context.tx.get(INODES, entry.file_id) if entry.kind == Kind.HIDDEN else None
-        has_writer = hidden is not None and not hidden.completed
+        has_writer = entry.kind == Kind.HIDDEN and context.tx.get(INODES, entry.file_id) is not None
         has_directory = inode_at(context.tx, paths.parent(entry.path)) is not None
         # A new object goes with its directory, but only if it is certain whose it is.
         goes_with_directory = not has_directory and not entry.replaced_hash and (entry.is_stored or has_writer)
@@ -171,8 +146,8 @@ def holder_of(context: ReadContext, entry: PublicationEntry, fingerprint: str) -
         return Holder.OTHER_WRITER
     if older_version.is_at(inode, fingerprint):
         return Holder.OWNER
-    replaces = entry.is_final or inode.persistence_state == TO_BE_PERSISTED or older_version.is_stored(inode)
-    return Holder.SUCCESSOR if replaces else Holder.NOBODY
+    is_needed = entry.kind != Kind.WATCH and (entry.is_final or inode.persistence_state == TO_BE_PERSISTED)
+    return Holder.SUCCESSOR if is_needed or older_version.is_stored(inode) else Holder.NOBODY
 
 
 def is_private(context: ReadContext, entry: PublicationEntry) -> bool:

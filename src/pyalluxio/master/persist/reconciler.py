@@ -13,6 +13,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from pyalluxio import path as paths
 from pyalluxio.errors import REFUSALS, AlluxioError, FileDoesNotExist
 from pyalluxio.journal.entries import PERSISTED, PublicationEntry
@@ -21,12 +23,13 @@ from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.namespace.storage.storage_health import StorageFailed
-from pyalluxio.master.ops import append, checks, older_version, persist_done, publish, write_through
-from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops import append, checks, older_version, persist_done, publish, watches, write_through
+from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Event, Found, Holder, Kind, Publication, State, Step
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, UfsResults
 from pyalluxio.master.persist.bucket_uploads import abort_completion, open_upload, record_abort
+from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES, PUBLICATIONS
 from pyalluxio.parallel import in_parallel
@@ -250,14 +253,51 @@ class Reconciler:
         completions that could still replace a newer object. They spare their bytes, which a repetition may have stored.
         """
         with self._master.view(user) as context:
-            dropped = [
-                each for each in self._published.below(lock.paths) if not publish.is_private(context, each.entry)
-            ]
+            below = self._published.below(lock.paths)
+            dropped = [each for each in below if not (each.is_watch or publish.is_private(context, each.entry))]
+            with_file = [each for each in below if _has_stored_file(context, each.entry.path)]
         await self._close([each for each in dropped if not each.needs_abort])
-        if kept := self._published.below(lock.paths):
-            await self._master.write(None, partial(publish.keep_objects, publications=kept))
+        await self._suspend(with_file)
         if kept := [each for each in self._published.below(lock.paths) if each.entry.upload_id]:
             await self._master.write(None, partial(publish.spare, publications=kept, is_spared=True))
+
+    async def before_copies(self, source: str, target: str) -> None:
+        """Suspend the publications that could take a rename's copies for their own. Raises StorageFailed."""
+        alike = []
+        for each in self._published.below([target]):
+            if not each.entry.is_final and self._may_settle(each):
+                at_source = Publication(replace(each.entry, path=source + each.entry.path.removeprefix(target)))
+                health = self._master.under_storages.health(each.entry.mount_id)
+                found = await health.insist(partial(self.status, at_source), now_s())
+                if found is not None and found.length_bytes == each.entry.length:
+                    alike.append(each)
+        await self._suspend(alike)
+
+    async def _suspend(self, publications: Iterable[Publication]) -> None:
+        """Keep publications from deleting what the caller may leave at their keys without a file; it has their lock.
+
+        They become final watches, until a look finds no such object. The first follows once the lock is free.
+        """
+        with self._master.view() as context:
+            deleting = [
+                each
+                for each in publications
+                if not each.entry.is_final and (each.is_watch or self._is_only_watching(context, each))
+            ]
+        await self._watch(deleting, is_final=True)
+        for each in deleting:
+            if (watch := self._published.open.get(watches.key_of(each.entry))) is not None:
+                watch.look_count, watch.due_s = 0, now_s()
+
+    async def _watch(self, publications: list[Publication], *, is_final: bool) -> None:
+        def begin(context: OpContext) -> None:
+            for each in publications:
+                watches.begin(context, each.entry, is_final=is_final)
+
+        if publications:
+            await self._master.write(None, begin)
+        for each in publications:
+            self.ended(each)
 
     async def give_up(self, file_id: int) -> None:
         """Spare what may appear for a file whose writer has seen it fail. In a folder, the hash tells the author."""
@@ -268,6 +308,10 @@ class Reconciler:
     async def settle(self, path: str, found: FoundStatus | None, lock: PathLock) -> FoundStatus | None:
         """Take the steps of all publications at a path, given its stored status; return that status afterwards."""
         await self._master.pipeline.submit(lambda batch: None)  # changes from before the lock are committed
+        if suspended := [each for each in self._published.at(path) if each.is_watch and each.entry.is_final]:
+            with self._master.view() as context:
+                resumed = [each for each in suspended if not watches.is_unclaimed(context, each.entry, found)]
+            await self._watch(resumed, is_final=False)
         left = {each: await self._recognize(each, found) for each in self._published.at(path) if self._may_settle(each)}
         for each in filter(_is_due, left):
             each.look_count += 1
@@ -293,7 +337,7 @@ class Reconciler:
     def _decide(self, publication: Publication, what: Found, found: FoundStatus | None) -> tuple[Step, State]:
         with self._master.view() as context:
             holder = publish.holder_of(context, publication.entry, "" if found is None else found.fingerprint)
-            if holder in (Holder.SUCCESSOR, Holder.OWNER):
+            if holder in (Holder.SUCCESSOR, Holder.OWNER) and not publication.is_watch:
                 file = lookup(context.tx, publication.entry.path).deepest
                 of_owner = self._master.read_context(context.tx, file.owner)
                 if file.persistence_state != PERSISTED and self._has_grown_from(file.id, publication):
@@ -392,9 +436,10 @@ class Reconciler:
                 persist_done.forget_older_version(context, inode)
             case Step.REPEAT if publication.state is State.REFUSED:
                 why = "The bucket refused the condition of the write, although that seems to hold."
-        if then is State.CLOSED:
-            end = self.end_written if step is Step.PERSIST else self._end
-            end(context, publication, None if step is Step.DELETE else found)
+        if then is State.CLOSED and step is Step.PERSIST:
+            self.end_written(context, publication, found)
+        elif then is State.CLOSED:
+            self._end(context, publication, None if step is Step.DELETE else found, entry.file_id)
         return why
 
     def end_written(self, context: OpContext, publication: Publication, found: FoundStatus | None) -> None:
@@ -406,33 +451,48 @@ class Reconciler:
         repeated = [each for each in self._published.at(entry.path) if each.entry.digest == entry.digest]
         publish.spare(context, repeated, is_spared=False)
         for each in repeated:
-            if each is not publication and each.state is State.UNKNOWN and self._may_follow(context, each):
-                each.entry = publish.watch(context, each, found)
-        self._end(context, publication, found)
+            is_retried = (each.entry.file_id, each.state) == (entry.file_id, State.UNKNOWN)
+            is_retried = is_retried and self._may_follow(context, each)
+            if each is not publication and (is_retried or self._is_only_watching(context, each)):
+                self._end(context, each, found, entry.file_id)
+        self._end(context, publication, found, entry.file_id)
 
-    def _may_follow(self, context: OpContext, publication: Publication) -> bool:
-        entry = publication.entry
-        is_expected = publication.may_arrive_again and publication.look_count < len(PAUSES_S)
-        return is_expected and context.mounts.mount_of(entry.path).mount_id == entry.mount_id and self.is_bucket(entry)
-
-    def _end(self, context: OpContext, publication: Publication, found: FoundStatus | None) -> None:
-        """Close a publication in the journal, or leave it there if a request may follow; `ended` follows the commit."""
+    def _end(self, context: OpContext, publication: Publication, found: FoundStatus | None, written_id: int) -> None:
+        """Close a publication in the journal, and leave a watch if a request may follow. Call `ended` afterwards."""
         if self._may_follow(context, publication):
-            publish.watch(context, publication, found)
+            is_final = watches.is_unclaimed(context, publication.entry, found)
+            watches.begin(context, publication.entry, is_final=is_final, written_id=written_id)
         else:
             publish.close(context, publication.key)
 
+    def _may_follow(self, context: ReadContext, publication: Publication) -> bool:
+        entry = publication.entry
+        is_expected = publication.may_arrive_again and publication.look_count < len(PAUSES_S)
+        if not (is_expected and features.is_on(context.tx, features.Feature.WATCHES)):
+            return False
+        return context.mounts.mount_of(entry.path).mount_id == entry.mount_id and self.is_bucket(entry)
+
+    def _is_only_watching(self, context: ReadContext, attempt: Publication) -> bool:
+        is_failed = attempt.state is State.UNKNOWN and not attempt.is_watch
+        return is_failed and self._may_follow(context, attempt) and watches.has_lost_its_file(context, attempt.entry)
+
     def ended(self, publication: Publication) -> None:
-        """Go on with what the journal has of a publication, or forget it."""
+        """Forget a publication that has left the journal, and take over the watches that its commit has begun."""
+        path = publication.entry.path
         with self._master.view() as context:
-            entry = context.tx.get(PUBLICATIONS, publication.key)
-        if entry is not None:
-            publication.entry, publication.state, publication.awaited_id = entry, State.UNKNOWN, None
-            return
-        publication.state = State.CLOSED
-        self._published.remove(publication)
-        if not self._published.at(publication.entry.path):
-            self._forget_digests(publication.entry.path)
+            for each in dict.fromkeys((publication, *self._published.at(path))):
+                watch = context.tx.get(PUBLICATIONS, watches.key_of(each.entry))
+                if watch is not None and each.is_watch:
+                    each.entry = watch
+                    continue
+                is_replaced = watch and each.state is State.UNKNOWN and context.tx.get(PUBLICATIONS, each.key) is None
+                if each is publication or is_replaced:
+                    each.state = State.CLOSED
+                    self._published.remove(each)
+                    if watch is not None:
+                        self._published.add(Publication(watch))
+        if not self._published.at(path):
+            self._forget_digests(path)
 
     async def _close(self, publications: list[Publication]) -> None:
         def close(context: OpContext) -> None:
@@ -500,6 +560,8 @@ class Reconciler:
 
     async def _recognize(self, publication: Publication, found: FoundStatus | None) -> Found:
         entry, there = publication.entry, content_of(found)
+        if publication.is_watch and found is not None and not self._may_be_late(entry, found):
+            return Found.OTHER  # so a file's own object is never read
         if (what := publication.recognize(there)) is not None:
             return what
         assert found is not None and there is not None
@@ -521,6 +583,11 @@ class Reconciler:
         read_file = partial(self._waiting.digest_of, entry.file_id)
         own = entry.digest or await self._digest(entry.path, entry.file_id, read_file)
         return Found.OWN if own and own == await self._digest(entry.path, (there, start), read_object) else Found.OTHER
+
+    def _may_be_late(self, watch: PublicationEntry, found: FoundStatus) -> bool:
+        stored = [each.content for each in self._published.at(watch.path) if each.state is State.STORED]
+        with self._master.view() as context:
+            return not (watch.is_final or content_of(found) in stored) and watches.is_unclaimed(context, watch, found)
 
     async def _digest(self, path: str, key: tuple[Content, int] | int, read: Callable[[], Awaitable[str]]) -> str:
         """Return a digest, which is read once for all attempts at a path. Raises StorageFailed while that goes on."""
@@ -550,6 +617,11 @@ class Reconciler:
 def content_of(found: FoundStatus | None) -> Content | None:
     """Return the object in a status, if it is a file."""
     return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
+
+
+def _has_stored_file(context: ReadContext, path: str) -> bool:
+    inode = inode_at(context.tx, path)
+    return inode is not None and older_version.is_stored(inode)
 
 
 def _may_be_running(completion: Publication) -> bool:

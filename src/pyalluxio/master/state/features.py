@@ -61,6 +61,8 @@ class Feature(Enum):
     PASSED_PARTS = (7, "the folder of a multipart upload records an upload in its bucket")
     # An older leader would change such an object without claiming it.
     FOLDER_LEASES = (8, "workers own small objects without inodes")
+    # An older leader would delete the object of a file that only leaves the namespace.
+    WATCHES = (8, "the key of a repeated upload is watched after its success")
 
     @property
     def level(self) -> int:

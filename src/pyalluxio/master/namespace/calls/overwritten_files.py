@@ -20,6 +20,7 @@ from functools import partial
 
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
+from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import load_metadata, older_version, write_through
@@ -102,10 +103,20 @@ class OverwrittenFiles:
                 older_version.found(context, path, file_id, known, found.fingerprint, acl)
 
         try:
+            if await self._was_late(path):
+                return
             if written_s is None or await self._was_stored_before(path, found.last_modified_ms, written_s):
                 await self._master.write(None, record, (path,))
         except AlluxioError as error:
             log.warning("%s may become a conflict, since its under storage has an unknown version: %s", path, error)
+
+    async def _was_late(self, path: str) -> bool:
+        """Let a watch delete the object of a deleted file first; return whether its key is empty then."""
+        published = self._master.published
+        if not any(each.is_watch for each in published.at(path)):
+            return False
+        async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
+            return await published.settled(path, await self._metadata.loader.status_of(path), lock) is None
 
     async def _was_stored_before(self, path: str, modified_ms: int | None, written_s: float) -> bool:
         if modified_ms is None:

@@ -29,6 +29,8 @@ class Settler(Protocol):
 
     async def drop_all(self, lock: PathLock, user: str | None = None) -> None: ...
 
+    async def before_copies(self, source: str, target: str) -> None: ...
+
     async def before_unmount(self, lock: PathLock) -> None: ...
 
     async def abort_at_missing_key(self, user: str, path: str) -> bool: ...
@@ -87,14 +89,18 @@ class PublishedFiles:
         stored = [each.content for each in self.at(path, file_id) if each.state is State.STORED]
         return stored if (recorded := self._recorded(file_id)) is None else [*stored, Content(*recorded)]
 
-    def check_movable(self, top: str) -> None:
-        """Refuse a rename that would take an earlier write's object along with an incomplete file; settle first."""
-        for each in self.below([top]):
+    async def before_rename(self, source: str, target: str) -> None:
+        """Prepare the settled publications below both paths. If the rename is given up, its copies may be all there is.
+
+        Raises:   FailedPrecondition: an incomplete file would take the object of an earlier write along.
+        """
+        for each in self.below([source]):
             if each.awaited_id is not None and not self.own_at(each.entry.path, each.awaited_id):
                 raise FailedPrecondition(
-                    f'"{top}" cannot be renamed yet: "{each.entry.path}" is being written, and its key still has the '
-                    "object of an earlier write. Try again when that file is complete, or delete it."
+                    f'"{source}" cannot be renamed yet: "{each.entry.path}" is being written, and its key still has '
+                    "the object of an earlier write. Try again when that file is complete, or delete it."
                 )
+        await self.reconciler.before_copies(source, target)
 
     def overwrite(self, file_id: int) -> None:
         """Let a new file replace any object at its path."""

@@ -1,0 +1,60 @@
+"""The journal entries of watches, which follow closed publications; `publication_state.py` says what they are for."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from pyalluxio.ids import ROOT_INODE_ID
+from pyalluxio.journal.entries import PERSISTED, PublicationEntry
+from pyalluxio.master.ops import publish
+from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.load_metadata import FoundStatus
+from pyalluxio.master.ops.publication_state import Holder, Kind
+from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.master.state.tx import INODES
+
+_NO_FILE = ROOT_INODE_ID
+
+
+def key_of(entry: PublicationEntry) -> tuple[int, int]:
+    """Return the key of the watch that follows an attempt, or of this watch."""
+    return _NO_FILE, entry.number
+
+
+def begin(context: OpContext, entry: PublicationEntry, *, is_final: bool, written_id: int | None = None) -> None:
+    """Replace an attempt by its watch, or renew a watch.
+
+    The permissions of its file may change unseen. So an object that has to be adopted is open only to its writer.
+
+    written_id  the file that has got its bytes; it keeps its own permissions if they are stored again
+    """
+    if entry.kind != Kind.WATCH:
+        publish.close(context, (entry.file_id, entry.number))
+        acl, inode = publish.object_acl(context, entry), inode_at(context.tx, entry.path)
+        is_there = inode is not None and inode.id == written_id and inode.persistence_state == PERSISTED
+        entry = replace(
+            entry,
+            file_id=_NO_FILE,
+            kind=Kind.WATCH.value,
+            replaced_hash="",
+            replaced_id=written_id if is_there and written_id is not None else -1,
+            may_overwrite=False,
+            is_stored=False,
+            acl=None if acl is None else acls.to_entry(acls.plain(acl.owner, acl.group, acl.mode & 0o700)),
+            keeps_acl=is_there,
+        )
+    context.emit(replace(entry, is_final=is_final))
+
+
+def is_unclaimed(context: ReadContext, entry: PublicationEntry, found: FoundStatus | None) -> bool:
+    """Return whether the object at a key may have the bytes of a publication, and no file knows it."""
+    if found is None or found.length_bytes != entry.length:
+        return False
+    return publish.holder_of(context, entry, found.fingerprint) is not Holder.OWNER
+
+
+def has_lost_its_file(context: ReadContext, entry: PublicationEntry) -> bool:
+    """Return whether no file waits for the outcome of an attempt: its own is deleted, or complete at another path."""
+    inode, at_path = context.tx.get(INODES, entry.file_id), inode_at(context.tx, entry.path)
+    return inode is None or (inode.completed and (at_path is None or at_path.id != inode.id))
