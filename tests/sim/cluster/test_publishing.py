@@ -520,6 +520,21 @@ def test_a_watched_object_stays_if_its_file_only_leaves_the_namespace(is_private
     Scripted(script).run()
 
 
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_watch_does_not_keep_permissions_from_changing_in_an_outage(is_deleted: bool) -> None:
+    """It ends only after answered looks, so the calls failed for as long as the outage lasted."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        await write_repeated(cluster, admin, "CACHE_THROUGH")
+        if is_deleted:
+            await admin.delete(PATH)
+        cluster.lose_reply()
+        await admin.fs.set_attribute("/b", mode=0o700)
+        assert cluster.bucket.is_away
+
+    Scripted(script).run()
+
+
 def test_a_watch_does_not_read_a_later_version() -> None:
     """A checkpoint is overwritten with as many bytes. Calls failed while the leader downloaded it for a comparison."""
 

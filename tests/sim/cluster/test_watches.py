@@ -14,25 +14,28 @@ from contextlib import suppress
 
 import pytest
 
-from pyalluxio.errors import AlluxioError, UfsAccessDenied
+from pyalluxio.errors import AlluxioError, FailedPrecondition, UfsAccessDenied
 from pyalluxio.master.namespace.calls.overwritten_files import OverwrittenFiles
-from pyalluxio.master.ops import older_version, publish
+from pyalluxio.master.ops import older_version, publish, unmount
+from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.publication_state import Publication
 from pyalluxio.master.persist import reconciler
 from pyalluxio.master.persist.reconciler import Reconciler
 from pyalluxio.master.rpc.files.file_service import FileSystemMasterClientService
+from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs.objects.lost_replies import note_repetition
 from tests.sim.checker import Violation, check
-from tests.sim.cluster.bucket import LATE_S, SimObjects
+from tests.sim.cluster.bucket import LATE_S, SCHEME, SimObjects
 from tests.sim.cluster.scripted import Scripted
 from tests.sim.cluster.system import changed
 from tests.sim.cluster.workload import key_of
 from tests.support.scale import IS_FULL
 
 SEEDS = [int(os.environ["SEED"])] if "SEED" in os.environ else range(300 if IS_FULL else 20)
-FILES = ("/w/0", "/w/1", "/w/2")  # the usual checker does not follow them
+FILES = ("/far/w/0", "/far/w/1", "/far/w/2")  # the usual checker does not follow them
 CONTENTS = (b"a" * 100, b"b" * 100)
-CALLS = {"write": 6, "write_back": 3, "delete": 5, "rename": 3, "give_up_rename": 2, "drop": 2, "arrive": 6, "wait": 2}
+CALLS = {"write": 6, "write_back": 3, "delete": 5, "rename": 3, "drop": 2, "arrive": 6, "wait": 2}
+CALLS |= {"give_up_rename": 2, "refuse_deletion": 1, "interrupt_unmount": 1, "redo_directly": 1}
 STEPS = 40
 
 
@@ -45,6 +48,7 @@ class Watched(Scripted):
         self._rng = self.chance(f"watches {seed}")
         self._held = []  # requests, with the times until which they may arrive
         self._late = {}  # by key, what such a request has stored
+        self._removed = set()  # keys whose file a user has ever tried to delete or rename
         self._unclaimed = set()  # keys that may be left to their objects
 
     def is_file(self, key):
@@ -64,11 +68,15 @@ class Watched(Scripted):
             super().run()
 
     async def _call_at_random(self, admin):
-        await admin.fs.write_bytes("/w/kept", b"", write_type="CACHE_THROUGH", recursive=True)
+        self.bucket.store("far/", b"")
+        await admin.fs.mount("/far", f"{SCHEME}://bucket/far")
+        await admin.fs.write_bytes("/far/w/kept", b"", write_type="CACHE_THROUGH", recursive=True)
         for _ in range(STEPS):
             (call,) = self._rng.choices(list(CALLS), list(CALLS.values()))
             path, other = self._rng.sample(FILES, 2)
             self._is_private = self._rng.random() < 0.5
+            if call in ("delete", "refuse_deletion", "rename", "give_up_rename"):
+                self._removed.add(key_of(path))
             self.trace("admin", f"{call} {path} {other}")
             with suppress(AlluxioError):
                 await getattr(self, f"_{call}")(admin.fs, path, other)
@@ -77,8 +85,8 @@ class Watched(Scripted):
         await asyncio.sleep(30)
         for key, found in self._late.items():
             check(self.bucket.objects.get(key) is not found, f"a late request has brought back {key}")
-        await admin.fs.list_status("/w", sync_interval_ms=0)
-        await admin.fs.delete("/w", recursive=True, unchecked=True)
+        await admin.fs.list_status("/far/w", sync_interval_ms=0)
+        await admin.fs.delete("/far/w", recursive=True, unchecked=True)
 
     def _check_late_objects(self):
         for path in FILES:
@@ -112,12 +120,37 @@ class Watched(Scripted):
             await fs.delete(path, alluxio_only=True)
 
     async def _rename(self, fs, path, other):
-        try:
-            await fs.rename(path, other)
-        except AlluxioError:
-            if key_of(path) in self._unclaimed:  # it may have begun, and suspended the watches until the next look
-                await asyncio.sleep(1.5)
-            raise
+        await fs.rename(path, other)
+
+    async def _refuse_deletion(self, fs, path, _):
+        async def refuse(*_):
+            raise UfsAccessDenied("The key may not be deleted.")
+
+        await fs.get_status(path, sync_interval_ms=0)
+        with changed(*((SimObjects, name, refuse) for name in _DELETIONS)):
+            await fs.delete(path)
+
+    async def _interrupt_unmount(self, fs, path, _):
+        """It ends after the chunk that has removed one file."""
+
+        def first_chunk(context, *_):
+            remove_inode(context, inode_at(context.tx, path), path)
+            yield
+            raise FailedPrecondition("Its leader has died, and its client does not repeat it.")
+
+        if (await fs.get_status(path)).is_persisted:
+            self._unclaimed |= set(map(key_of, FILES))
+            with changed((unmount, "run", first_chunk)):
+                await fs.unmount("/far")
+
+    async def _redo_directly(self, fs, path, _):
+        """Another program deletes an object, and stores it again once the cluster has noticed that."""
+        if (key := key_of(path)) not in self._removed and (await fs.get_status(path)).is_persisted:
+            self._unclaimed.add(key)
+            data = self.bucket.content(key)
+            self.bucket.remove(key)
+            await fs.list_status("/far/w", sync_interval_ms=0)
+            self.bucket.store(key, data)
 
     async def _give_up_rename(self, fs, path, other):
         """The bucket deletes the source, and reports a refusal."""
@@ -135,7 +168,7 @@ class Watched(Scripted):
 
         if (await fs.get_status(path)).is_persisted and not await fs.exists(other):
             with changed(*((SimObjects, name, refusing(getattr(SimObjects, name))) for name in _DELETIONS)):
-                await self._rename(fs, path, other)
+                await fs.rename(path, other)
 
     async def _arrive(self, *_):
         self._held = [(store, until_s) for store, until_s in self._held if self.now_s < until_s]
@@ -148,7 +181,7 @@ class Watched(Scripted):
         if self._rng.random() < 0.3:
             self.kill_leader()
         await asyncio.sleep(4)
-        await fs.list_status("/w", sync_interval_ms=0)
+        await fs.list_status("/far/w", sync_interval_ms=0)
 
 
 _DELETIONS = ("delete", "delete_unchanged")
@@ -162,7 +195,7 @@ def test_a_watch_removes_all_late_objects_and_no_others():
         cluster = Watched(seed)
         cluster.run()
         seen.update(cluster.checker.seen)
-    expected = ("done: removal", "fault: rename given up", "done: drop", "done: rename", "done: write_back")
+    expected = ("done: removal", "fault: rename given up", "done: drop", "done: rename", "done: redo_directly")
     assert "SEED" in os.environ or all(seen[what] for what in expected), seen
 
 
@@ -174,7 +207,9 @@ async def _nothing(*_):
     ("bug", "symptom"),
     [
         ((Reconciler, "before_copies", _nothing), "a watch deletes the stored file"),
-        ((reconciler, "_has_stored_file", lambda *_: False), "a watch deletes the stored file"),
+        ((reconciler, "_has_stored_file", lambda *_, **__: False), "a watch deletes the stored file"),
+        ((Reconciler, "_suspend_at_files", _nothing), "a watch deletes the stored file"),
+        ((Reconciler, "before_steps", _nothing), "has brought back"),
         ((OverwrittenFiles, "_was_late", _nothing), "has brought back"),
         ((Publication, "may_arrive_again", False), "has brought back"),
     ],

@@ -76,6 +76,7 @@ from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import (
     MakeDirectory,
     Rename,
+    SetAttributes,
     StalePlan,
     UfsResults,
     UfsStep,
@@ -404,6 +405,9 @@ class FileSystemMaster:
                 try:
                     steps = await self.read_in_parts(planned.user, planned.plan)
                     is_new_change = begun is None and any(map(intents.changes_storage, steps))
+                    if is_new_change and all(isinstance(step, SetAttributes) for step in steps):
+                        # A watch is no reason to ask the bucket, which may be away.
+                        is_new_change = not all(each.is_watch for each in self.published.below(lock.paths))
                     if is_new_change and await self._settle(lock, replaced_paths(steps)):
                         steps = await self.read_in_parts(planned.user, planned.plan)
                         for move in (step for step in steps if isinstance(step, Rename)):
@@ -475,6 +479,8 @@ class FileSystemMaster:
         whole = change.whole
         is_repeated, is_retried = (False, False) if whole is None else (whole.is_resumed, whole.is_retried)
         change.lock.waits_for_bucket = all(map(is_bucket_step, steps))
+        if self.published.open:
+            await self.published.reconciler.before_steps(steps)
         with waiting_for(Wait.STORAGE):
             results = await self.under_storages.carry_out(
                 steps, change.fence, is_repeated=is_repeated, is_retried=is_retried

@@ -9,8 +9,8 @@ namespace, and names the step that makes them agree. For example, a bucket store
 deletes the file. The attempt is UNKNOWN, the key has its OWN object, and NOBODY has the path: the object is deleted.
 
 A writer may repeat its request, so an object does not prove that no other is on its way. Unless the writer has said
-that it has sent only one, a closed attempt leaves a watch: an UNKNOWN publication that belongs to no file. It deletes
-an equal object that no file knows. While the cluster itself may have left one there, it is final, and does nothing.
+that it has sent only one, a closed attempt leaves a watch: an UNKNOWN publication that belongs to no file. It is
+final, and deletes nothing, until a user deletes or renames the file. From then on it deletes an equal object.
 
 `persist/publications.py` turns calls into events, and `persist/reconciler.py` carries out the steps.
 """

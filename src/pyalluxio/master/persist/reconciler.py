@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Protocol
@@ -16,7 +16,7 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import REFUSALS, AlluxioError, FileDoesNotExist
+from pyalluxio.errors import REFUSALS, AlluxioError, DiskFull, FileDoesNotExist
 from pyalluxio.journal.entries import PERSISTED, PublicationEntry
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
@@ -27,7 +27,7 @@ from pyalluxio.master.ops import append, checks, older_version, persist_done, pu
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Event, Found, Holder, Kind, Publication, State, Step
-from pyalluxio.master.ops.ufs_steps import NO_RESULTS, UfsResults
+from pyalluxio.master.ops.ufs_steps import NO_RESULTS, DeleteDirectory, DeleteFile, Rename, UfsResults, UfsStep
 from pyalluxio.master.persist.bucket_uploads import abort_completion, open_upload, record_abort
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import inode_at, lookup
@@ -216,6 +216,7 @@ class Reconciler:
 
         Raises:   StorageFailed, but only while one may be running: a bucket that is gone can be unmounted.
         """
+        await self._suspend_at_files(lock)  # an unmount that is interrupted leaves objects without their inodes
         for each in self._published.below(lock.paths):
             with self._master.view() as context:
                 mount_path = context.mounts.mount_of(each.entry.path).path
@@ -241,7 +242,8 @@ class Reconciler:
         async def settle(publication: Publication) -> None:
             await self.settle(publication.entry.path, await self.status(publication), lock)
 
-        by_path = {each.entry.path: each for each in self._published.below(lock.paths) if self._may_settle(each)}
+        acting = [each for each in self._published.below(lock.paths) if not (each.is_watch and each.entry.is_final)]
+        by_path = {each.entry.path: each for each in acting if self._may_settle(each)}
         for each in by_path.values():
             await self._master.under_storages.health(each.entry.mount_id).insist(partial(settle, each), now_s())
         return bool(by_path)
@@ -255,11 +257,22 @@ class Reconciler:
         with self._master.view(user) as context:
             below = self._published.below(lock.paths)
             dropped = [each for each in below if not (each.is_watch or publish.is_private(context, each.entry))]
-            with_file = [each for each in below if _has_stored_file(context, each.entry.path)]
         await self._close([each for each in dropped if not each.needs_abort])
-        await self._suspend(with_file)
+        await self._suspend_at_files(lock)
         if kept := [each for each in self._published.below(lock.paths) if each.entry.upload_id]:
             await self._master.write(None, partial(publish.spare, publications=kept, is_spared=True))
+
+    async def before_steps(self, steps: Sequence[UfsStep]) -> None:
+        """Let watches delete late objects from now on, if these steps remove the objects of their files."""
+        emptied = [step.path for step in steps if isinstance(step, DeleteDirectory) and not step.was_empty]
+        removed = [step.path for step in steps if isinstance(step, DeleteFile | Rename)]
+        with self._master.view() as context:
+            of_files = [
+                each for each in self._published.below(removed) if _has_stored_file(context, each, is_whole=True)
+            ]
+        found = dict.fromkeys((*of_files, *self._published.below(emptied)))
+        with suppress(DiskFull):  # a deletion has to make room
+            await self._watch([each for each in found if each.is_watch and each.entry.is_final], is_final=False)
 
     async def before_copies(self, source: str, target: str) -> None:
         """Suspend the publications that could take a rename's copies for their own. Raises StorageFailed."""
@@ -273,11 +286,13 @@ class Reconciler:
                     alike.append(each)
         await self._suspend(alike)
 
-    async def _suspend(self, publications: Iterable[Publication]) -> None:
-        """Keep publications from deleting what the caller may leave at their keys without a file; it has their lock.
+    async def _suspend_at_files(self, lock: PathLock) -> None:
+        with self._master.view() as context:
+            at_files = [each for each in self._published.below(lock.paths) if _has_stored_file(context, each)]
+        await self._suspend(at_files)
 
-        They become final watches, until a look finds no such object. The first follows once the lock is free.
-        """
+    async def _suspend(self, publications: Iterable[Publication]) -> None:
+        """Turn publications into final watches: the caller may leave objects at their keys without a file."""
         with self._master.view() as context:
             deleting = [
                 each
@@ -285,9 +300,6 @@ class Reconciler:
                 if not each.entry.is_final and (each.is_watch or self._is_only_watching(context, each))
             ]
         await self._watch(deleting, is_final=True)
-        for each in deleting:
-            if (watch := self._published.open.get(watches.key_of(each.entry))) is not None:
-                watch.look_count, watch.due_s = 0, now_s()
 
     async def _watch(self, publications: list[Publication], *, is_final: bool) -> None:
         def begin(context: OpContext) -> None:
@@ -308,10 +320,6 @@ class Reconciler:
     async def settle(self, path: str, found: FoundStatus | None, lock: PathLock) -> FoundStatus | None:
         """Take the steps of all publications at a path, given its stored status; return that status afterwards."""
         await self._master.pipeline.submit(lambda batch: None)  # changes from before the lock are committed
-        if suspended := [each for each in self._published.at(path) if each.is_watch and each.entry.is_final]:
-            with self._master.view() as context:
-                resumed = [each for each in suspended if not watches.is_unclaimed(context, each.entry, found)]
-            await self._watch(resumed, is_final=False)
         left = {each: await self._recognize(each, found) for each in self._published.at(path) if self._may_settle(each)}
         for each in filter(_is_due, left):
             each.look_count += 1
@@ -453,14 +461,14 @@ class Reconciler:
         for each in repeated:
             is_retried = (each.entry.file_id, each.state) == (entry.file_id, State.UNKNOWN)
             is_retried = is_retried and self._may_follow(context, each)
-            if each is not publication and (is_retried or self._is_only_watching(context, each)):
+            if each is not publication and (each.is_watch or is_retried or self._is_only_watching(context, each)):
                 self._end(context, each, found, entry.file_id)
         self._end(context, publication, found, entry.file_id)
 
     def _end(self, context: OpContext, publication: Publication, found: FoundStatus | None, written_id: int) -> None:
         """Close a publication in the journal, and leave a watch if a request may follow. Call `ended` afterwards."""
         if self._may_follow(context, publication):
-            is_final = watches.is_unclaimed(context, publication.entry, found)
+            is_final = _has_stored_file(context, publication) or watches.is_unclaimed(context, publication.entry, found)
             watches.begin(context, publication.entry, is_final=is_final, written_id=written_id)
         else:
             publish.close(context, publication.key)
@@ -560,7 +568,7 @@ class Reconciler:
 
     async def _recognize(self, publication: Publication, found: FoundStatus | None) -> Found:
         entry, there = publication.entry, content_of(found)
-        if publication.is_watch and found is not None and not self._may_be_late(entry, found):
+        if publication.is_watch and found is not None and not self._may_be_late(publication, found):
             return Found.OTHER  # so a file's own object is never read
         if (what := publication.recognize(there)) is not None:
             return what
@@ -584,10 +592,12 @@ class Reconciler:
         own = entry.digest or await self._digest(entry.path, entry.file_id, read_file)
         return Found.OWN if own and own == await self._digest(entry.path, (there, start), read_object) else Found.OTHER
 
-    def _may_be_late(self, watch: PublicationEntry, found: FoundStatus) -> bool:
-        stored = [each.content for each in self._published.at(watch.path) if each.state is State.STORED]
+    def _may_be_late(self, watch: Publication, found: FoundStatus) -> bool:
+        """Return whether a watch has to compare an object. A final one only does if that has replaced a file's."""
+        stored = [each.content for each in self._published.at(watch.entry.path) if each.state is State.STORED]
         with self._master.view() as context:
-            return not (watch.is_final or content_of(found) in stored) and watches.is_unclaimed(context, watch, found)
+            is_idle = watch.entry.is_final and not _has_stored_file(context, watch, is_whole=True)
+            return not (is_idle or content_of(found) in stored) and watches.is_unclaimed(context, watch.entry, found)
 
     async def _digest(self, path: str, key: tuple[Content, int] | int, read: Callable[[], Awaitable[str]]) -> str:
         """Return a digest, which is read once for all attempts at a path. Raises StorageFailed while that goes on."""
@@ -619,9 +629,10 @@ def content_of(found: FoundStatus | None) -> Content | None:
     return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
 
 
-def _has_stored_file(context: ReadContext, path: str) -> bool:
-    inode = inode_at(context.tx, path)
-    return inode is not None and older_version.is_stored(inode)
+def _has_stored_file(context: ReadContext, publication: Publication, *, is_whole: bool = False) -> bool:
+    """is_whole  one that is still being written through does not count"""
+    inode = inode_at(context.tx, publication.entry.path)
+    return inode is not None and older_version.is_stored(inode) and (inode.completed or not is_whole)
 
 
 def _may_be_running(completion: Publication) -> bool:

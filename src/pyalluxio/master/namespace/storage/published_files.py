@@ -7,7 +7,7 @@ and a rename would take it along. So both let the reconciler settle such a path 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
 from pyalluxio.bounded_map import BoundedMap
@@ -15,6 +15,7 @@ from pyalluxio.errors import FailedPrecondition
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Kind, Publication, State
+from pyalluxio.master.ops.ufs_steps import UfsStep
 from pyalluxio.path import has_prefix
 
 OVERWRITING_MAX = 10_000
@@ -28,6 +29,8 @@ class Settler(Protocol):
     async def settle_all(self, lock: PathLock, replaced: Iterable[str] = ()) -> bool: ...
 
     async def drop_all(self, lock: PathLock, user: str | None = None) -> None: ...
+
+    async def before_steps(self, steps: Sequence[UfsStep]) -> None: ...
 
     async def before_copies(self, source: str, target: str) -> None: ...
 
@@ -97,7 +100,7 @@ class PublishedFiles:
         for each in self.below([source]):
             if each.awaited_id is not None and not self.own_at(each.entry.path, each.awaited_id):
                 raise FailedPrecondition(
-                    f'"{source}" cannot be renamed yet: "{each.entry.path}" is being written, and its key still has '
+                    f'"{source}" cannot be renamed yet: a file there is being written, and its key still has '
                     "the object of an earlier write. Try again when that file is complete, or delete it."
                 )
         await self.reconciler.before_copies(source, target)

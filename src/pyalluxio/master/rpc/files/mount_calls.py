@@ -53,12 +53,17 @@ class MountCalls:
             return messages.MountPResponse()
         await self._metadata.access(paths.parent(wanted.path), Wanted(), Descendants.ONE, lists=False)
         await self._metadata.load_parent(wanted.path)
-        if request.options.remount and self._replaces_storage(wanted):
+        if request.options.remount and (self._replaces_storage(wanted) or self._has_watches(wanted.path)):
             async with self._master.locks.hold((wanted.path,), LOCK_TIMEOUT_S) as lock:
                 await self._stop_completions(call.user, wanted.path, lock)
         operation = Operation(mount.plan, mount.run, is_long=True)
         await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
         return messages.MountPResponse()
+
+    def _has_watches(self, path: str) -> bool:
+        with self._master.view() as context:
+            is_mounted = context.mounts.mount_of(path).path == path
+        return is_mounted and any(each.is_watch for each in self._master.published.below([path]))
 
     def _replaces_storage(self, request: MountRequest) -> bool:
         with self._master.view() as context:
@@ -67,7 +72,7 @@ class MountCalls:
 
     async def _stop_completions(self, user: str, path: str, lock: PathLock) -> None:
         """Abort the multipart uploads with failed completions in a mount point, if the user may remove that."""
-        if any(each.needs_abort for each in self._master.published.below(lock.paths)):
+        if any(each.needs_abort or each.is_watch for each in self._master.published.below(lock.paths)):
             with self._master.view(user) as context:
                 unmount.check(context, path)
             await self._master.published.reconciler.before_unmount(lock)
