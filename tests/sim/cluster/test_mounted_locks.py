@@ -50,7 +50,7 @@ def _of_any_owner(table: LockTable, node: Any, owner: int, is_flock: bool) -> Cl
 BUGS = {
     "a mount is one owner": Bug((LockTable, "find", _of_any_owner), OVERLAP),
     "a new process forgets the locks": Bug((Locks, "restore", lambda *_: None), OVERLAP),
-    "flock excludes fcntl": Bug((locks, "_key", lambda claim, path: LockKey(path, claim.name)), LEAK),
+    "flock excludes fcntl": Bug((locks, "_key", lambda claim, path: LockKey(path, claim.name)), LEAK, first_seed=26),
     "a lock outlives its descriptor": Bug((Locks, "_end", _nothing), LEAK, first_seed=32),
     "an interrupted wait goes on": Bug((Locks, "set", _set_despite_signals), f"{LEAK}|{OVERLAP}"),
     "an unlock stores nothing": Bug((Locks, "_store_before", _nothing), LOSS, COUNTER),

@@ -34,7 +34,7 @@ START_BYTES = PART_BYTES
 IDLE_S = 300.0
 # A file that has not grown is looked at again after a quarter of that time, within these bounds.
 PAUSE_S_MIN, PAUSE_S_MAX = 0.02, 1.0
-CHECK_S = 2.0  # between the questions whether a finished file still exists
+CHECK_S = 2.0  # between the questions whether a finished file still waits; another worker may have stored it
 CLOSE_WITHIN_S = 3.0
 
 
@@ -146,7 +146,7 @@ class EarlyUploads:
                     return False
                 if now_s() - max(grown_s, asked_s) > CHECK_S:
                     info, asked_s = await self._place_of(file_id), now_s()
-                    if info is None or info.ufsPath != file.upload.destination.path:
+                    if info is None or info.persisted or info.ufsPath != file.upload.destination.path:
                         return False
             number, begin = divmod(file.upload.transfer.position, file.block_bytes) if file.upload else (0, 0)
             block_id = BlockId(file.first_block_id + number)
