@@ -5,8 +5,10 @@ from __future__ import annotations
 import itertools
 
 import google_crc32c
+from msgspec.structs import replace
 
 from pyalluxio.journal.entries import PublicationEntry
+from pyalluxio.master.namespace.storage import published_files
 from pyalluxio.master.ops.publication_state import Content, Event, Found, Holder, Kind, Publication, State, Step
 from pyalluxio.ufs.digest import Digest
 
@@ -42,6 +44,16 @@ def test_a_report_counts_more_than_a_prediction() -> None:
     assert list(map(publication.recognize, objects)) == [Found.NOTHING, Found.OLDER, Found.OTHER, Found.OWN, None]
     publication.on(Event.STORE, Content(5, "encrypted"))
     assert list(map(publication.recognize, objects[3:])) == [Found.OTHER, Found.OWN]
+
+
+def test_publications_are_found_below_many_paths_without_comparing_all_pairs(monkeypatch) -> None:
+    """A deletion has a step for each file. With 20,000 of them and 300 watches, the leader stood still for 0.5 s."""
+    published = published_files.PublishedFiles(lambda _: None)
+    for number, path in enumerate(("/d/1", "/d/1/below", "/d/1x", "/e")):
+        published.add(Publication(replace(ENTRY, number=number, path=path)))
+    assert [each.entry.path for each in published.below(["/d/1"])] == ["/d/1", "/d/1/below"]
+    monkeypatch.delattr(published_files, "has_prefix")
+    assert published.below(f"/d/{number}" for number in range(1000)) == list(published.open.values())[:2]
 
 
 async def test_files_that_end_with_their_own_checksum_have_different_digests() -> None:

@@ -16,9 +16,10 @@ from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Kind, Publication, State
 from pyalluxio.master.ops.ufs_steps import UfsStep
-from pyalluxio.path import has_prefix
+from pyalluxio.path import has_prefix, upwards
 
 OVERWRITING_MAX = 10_000
+FEW_TOPS = 8
 
 
 class Settler(Protocol):
@@ -80,7 +81,12 @@ class PublishedFiles:
 
     def below(self, tops: Iterable[str]) -> list[Publication]:
         """Return the publications of files at and below some paths."""
-        found = dict.fromkeys(path for top in tops for path in self._by_path if has_prefix(path, top))
+        if not (wanted := set(tops)):
+            return []
+        if len(wanted) > FEW_TOPS:  # a deletion may have a step for every file
+            found = [path for path in self._by_path if not wanted.isdisjoint(upwards(path))]
+        else:
+            found = [path for path in self._by_path if any(has_prefix(path, top) for top in wanted)]
         return [each for path in found for each in self._by_path[path] if each.entry.kind != Kind.OVERFLOWED]
 
     async def settled(self, path: str, found: FoundStatus | None, lock: PathLock) -> FoundStatus | None:
