@@ -18,7 +18,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.methods import method
 from tests.support.e2e.cluster import HOST, ServerProcess, master_process
 from tests.support.ports import free_port
-from tests.support.waiting import pace, until_answered
+from tests.support.waiting import pace, until_answered, wait_until
 
 MASTERS = 3
 PROBE_INTERVAL_S = 0.005
@@ -54,6 +54,11 @@ class Quorum:
     @property
     def addresses(self) -> list[str]:
         return [self.address(master) for master in self.masters]
+
+    def wait_for_level(self) -> None:
+        """Wait until jobs can begin: a new cluster spends its first second at the lowest feature level."""
+        risen = "The feature level is now"
+        wait_until(lambda: any(risen in each.log_text() for each in self.masters), 60, "the feature level")
 
     async def leader(self, timeout_s: float = 60.0) -> ServerProcess:
         """Return the master that answers as the leader."""
