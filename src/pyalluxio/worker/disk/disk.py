@@ -70,6 +70,7 @@ class Disk:
         if self._is_immediate:
             self._require_usable()
             return function(*args)
+        self._require_running(self._changes)
         return await self._claimed(self._begin(self._changes, function, args, unclaimed))
 
     async def after_changes(self, function: Callable[..., _T], *args: object) -> _T:
@@ -108,6 +109,7 @@ class Disk:
         if self.is_in_memory:
             self._require_usable()
             return function(*args)
+        self._require_running(self._transfers)
         began_s = time.perf_counter()
         try:
             return await self._claimed(self._begin(self._transfers, function, args, unclaimed))
@@ -183,6 +185,11 @@ class Disk:
     def _require_usable(self) -> None:
         if self.why_given_up:
             raise self._given_up_error()
+
+    def _require_running(self, threads: _Threads) -> None:
+        """Refuse a call that no thread would run: its caller could not even be cancelled."""
+        if threads.have_ended:
+            raise Unavailable(f"The storage directory {self.path} is closed, since this worker is stopping.")
 
     def _given_up_error(self) -> Unavailable:
         return Unavailable(f"The storage directory {self.path} cannot be used: {self.why_given_up}.")
@@ -300,6 +307,7 @@ class _Threads:
         self._threads: list[threading.Thread] = []
         self._queue: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._idle = threading.Semaphore(0)
+        self.have_ended = False
 
     def put(self, run: Callable[[], None], user: str = "") -> None:
         if self._backlog is None or not user:
@@ -313,6 +321,7 @@ class _Threads:
             thread.start()
 
     def close(self) -> None:
+        self.have_ended = bool(self._threads)
         for _ in self._threads:
             self._queue.put(None)
 
