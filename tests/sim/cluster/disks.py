@@ -220,6 +220,8 @@ class Disks:
 class SimThreads:
     """In the place of a disk's pool of threads: each call is a later step. A single thread keeps their order."""
 
+    have_ended = False
+
     def __init__(self, name: str, size_max: int, backlog: object) -> None:
         self._is_single = size_max == 1
         self._last_s = 0.0
