@@ -49,6 +49,19 @@ async def until(condition: Callable[[], object]) -> None:
         await asyncio.sleep(0.05)
 
 
+def hold_next_upload(cluster: Scripted) -> list[Callable[[], object]]:
+    """Let the next upload fail; the returned list gets its effect, which the script applies later."""
+    held: list[Callable[[], object]] = []
+
+    async def hold(effect: Callable[[], object]) -> None:
+        held.append(effect)
+        del cluster.bucket.upload
+        raise UfsError("The request is held up.")
+
+    cluster.bucket.upload = hold  # type: ignore[method-assign,assignment]
+    return held
+
+
 # --- overwriting another program's version ---------------------------------------------------------------------------
 
 
@@ -419,14 +432,7 @@ def test_a_request_that_arrives_after_its_failure_changes_nothing(write_type: st
     """A second attempt has succeeded by then, and the user has gone on."""
 
     async def script(cluster: Scripted, admin: Client) -> None:
-        held: list[Callable[[], object]] = []
-
-        async def hold(effect: Callable[[], object]) -> None:
-            held.append(effect)
-            del cluster.bucket.upload
-            raise UfsError("The request is held up.")
-
-        cluster.bucket.upload = hold  # type: ignore[method-assign,assignment]
+        held = hold_next_upload(cluster)
         await cluster.write(admin, write_type)
         await admin.fs.persist(PATH, wait_s=60)
         expected = await (admin.delete(PATH) if fate == "deleted" else cluster.write(admin, "CACHE_THROUGH"))
@@ -488,14 +494,7 @@ def test_a_write_that_has_succeeded_takes_back_its_failed_attempt() -> None:
     """That had a condition, so its object stayed, although the file was deleted after its writer had succeeded."""
 
     async def script(cluster: Scripted, admin: Client) -> None:
-        held: list[Callable[[], object]] = []
-
-        async def hold(effect: Callable[[], object]) -> None:
-            held.append(effect)
-            del cluster.bucket.upload
-            raise UfsError("The request is held up.")
-
-        cluster.bucket.upload = hold  # type: ignore[method-assign,assignment]
+        held = hold_next_upload(cluster)
         await cluster.write(admin, "CACHE_THROUGH", overwrite=False)
         await admin.delete(PATH)
         held[0]()
