@@ -406,7 +406,7 @@ class FileSystemMaster:
                     steps = await self.read_in_parts(planned.user, planned.plan)
                     is_new_change = begun is None and any(map(intents.changes_storage, steps))
                     if is_new_change and all(isinstance(step, SetAttributes) for step in steps):
-                        # A watch is no reason to ask the bucket, which may be away.
+                        # Settling a watch needs the bucket, and would make chmod fail during an outage.
                         is_new_change = not all(each.is_watch for each in self.published.below(lock.paths))
                     if is_new_change and await self._settle(lock, replaced_paths(steps)):
                         steps = await self.read_in_parts(planned.user, planned.plan)

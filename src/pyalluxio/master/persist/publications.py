@@ -243,7 +243,7 @@ class Publications:
         if publication is not None:
             publication.on(event, stored)
             if event is Event.STORE:
-                publication.look_count, publication.due_s = 0, None  # its last lost request may be young
+                publication.look_count, publication.due_s = 0, None  # its lost request may have been sent just now
             if gone is not None or report.kind != Kind.HIDDEN:  # CompleteFile settles a hidden file
                 await self._for_writer(publication, self._reconciler.look)
         if gone is not None and report.kind != Kind.PERSISTED:

@@ -271,7 +271,7 @@ class Reconciler:
                 each for each in self._published.below(removed) if _has_stored_file(context, each, is_whole=True)
             ]
         found = dict.fromkeys((*of_files, *self._published.below(emptied)))
-        with suppress(DiskFull):  # a deletion has to make room
+        with suppress(DiskFull):  # deletions must work while the masters' disks are full
             await self._watch([each for each in found if each.is_watch and each.entry.is_final], is_final=False)
 
     async def before_copies(self, source: str, target: str) -> None:
@@ -630,7 +630,10 @@ def content_of(found: FoundStatus | None) -> Content | None:
 
 
 def _has_stored_file(context: ReadContext, publication: Publication, *, is_whole: bool = False) -> bool:
-    """is_whole  one that is still being written through does not count"""
+    """Return whether the file at a publication's path has a version in the storage.
+
+    is_whole  one that is still being written through does not count
+    """
     inode = inode_at(context.tx, publication.entry.path)
     return inode is not None and older_version.is_stored(inode) and (inode.completed or not is_whole)
 
