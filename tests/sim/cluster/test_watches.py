@@ -16,10 +16,10 @@ import pytest
 
 from pyalluxio.errors import AlluxioError, FailedPrecondition, UfsAccessDenied
 from pyalluxio.master.namespace.calls.overwritten_files import OverwrittenFiles
-from pyalluxio.master.ops import older_version, publish, unmount
+from pyalluxio.master.ops import older_version, publish, unmount, watches
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.publication_state import Publication
-from pyalluxio.master.persist import reconciler
+from pyalluxio.master.persist.closer import Closer
 from pyalluxio.master.persist.reconciler import Reconciler
 from pyalluxio.master.rpc.files.file_service import FileSystemMasterClientService
 from pyalluxio.master.state.inode_tree import inode_at
@@ -207,8 +207,8 @@ async def _nothing(*_):
     ("bug", "symptom"),
     [
         ((Reconciler, "before_copies", _nothing), "a watch deletes the stored file"),
-        ((reconciler, "_has_stored_file", lambda *_, **__: False), "a watch deletes the stored file"),
-        ((Reconciler, "_suspend_at_files", _nothing), "a watch deletes the stored file"),
+        ((watches, "has_stored_file", lambda *_, **__: False), "a watch deletes the stored file"),
+        ((Closer, "suspend_at_files", _nothing), "a watch deletes the stored file"),
         ((Reconciler, "before_steps", _nothing), "has brought back"),
         ((OverwrittenFiles, "_was_late", _nothing), "has brought back"),
         ((Publication, "may_arrive_again", False), "has brought back"),

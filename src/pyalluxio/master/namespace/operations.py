@@ -404,11 +404,8 @@ class FileSystemMaster:
                 change = Change(lock, fence, self._whole(planned.user, request, lock.paths, begun))
                 try:
                     steps = await self.read_in_parts(planned.user, planned.plan)
-                    is_new_change = begun is None and any(map(intents.changes_storage, steps))
-                    if is_new_change and all(isinstance(step, SetAttributes) for step in steps):
-                        # Settling a watch needs the bucket, and would make chmod fail during an outage.
-                        is_new_change = not all(each.is_watch for each in self.published.below(lock.paths))
-                    if is_new_change and await self._settle(lock, replaced_paths(steps)):
+                    has_to_settle = begun is None and self._has_to_settle(lock, steps)
+                    if has_to_settle and await self._settle(lock, replaced_paths(steps)):
                         steps = await self.read_in_parts(planned.user, planned.plan)
                         for move in (step for step in steps if isinstance(step, Rename)):
                             await self.published.before_rename(move.path, move.new_path)
@@ -423,6 +420,15 @@ class FileSystemMaster:
                     if attempt == PLANS_MAX:
                         raise
         raise StalePlan.at(planned.paths[0])
+
+    def _has_to_settle(self, lock: PathLock, steps: Sequence[UfsStep]) -> bool:
+        """Return whether the publications at locked paths come before these steps."""
+        if not any(map(intents.changes_storage, steps)):
+            return False
+        if all(isinstance(step, SetAttributes) for step in steps):
+            # Settling a watch needs the bucket, and would make chmod fail during an outage.
+            return not all(each.is_watch for each in self.published.below(lock.paths))
+        return True
 
     async def _settle(self, lock: PathLock, replaced: Sequence[str]) -> bool:
         """Settle the open publications at locked paths, before the storage is changed; return whether there are any."""

@@ -6,10 +6,10 @@ from msgspec.structs import replace
 
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import PERSISTED, PublicationEntry
-from pyalluxio.master.ops import publish
+from pyalluxio.master.ops import older_version, publish
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
-from pyalluxio.master.ops.publication_state import Holder, Kind
+from pyalluxio.master.ops.publication_state import Holder, Kind, Publication
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import INODES
@@ -58,3 +58,12 @@ def has_lost_its_file(context: ReadContext, entry: PublicationEntry) -> bool:
     """Return whether no file waits for the outcome of an attempt: its own is deleted, or complete at another path."""
     inode, at_path = context.tx.get(INODES, entry.file_id), inode_at(context.tx, entry.path)
     return inode is None or (inode.completed and (at_path is None or at_path.id != inode.id))
+
+
+def has_stored_file(context: ReadContext, publication: Publication, *, is_whole: bool = False) -> bool:
+    """Return whether the file at a publication's path has a version in the storage.
+
+    is_whole  one that is still being written through does not count
+    """
+    inode = inode_at(context.tx, publication.entry.path)
+    return inode is not None and older_version.is_stored(inode) and (inode.completed or not is_whole)

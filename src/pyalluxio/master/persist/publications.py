@@ -102,6 +102,7 @@ class Publications:
         self._master = master
         self._published = master.published
         self._reconciler = reconciler
+        self._closer = reconciler.closer
         self._is_bucket = reconciler.is_bucket
         self._waiting = waiting
         self._resync = resync
@@ -441,7 +442,7 @@ class Publications:
         def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = NO_RESULTS) -> None:
             complete_file.run(context, request, results)
             if publication is not None:
-                self._reconciler.end_written(context, publication, None)
+                self._closer.end_written(context, publication, None)
 
         if publication is not None and _has_stored(publication, completion) and self._is_bucket(publication.entry):
             await self._delay.wait(len(self._leases))
@@ -450,7 +451,7 @@ class Publications:
         else:
             await master.write_planned(Planned(user, locked, Operation(complete_file.plan, run), completion))
         if publication is not None:
-            self._reconciler.ended(publication)
+            self._closer.ended(publication)
 
     async def _as_stored(self, completion: CompleteFileRequest) -> CompleteFileRequest | None:
         """Return a completion with the length and hash of its file's object; None if the storage lacks that."""
@@ -489,11 +490,11 @@ class Publications:
         async def finish(found: FoundStatus | None, lock: PathLock, *, is_current: bool = True) -> None:
             def run(context: OpContext) -> None:
                 target_write.finish(context, completion, move, _as_result(found if is_current else None))
-                self._reconciler.end_written(context, publication, found)
+                self._closer.end_written(context, publication, found)
 
             try:
                 await master.write(user, run, locked, lock)
-                self._reconciler.ended(publication)
+                self._closer.ended(publication)
             finally:
                 if lease is not None:
                     lease.is_over = True

@@ -16,7 +16,7 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import REFUSALS, AlluxioError, DiskFull, FileDoesNotExist
+from pyalluxio.errors import REFUSALS, AlluxioError, FileDoesNotExist
 from pyalluxio.journal.entries import PERSISTED, PublicationEntry
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
@@ -24,12 +24,12 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.namespace.storage.storage_health import StorageFailed
 from pyalluxio.master.ops import append, checks, older_version, persist_done, publish, watches, write_through
-from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Event, Found, Holder, Kind, Publication, State, Step
-from pyalluxio.master.ops.ufs_steps import NO_RESULTS, DeleteDirectory, DeleteFile, Rename, UfsResults, UfsStep
+from pyalluxio.master.ops.ufs_steps import NO_RESULTS, UfsResults, UfsStep
 from pyalluxio.master.persist.bucket_uploads import abort_completion, open_upload, record_abort
-from pyalluxio.master.state import features
+from pyalluxio.master.persist.closer import Closer
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES, PUBLICATIONS
 from pyalluxio.parallel import in_parallel
@@ -87,6 +87,7 @@ class Reconciler:
         # By path: of the object that was last seen there, and by their ids of waiting files that have announced none.
         self._digests: dict[str, dict[tuple[Content, int] | int, asyncio.Future[str]]] = {}
         self._reading = asyncio.Semaphore(COMPARISONS_MAX)
+        self.closer = Closer(master, len(PAUSES_S), self._forget_digests)
         master.published.reconciler = self
 
     def take_over(self) -> None:
@@ -112,7 +113,7 @@ class Reconciler:
             await in_parallel([partial(self._check, each) for each in due], LOOKS_AT_ONCE)
             if surplus := unattended[:-OPEN_MAX]:
                 log.warning("More than %d writes have no known outcome; the oldest are no longer watched.", OPEN_MAX)
-                await self._close(surplus)
+                await self.closer.close(surplus)
 
     async def _check(self, publication: Publication) -> None:
         await asyncio.sleep(0)
@@ -123,7 +124,7 @@ class Reconciler:
             if publication.needs_abort:
                 await self._watch_completion(publication)
             elif not self._has_its_mount(publication):
-                await self._close([publication])
+                await self.closer.close([publication])
             elif publication.state is not State.CLOSED and not self._has_to_wait(publication):
                 await self.look(publication)
         except AlluxioError as error:
@@ -132,7 +133,7 @@ class Reconciler:
             if is_refused and publication.look_count >= len(PAUSES_S) and not publication.needs_abort:
                 log.warning("A write to %s cannot be settled, so its object may stay: %s", entry.path, error)
                 with suppress(AlluxioError):
-                    await self._close([publication])
+                    await self.closer.close([publication])
             log.debug("The outcome of a write to %s is checked again later: %s", entry.path, error)
         has_looked = look_count < publication.look_count < len(PAUSES_S)
         publication.due_s = now_s() + PAUSES_S[publication.look_count if has_looked else 0]
@@ -216,7 +217,7 @@ class Reconciler:
 
         Raises:   StorageFailed, but only while one may be running: a bucket that is gone can be unmounted.
         """
-        await self._suspend_at_files(lock)  # an unmount that is interrupted leaves objects without their inodes
+        await self.closer.suspend_at_files(lock)  # an unmount that is interrupted leaves objects without their inodes
         for each in self._published.below(lock.paths):
             with self._master.view() as context:
                 mount_path = context.mounts.mount_of(each.entry.path).path
@@ -257,22 +258,14 @@ class Reconciler:
         with self._master.view(user) as context:
             below = self._published.below(lock.paths)
             dropped = [each for each in below if not (each.is_watch or publish.is_private(context, each.entry))]
-        await self._close([each for each in dropped if not each.needs_abort])
-        await self._suspend_at_files(lock)
+        await self.closer.close([each for each in dropped if not each.needs_abort])
+        await self.closer.suspend_at_files(lock)
         if kept := [each for each in self._published.below(lock.paths) if each.entry.upload_id]:
             await self._master.write(None, partial(publish.spare, publications=kept, is_spared=True))
 
     async def before_steps(self, steps: Sequence[UfsStep]) -> None:
-        """Let watches delete late objects from now on, if these steps remove the objects of their files."""
-        emptied = [step.path for step in steps if isinstance(step, DeleteDirectory) and not step.was_empty]
-        removed = [step.path for step in steps if isinstance(step, DeleteFile | Rename)]
-        with self._master.view() as context:
-            of_files = [
-                each for each in self._published.below(removed) if _has_stored_file(context, each, is_whole=True)
-            ]
-        found = dict.fromkeys((*of_files, *self._published.below(emptied)))
-        with suppress(DiskFull):  # deletions must work while the masters' disks are full
-            await self._watch([each for each in found if each.is_watch and each.entry.is_final], is_final=False)
+        """Prepare for a user's change of the storage."""
+        await self.closer.arm(steps)
 
     async def before_copies(self, source: str, target: str) -> None:
         """Suspend the publications that could take a rename's copies for their own. Raises StorageFailed."""
@@ -284,32 +277,7 @@ class Reconciler:
                 found = await health.insist(partial(self.status, at_source), now_s())
                 if found is not None and found.length_bytes == each.entry.length:
                     alike.append(each)
-        await self._suspend(alike)
-
-    async def _suspend_at_files(self, lock: PathLock) -> None:
-        with self._master.view() as context:
-            at_files = [each for each in self._published.below(lock.paths) if _has_stored_file(context, each)]
-        await self._suspend(at_files)
-
-    async def _suspend(self, publications: Iterable[Publication]) -> None:
-        """Turn publications into final watches: the caller may leave objects at their keys without a file."""
-        with self._master.view() as context:
-            deleting = [
-                each
-                for each in publications
-                if not each.entry.is_final and (each.is_watch or self._is_only_watching(context, each))
-            ]
-        await self._watch(deleting, is_final=True)
-
-    async def _watch(self, publications: list[Publication], *, is_final: bool) -> None:
-        def begin(context: OpContext) -> None:
-            for each in publications:
-                watches.begin(context, each.entry, is_final=is_final)
-
-        if publications:
-            await self._master.write(None, begin)
-        for each in publications:
-            self.ended(each)
+        await self.closer.suspend(alike)
 
     async def give_up(self, file_id: int) -> None:
         """Spare what may appear for a file whose writer has seen it fail. In a folder, the hash tells the author."""
@@ -401,7 +369,7 @@ class Reconciler:
         commit = partial(self._commit, publication, step, then, found, folder, results)
         why = await master.write(None, commit, (entry.path,), lock)
         if then is State.CLOSED:
-            self.ended(publication)
+            self.closer.ended(publication)
         if step is Step.PERSIST:
             self._waiting.stored(entry.file_id, entry.path)
         elif step is Step.REPEAT:
@@ -445,72 +413,10 @@ class Reconciler:
             case Step.REPEAT if publication.state is State.REFUSED:
                 why = "The bucket refused the condition of the write, although that seems to hold."
         if then is State.CLOSED and step is Step.PERSIST:
-            self.end_written(context, publication, found)
+            self.closer.end_written(context, publication, found)
         elif then is State.CLOSED:
-            self._end(context, publication, None if step is Step.DELETE else found, entry.file_id)
+            self.closer.end(context, publication, None if step is Step.DELETE else found, entry.file_id)
         return why
-
-    def end_written(self, context: OpContext, publication: Publication, found: FoundStatus | None) -> None:
-        """Like `_end`, for a write that has succeeded. Its failed attempts no longer have a reason to stay.
-
-        found  what the key has; None will do if the file at its path knows that
-        """
-        entry = publication.entry
-        repeated = [each for each in self._published.at(entry.path) if each.entry.digest == entry.digest]
-        publish.spare(context, repeated, is_spared=False)
-        for each in repeated:
-            is_retried = (each.entry.file_id, each.state) == (entry.file_id, State.UNKNOWN)
-            is_retried = is_retried and self._may_follow(context, each)
-            if each is not publication and (each.is_watch or is_retried or self._is_only_watching(context, each)):
-                self._end(context, each, found, entry.file_id)
-        self._end(context, publication, found, entry.file_id)
-
-    def _end(self, context: OpContext, publication: Publication, found: FoundStatus | None, written_id: int) -> None:
-        """Close a publication in the journal, and leave a watch if a request may follow. Call `ended` afterwards."""
-        if self._may_follow(context, publication):
-            is_final = _has_stored_file(context, publication) or watches.is_unclaimed(context, publication.entry, found)
-            watches.begin(context, publication.entry, is_final=is_final, written_id=written_id)
-        else:
-            publish.close(context, publication.key)
-
-    def _may_follow(self, context: ReadContext, publication: Publication) -> bool:
-        entry = publication.entry
-        is_expected = publication.may_arrive_again and publication.look_count < len(PAUSES_S)
-        if not (is_expected and features.is_on(context.tx, features.Feature.WATCHES)):
-            return False
-        return context.mounts.mount_of(entry.path).mount_id == entry.mount_id and self.is_bucket(entry)
-
-    def _is_only_watching(self, context: ReadContext, attempt: Publication) -> bool:
-        is_failed = attempt.state is State.UNKNOWN and not attempt.is_watch
-        return is_failed and self._may_follow(context, attempt) and watches.has_lost_its_file(context, attempt.entry)
-
-    def ended(self, publication: Publication) -> None:
-        """Forget a publication that has left the journal, and take over the watches that its commit has begun."""
-        path = publication.entry.path
-        with self._master.view() as context:
-            for each in dict.fromkeys((publication, *self._published.at(path))):
-                watch = context.tx.get(PUBLICATIONS, watches.key_of(each.entry))
-                if watch is not None and each.is_watch:
-                    each.entry = watch
-                    continue
-                is_replaced = watch and each.state is State.UNKNOWN and context.tx.get(PUBLICATIONS, each.key) is None
-                if each is publication or is_replaced:
-                    each.state = State.CLOSED
-                    self._published.remove(each)
-                    if watch is not None:
-                        self._published.add(Publication(watch))
-        if not self._published.at(path):
-            self._forget_digests(path)
-
-    async def _close(self, publications: list[Publication]) -> None:
-        def close(context: OpContext) -> None:
-            for each in publications:
-                publish.close(context, each.key)
-
-        if publications:
-            await self._master.write(None, close)
-        for each in publications:
-            self.ended(each)
 
     async def _set_aside(self, file_id: int, path: str, found: FoundStatus) -> None:
         try:
@@ -596,7 +502,7 @@ class Reconciler:
         """Return whether a watch has to compare an object. A final one only does if that has replaced a file's."""
         stored = [each.content for each in self._published.at(watch.entry.path) if each.state is State.STORED]
         with self._master.view() as context:
-            is_idle = watch.entry.is_final and not _has_stored_file(context, watch, is_whole=True)
+            is_idle = watch.entry.is_final and not watches.has_stored_file(context, watch, is_whole=True)
             return not (is_idle or content_of(found) in stored) and watches.is_unclaimed(context, watch.entry, found)
 
     async def _digest(self, path: str, key: tuple[Content, int] | int, read: Callable[[], Awaitable[str]]) -> str:
@@ -627,15 +533,6 @@ class Reconciler:
 def content_of(found: FoundStatus | None) -> Content | None:
     """Return the object in a status, if it is a file."""
     return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
-
-
-def _has_stored_file(context: ReadContext, publication: Publication, *, is_whole: bool = False) -> bool:
-    """Return whether the file at a publication's path has a version in the storage.
-
-    is_whole  one that is still being written through does not count
-    """
-    inode = inode_at(context.tx, publication.entry.path)
-    return inode is not None and older_version.is_stored(inode) and (inode.completed or not is_whole)
 
 
 def _may_be_running(completion: Publication) -> bool:
