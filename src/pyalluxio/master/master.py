@@ -6,7 +6,7 @@ import asyncio
 import logging
 import random
 import uuid
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
 from pyalluxio.background import BackgroundTasks
@@ -405,6 +405,7 @@ class Master:
         self._tasks = BackgroundTasks(expected=Exception)
         self._leading_tasks = BackgroundTasks(expected=Exception)
         self._serving = asyncio.Event()
+        self._preparations: list[Callable[[], Awaitable[None]]] = []
 
     def _blocks_moved(self, block_ids: Sequence[int]) -> None:
         self.leases.blocks_moved(block_ids)
@@ -431,6 +432,10 @@ class Master:
     def look_after(self, work: Coroutine[Any, Any, None], name: str) -> None:
         """Run a background task of the surrounding process until this master stops; if it fails, the process ends."""
         self._spawn(work, name, self._tasks)
+
+    def prepare_with(self, step: Callable[[], Awaitable[None]]) -> None:
+        """Run a step of the surrounding process whenever this master begins to lead, until it succeeds; then serve."""
+        self._preparations.append(step)
 
     async def stop(self) -> None:
         """End every background task and close the under storages."""
@@ -493,6 +498,8 @@ class Master:
                 await self.pipeline.submit(
                     lambda batch: bootstrap.run(self.file_system.context_of(batch), cluster_id),
                 )
+                for step in self._preparations:
+                    await step()
                 break
             except NotLeader:
                 if not self.pipeline.is_leading:

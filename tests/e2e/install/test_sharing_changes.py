@@ -154,9 +154,10 @@ def test_hosts_stop_renew_and_leave_without_a_loss(s3: S3Server) -> None:
         assert site.run("g1", "cat all/lake/private/plan") == "secret"
 
 
-def test_a_cache_is_shared_in_its_first_second(s3: S3Server) -> None:
+def test_a_cache_that_was_stopped_in_its_first_second_is_shared(s3: S3Server) -> None:
     """Restarted before its first feature level, it would count as upgraded, and have no tokens for ten minutes."""
-    slower = "from pyalluxio.master.cluster import level_rise; level_rise.LOOK_S = 7"
+    slower = "from pyalluxio.master.cluster import level_rise; level_rise.LOOK_S = 600"
     with site_before(s3.endpoint, PORTS) as site:
         site.run("h1", f"mkdir slow; echo '{slower}' > slow/sitecustomize.py")
-        assert token_in(site.run("h1", "PYTHONPATH=$PWD/slow alluxio up s3://lake --share"), "worker")
+        site.run("h1", "PYTHONPATH=$PWD/slow alluxio up s3://lake && alluxio down")
+        assert token_in(site.run("h1", "alluxio up --share"), "worker")

@@ -26,7 +26,6 @@ SEED = 7
 def test_the_leader_and_a_worker_die_during_a_copy_and_a_move(tmp_path: Path) -> None:
     """Official jobs lose all files of a dead worker, and `distributedMv` deleted sources that had no copy."""
     with quorums.running(tmp_path) as quorum:
-        quorum.wait_for_level()
         served = Cluster(tmp_path, quorum.client, quorum.masters[0])
         try:
             for _ in range(3):

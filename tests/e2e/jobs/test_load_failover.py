@@ -25,7 +25,6 @@ SMALL_FILES = 3_000
 def test_the_leader_and_a_worker_die_during_a_load(tmp_path: Path) -> None:
     """The user's command goes on, its progress never goes back, and every file is cached in the end."""
     with quorums.running(tmp_path) as quorum:
-        quorum.wait_for_level()
         served = Cluster(tmp_path, quorum.client, quorum.masters[0])
         try:
             for _ in range(3):

@@ -35,7 +35,6 @@ def test_every_file_arrives_and_no_process_grows(tmp_path: Path) -> None:
     with generated_bucket([Folder("many", FILES, 1000, ARCHIVED)]) as bucket:
         options = {f"{root}.ufs": bucket.address} | {f"{root}.option.{key}": one for key, one in bucket.options.items()}
         with quorums.running(tmp_path, properties=options) as quorum:
-            quorum.wait_for_level()
             served = Cluster(tmp_path, quorum.client, quorum.masters[0])
             try:
                 for _ in range(3):

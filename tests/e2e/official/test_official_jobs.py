@@ -20,7 +20,6 @@ pytestmark = [pytest.mark.e2e, pytest.mark.full, pytest.mark.java]
 @pytest.fixture(scope="module")
 def masters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Quorum]:
     with quorum.running(tmp_path_factory.mktemp("masters")) as running:
-        running.wait_for_level()
         yield running
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.journal.disk.format import format_journal
+from pyalluxio.master.cluster import level_rise
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -54,11 +55,6 @@ class Quorum:
     @property
     def addresses(self) -> list[str]:
         return [self.address(master) for master in self.masters]
-
-    def wait_for_level(self) -> None:
-        """Wait until jobs can begin: a new cluster spends its first second at the lowest feature level."""
-        risen = "The feature level is now"
-        wait_until(lambda: any(risen in each.log_text() for each in self.masters), 60, "the feature level")
 
     async def leader(self, timeout_s: float = 60.0) -> ServerProcess:
         """Return the master that answers as the leader."""
@@ -120,6 +116,10 @@ def running(
             master.spawn()
         for master in masters:
             master.wait_until_ready()
+        if source is None and masters[0].properties.get(level_rise.ENABLED) != "false":
+            # If the last master has started after the election, the level rises up to a second later.
+            risen = "The feature level is now"
+            wait_until(lambda: any(risen in each.log_text() for each in masters), 60, "the feature level")
         yield quorum
     finally:
         for master in masters:

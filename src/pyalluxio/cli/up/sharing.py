@@ -242,7 +242,6 @@ def _make_shared(cache: HostCache, host: str, *, share_keys: bool) -> None:
         if not proc.is_free(ALL_ADDRESSES, port):
             raise FailedPrecondition(f"Sharing needs port {port}, which {proc.holder_of(port)} has: stop that process.")
     owner = cache.call(functools.partial(_checked_owner, share_keys=share_keys))
-    cache.call(lambda fs: shared_cluster.until_first_level(fs.configuration))
     cache.unmount_folders()
     report("Restarting the cache in secure mode ...")
     cache.stop(("proxy",))

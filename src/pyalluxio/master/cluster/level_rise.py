@@ -4,7 +4,7 @@ Rule 1: every member counts, with or without a vote. One that does not answer ma
         the level does not rise without it.
 Rule 2: an upgrade can be undone until the level has risen. So it rises only after all members have supported the next
         level for a while without interruption. A cluster that is younger than the leading process, and has had no older
-        member since, need not wait.
+        member since, need not wait. Its level rises before its first client is served, if all members answer by then.
 Rule 3: a member that returns with an older version after the level has risen is refused: the entry is repeated, and the
         older version ends there and names it. This must not cost the majority: then it is only reported.
 Rule 4: the leader's property `alluxio.master.feature.level.rise.enabled` can keep the level where it is.
@@ -15,10 +15,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Final, Protocol
 
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import AlluxioError, DiskFull
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import FeatureLevelEntry
 from pyalluxio.journal.status import JournalStatus, PeerStatus
@@ -94,6 +95,17 @@ class LevelRise:
             self._refused.clear()
             return
         await self._refuse_older()
+        await self._raise_if_due()
+
+    async def before_serving(self) -> None:
+        """Take a new leader's first look. A cluster that is stopped before its first rise would count as upgraded.
+
+        Raises:   NotLeader, …: it was not raised.
+        """
+        with suppress(DiskFull):  # a leader with a full disk still serves reads and deletions
+            await self._raise_if_due()
+
+    async def _raise_if_due(self) -> None:
         levels = [_level_of(peer) for peer in self._others()]
         self._had_older |= any(level is not None and level < self._supported for level in levels)
         common = min([self._supported, *(level or 0 for level in levels)])

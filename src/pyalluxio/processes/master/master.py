@@ -254,6 +254,7 @@ class MasterProcess:
         backups = Backups(conf, lambda: state.frozen(self._shorten(node)), master.clock.now_ms)
         numbers = MasterNumbers(master, node, state, disk, backups, rpc_address, pages.recent_problems, self._tls)
         level = LevelRise(master, master.pipeline.submit, node.status, lambda: master.configuration.conf, master.clock)
+        master.prepare_with(level.before_serving)
         has_certificates = self._tls is not None and (self._tls.is_mutual or self._tls.is_secure)
         workers_allowed = WorkerAdmission(conf.items(WORKERS_ALLOWED), has_certificates=has_certificates)
         process = ProcessService(conf, numbers.text, master.file_system.check_superuser)

@@ -280,7 +280,6 @@ def _fill(cache: HostCache, source: str, folder: Path) -> None:
     try:
         starting.start(process, [], [], RESTORE_TIMEOUT_S)
         shared_cluster.masters(cache.existing, host_cache.CALLS_TIMEOUT_S)
-        asyncio.run(shared_cluster.until_first_level(cache.client_configuration()))
         cache.call(cache.read_storages)
         settings.write_settings(cache.folder, CACHE_SETTINGS, cache_settings.fetch(cache).whole)  # for the next `up`
     finally:

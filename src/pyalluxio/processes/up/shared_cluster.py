@@ -74,19 +74,6 @@ async def masters_of(configuration: conf.Configuration, wait_s: float = LEADER_W
     ]
 
 
-async def until_first_level(configuration: conf.Configuration) -> None:
-    """Wait for the feature level that a new cluster gets in its first seconds, unless that is turned off.
-
-    If it is restarted before that, it counts as upgraded, and has no tokens for ten minutes.
-    """
-    ends_s = time.monotonic() + LEADER_WAIT_S
-    async with quorum_of(configuration) as masters:
-        while time.monotonic() < ends_s:
-            if (leader := (await masters.view()).of_leader) is not None and leader.featureLevel:
-                return
-            await asyncio.sleep(POLL_S)
-
-
 def masters(cluster: LocalCluster, wait_s: float = LEADER_WAIT_S) -> list[MasterState]:
     """`masters_of` for blocking callers."""
     return asyncio.run(masters_of(configuration_of(cluster), wait_s))

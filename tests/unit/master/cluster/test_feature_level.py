@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from pyalluxio.errors import FailedPrecondition, InvariantViolated
+from pyalluxio.errors import DiskFull, FailedPrecondition, InvariantViolated, Unavailable
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal import codec
 from pyalluxio.journal.entries import FeatureLevelEntry
@@ -75,6 +76,23 @@ class Cluster:
 async def test_a_new_cluster_has_the_highest_level_at_once(namespace: Namespace) -> None:
     """New features are there from the first day, without a wait for an upgrade that nobody makes."""
     assert await Cluster(namespace, {}, is_new=True).after(0) == HIGHEST
+
+
+@pytest.mark.parametrize(
+    ("others", "is_new", "level"),
+    [
+        ({}, True, HIGHEST),
+        ({"m2:1": HIGHEST, "m3:1": HIGHEST}, True, HIGHEST),
+        ({"m2:1": HIGHEST, "m3:1": None}, True, 0),
+        ({"m2:1": HIGHEST, "m3:1": 0}, True, 0),
+        ({}, False, 0),
+    ],
+)
+async def test_the_same_rules_hold_before_a_leader_serves(namespace: Namespace, others, is_new, level) -> None:
+    cluster = Cluster(namespace, others, is_new=is_new)
+    cluster.is_serving = False
+    await cluster.rise.before_serving()
+    assert cluster.rise.level() == level
 
 
 async def test_an_upgraded_cluster_leaves_time_to_return(namespace: Namespace) -> None:
@@ -200,6 +218,26 @@ async def test_a_master_journals_it_like_any_change() -> None:
         assert rise.level() == HIGHEST
         assert any(isinstance(entry, FeatureLevelEntry) for entry in disk_entries(disk))
     disk.check()
+
+
+@pytest.mark.parametrize("error", [None, Unavailable, DiskFull])
+async def test_no_client_sees_a_new_cluster_without_its_level(error) -> None:
+    """A failed rise is repeated first, unless the disk is full."""
+    disk, errors = Disk(), [error] if error else []
+    async with disk.master(leads=False) as harness:
+        master = harness.master
+
+        async def submit(operation) -> None:
+            assert not master.is_serving
+            if errors:
+                raise errors.pop()("not now")
+            await master.pipeline.submit(operation)
+
+        rise = LevelRise(master, submit, Cluster(Namespace(), {}).status, lambda: master.conf, disk.clock)
+        master.prepare_with(rise.before_serving)
+        harness.journal.lead()
+        await asyncio.wait_for(master.wait_until_serving(), 30)
+        assert rise.level() == (0 if error is DiskFull else HIGHEST)
 
 
 def disk_entries(disk: Disk) -> list[object]:
