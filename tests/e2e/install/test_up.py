@@ -373,9 +373,12 @@ def test_mounted_folder(user: User, s3: S3Server, bucket: str) -> None:
         assert "shop/written" in s3.keys(bucket)
         assert "The cache keeps running" in host.run("cd 'new/my data'; alluxio down", code=1)
         host.run("mkdir own; alluxio fuse mount / own; ls own/*/shop/written; alluxio fuse unmount own")
+        host.run("mkdir inner; echo in > inner/file; alluxio up $PWD/inner --mount 'new/my data/within'")
         host.run("alluxio down")
         assert not host.folders()
         host.run("alluxio up")
+        assert host.run("cat 'new/my data/within/file'") == "in\n"
+        host.run("alluxio fuse unmount 'new/my data/within'; alluxio up")
         writer = host.start("cd 'new/my data'; exec 8< written 9> unfinished; flock 8; echo; cat")
         assert writer.stdout is not None and writer.stdout.readline() == "\n"
         host.at(user.home / "new/my data").crash()

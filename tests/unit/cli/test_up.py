@@ -89,6 +89,28 @@ def test_a_mount_that_cannot_be_created(alluxio: Run, service: OddService, place
     assert "/theirs: name a folder of your own" in refusal(alluxio, "--demo", "--mount", "theirs/new/data")
 
 
+def test_a_folder_whose_files_are_closed(alluxio: Run, service: OddService, monkeypatch) -> None:
+    Path("theirs").mkdir()
+    Path("theirs/table.csv").write_text("1")
+    open_file = os.open
+
+    def refuse(path, *rest, **more):  # root may read everything
+        if os.fsdecode(path).endswith("table.csv"):
+            raise PermissionError(13, "Permission denied")
+        return open_file(path, *rest, **more)
+
+    monkeypatch.setattr(os, "open", refuse)
+    assert "theirs/table.csv: change its permissions" in refusal(alluxio, str(Path("theirs").resolve()))
+
+
+@pytest.mark.parametrize("name", ["theirs", "theirs/hidden/data"])
+def test_a_folder_that_is_closed(alluxio: Run, service: OddService, name: str, monkeypatch) -> None:
+    Path("theirs").mkdir()
+    access = os.access
+    monkeypatch.setattr(os, "access", lambda at, *rest, **more: Path(at).name != "theirs" and access(at, *rest))
+    assert "/theirs: change its permissions" in refusal(alluxio, str(Path(name).resolve()))
+
+
 def test_wrong_credentials(alluxio: Run, service: OddService) -> None:
     """The sentence has to name what this user has set, and credentials that may only list are of no use."""
     service.answer(lambda request: request.path.endswith(".csv"), s3_error(403, "AccessDenied"))

@@ -510,7 +510,7 @@ def down(folder: Path | None, wait_s: float, force: bool) -> None:
 def _unmount(folders: Iterable[str], *, force: bool) -> None:
     from pyalluxio.cli import fuse
 
-    for each in folders:
+    for each in sorted(folders, reverse=True):  # a mount keeps the one around it in use
         try:
             click.get_current_context().invoke(fuse.unmount, folder=each, force=force)
         except FailedPrecondition as error:

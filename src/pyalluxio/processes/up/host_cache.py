@@ -637,7 +637,7 @@ class HostCache:
 
     def unmount_folders(self, *, force: bool = False) -> None:
         """Unmount the folders until the next `up`. Raises FailedPrecondition: one is in use."""
-        for folder in filter(mount_table.at, self.folders):
+        for folder in sorted(filter(mount_table.at, self.folders), reverse=True):  # inner ones first
             if (failure := self._fuse("unmount", *["--force"] * force, folder)) is not None and mount_table.at(folder):
                 raise FailedPrecondition(failure)
 

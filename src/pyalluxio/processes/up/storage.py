@@ -235,8 +235,11 @@ def _refuse_own_endpoint(address: str, own_port: int) -> None:
 
 
 async def _checked(storage: Storage, conf: Configuration) -> Storage:
-    if storage.uri.startswith("/") and os.access(storage.uri, os.F_OK) and not os.access(storage.uri, os.R_OK):
-        raise UfsAccessDenied(f"This user may not read {storage}: change its permissions, or name another folder.")
+    if storage.uri.startswith("/"):
+        folder = Path(storage.uri)
+        nearest = next(filter(os.path.exists, (folder, *folder.parents)))  # `Path.exists` raises below a closed folder
+        if nearest.is_dir() and not os.access(nearest, os.R_OK if nearest == folder else os.X_OK):
+            raise _closed(str(nearest))
     store = registry.open(storage.uri, storage.options, conf)
     is_public = store.is_object_store and conf.with_mount_options(storage.options).boolean(ANONYMOUS)
     try:
@@ -256,6 +259,10 @@ async def _checked(storage: Storage, conf: Configuration) -> Storage:
     return replace(storage, example=example, is_read_only=storage.is_read_only or is_public)
 
 
+def _closed(local_path: str) -> UfsAccessDenied:
+    return UfsAccessDenied(f"This user may not read {local_path}: change its permissions, or name another folder.")
+
+
 async def _readable_example(store: Ufs, uri: str) -> str:
     """Return a file that can be read, or "". Single ones may be archived or closed to this user.
 
@@ -273,7 +280,8 @@ async def _readable_example(store: Ufs, uri: str) -> str:
         except ConfigurationError:
             raise
         except AlluxioError as error:
-            errors.append(error)
+            is_closed = isinstance(error, UfsAccessDenied) and uri.startswith("/")
+            errors.append(_closed(f"{uri.rstrip('/')}/{example}") if is_closed else error)
             del lengths[example]
         else:
             return example
