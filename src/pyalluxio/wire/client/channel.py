@@ -65,12 +65,14 @@ LINK_ATTEMPTS = 3
 
 
 def _is_worth_logging(record: logging.LogRecord) -> bool:
-    """Return False for the harmless error that older versions of grpcio raise in a process with several event loops.
+    """Return False for the harmless errors that grpcio raises in a process with several event loops.
 
-    One byte on a shared socket wakes all loops. The first reads it and delivers every event, and the others fail to.
+    One byte on a shared socket wakes all loops. The first reads it and delivers every event; in older versions, the
+    others fail to. It also fails to deliver the end of a call whose loop is closed, and which nobody awaits any more.
     """
-    is_empty_socket = bool(record.exc_info and record.exc_info[0] is BlockingIOError)
-    return not (is_empty_socket and "PollerCompletionQueue" in str(record.msg))
+    error = record.exc_info[1] if record.exc_info else None
+    is_too_late = isinstance(error, RuntimeError) and str(error) == "Event loop is closed"
+    return not ((isinstance(error, BlockingIOError) or is_too_late) and "PollerCompletionQueue" in str(record.msg))
 
 
 logging.getLogger("asyncio").addFilter(_is_worth_logging)
