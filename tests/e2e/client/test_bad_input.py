@@ -39,6 +39,7 @@ def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
     folder = tmp_path_factory.mktemp(request.param.lower())
     master = {
         "alluxio.master.rpc.engine": request.param,
+        "alluxio.master.backup.directory": str(folder / "backups"),  # an empty request takes one
         "alluxio.master.network.max.inbound.message.size": str(MESSAGE_BYTES_MAX),
     }
     worker = {
