@@ -247,8 +247,9 @@ class Driver:
         self._lost.discard(message.sender)
         if type(message) is VoteReply:
             self._leaderless.asked(message)
-        elif type(message) is AppendReply:
+        elif type(message) is AppendReply and self._feature_levels.get(message.sender) != message.feature_level:
             self._feature_levels[message.sender] = message.feature_level
+            self._report_peers()  # at once: a new leader asks for the levels before it serves
         if self._stalled is None:
             self._core.step(message)
 

@@ -73,7 +73,6 @@ def run(folder: Path, marked: MarkedBytes) -> Iterator[Callable[[str], None]]:
 
             try:
                 wait_until(lambda: cluster.master.log_text().count("use a direct link") >= 2, TIMEOUT_S)
-                wait_until(lambda: "The feature level is now" in cluster.master.log_text(), TIMEOUT_S)
                 yield run_line
             finally:
                 client.kill()

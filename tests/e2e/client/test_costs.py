@@ -43,7 +43,6 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         cluster = Cluster(folder, masters.client | defaults, asyncio.run(masters.leader()))
         worker = cluster.add_worker()
         try:
-            wait_until(lambda: "The feature level is now" in cluster.master.log_text(), 60, "the feature level")
             yield cluster
         finally:
             worker.stop()

@@ -16,7 +16,6 @@ from pyalluxio.errors import AlreadyExists, NotFound
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
 from tests.support.scale import sample
-from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.e2e
 
@@ -27,7 +26,6 @@ Interrupt = Callable[[str, Callable[[], object]], None]
 def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     master = {"alluxio.master.worker.connect.wait.time": "1s"}
     with cluster.running(tmp_path_factory.mktemp("small"), master=master) as running:
-        wait_until(lambda: "The feature level is now" in running.master.log_text(), 60, "the feature level")
         yield running
 
 

@@ -51,7 +51,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, s3: S3Server, bucket: str)
     both = SIZES if PAUSE_S else SIZES | SHORT
     master, worker = both | master_options(s3, f"s3://{bucket}/"), both | {clusters.PROCESSES: "2"}
     with clusters.running(tmp_path_factory.mktemp("paused"), master=master, worker=worker) as running:
-        wait_until(lambda: "The feature level is now" in running.master.log_text(), 60, "the feature level")
         yield running
 
 
@@ -150,7 +149,6 @@ def test_secure_mode_lets_a_writer_close_before_it_has_renewed(tmp_path: Path, m
     """The worker checks the right to store a file again at its end, when the file may still be hidden."""
     monkeypatch.setattr(Session, "add_writer", lambda *_: None)
     with secure.running(tmp_path, master=SHORT) as site, site.file_system("root") as fs:
-        wait_until(lambda: "The feature level is now" in site.cluster.master.log_text(), 60, "the feature level")
         free, taken = (fs.create_file(path, write_type="THROUGH") for path in ("/free", "/taken"))
         for file in (free, taken):
             file.write(DATA)

@@ -98,7 +98,6 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         worker = cluster.add_worker()
         try:
             wait_until(lambda: cluster.master.log_text().count("use a direct link") >= 2, TIMEOUT_S)
-            wait_until(lambda: "The feature level is now" in cluster.master.log_text(), TIMEOUT_S)
             yield cluster
         finally:
             worker.stop()

@@ -287,7 +287,6 @@ def test_a_write_waits_for_a_worker_that_is_out_of_descriptors(
 def test_a_released_client_writes_in_all_its_ways(cluster: Cluster, fs: FileSystem, tmp_path: Path) -> None:
     """Jobs keep their library when the cluster is upgraded, and it still asks for protocols that ours does not."""
     source = source_of("f4286669", tmp_path)
-    wait_until(lambda: "The feature level is now" in cluster.master.log_text(), 60, "the feature level")
     done = subprocess.run(
         [
             sys.executable,

@@ -106,7 +106,6 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         clusters.running(folder, master=SHORT_SESSIONS) as cluster,
         mounted.host(folder / "host", cluster.client) as host,
     ):
-        wait_until(lambda: "The feature level is now" in cluster.master.log_text(), 60, "the feature level")
         yield Site(host, host.mount(), host.mount("attr_timeout=600,entry_timeout=600,negative_timeout=600"), cluster)
 
 
@@ -368,7 +367,6 @@ def test_no_increment_is_lost_with_fail_overs_and_paused_and_killed_holders(
         masters = stack.enter_context(quorum.running(tmp_path / "masters", properties=SHORT_SESSIONS))
         cluster = clusters.Cluster(tmp_path / "masters", masters.client, asyncio.run(masters.leader()))
         stack.callback(cluster.add_worker().kill)
-        wait_until(lambda: "The feature level is now" in cluster.master.log_text(), 60, "the feature level")
         host = stack.enter_context(mounted.host(tmp_path / "host", masters.client))
         mounts = [host.mount(f"write_type={write_type}") for _ in range(4)]
         (mounts[0].here / "counter").write_text("0")

@@ -74,7 +74,6 @@ def site(tmp_path_factory: pytest.TempPathFactory, s3: S3Server) -> Iterator[Sit
         cluster.file_system() as fs,
         mounted.host(folder / "host", cluster.client) as host,
     ):
-        wait_until(lambda: "The feature level is now" in cluster.master.log_text(), 60, "the feature level")
         fs.mount("/data", f"s3://{bucket}/", properties=s3.options | {"alluxio.underfs.metadata.max.age": "1s"})
         unhedged = {"alluxio.underfs.object.store.hedging.enabled": "false"}
         fs.mount("/sets", generated.address, properties=generated.options | unhedged)

@@ -43,8 +43,6 @@ async def test_nothing_is_lost_or_half_done(tmp_path: Path) -> None:
     print(f"seed {seed}")
     rng = random.Random(seed)
     with cluster.running(tmp_path / "cluster", master=QUICK) as running:
-        # At level 0 the next master does not know the stored content of an unfinished file, and keeps it.
-        await until(lambda: "The feature level is now" in running.master.log_text(), 60, "the feature level")
         async with contextlib.AsyncExitStack() as clients:
             observer = await clients.enter_async_context(client(running, True))
             writers = []

@@ -10,7 +10,6 @@ import pytest
 from pyalluxio import FileSystem
 from tests.support.e2e import quorum
 from tests.support.storage.generated_bucket import Folder, generated_bucket
-from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full]
 
@@ -40,7 +39,6 @@ def test_a_new_leader_answers_for_a_warm_cache_without_the_bucket(tmp_path: Path
             return counts.heads + counts.listings
 
         leader = asyncio.run(masters.leader())
-        wait_until(lambda: "The feature level is now" in leader.log_text(), 60)
         fs.mount("/b", bucket.address, read_only=True, properties=bucket.options)
         for path in paths[::3]:
             fs.list_status(path.rpartition("/")[0], sync_interval_ms=0)

@@ -140,8 +140,6 @@ async def test_a_master_whose_certificate_is_revoked_loses_the_lead(tmp_path: Pa
     with quorum.running(tmp_path / "masters", properties=secure.node_properties(authority) | {INTERVAL: "500ms"}) as it:
         leader = await it.leader()
         own = authority.issue("own", cluster.HOST, unit=NODE_UNIT)
-        # Revoking needs a feature level. A master that restarts before that has risen waits like an upgraded one.
-        await until(lambda: "The feature level is now" in leader.log_text(), 60, "the feature level")
         leader.kill()
         leader.properties |= own.properties()
         await asyncio.to_thread(leader.start)

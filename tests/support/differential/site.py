@@ -78,7 +78,6 @@ def running(folder: Path, storage: S3Server, write_type: str, source: Path | Non
     """source  the packages of another version, for the mounts"""
     with contextlib.ExitStack() as stack:
         cluster, bucket = stack.enter_context(clusters.running(folder, workers=3)), storage.new_bucket()
-        wait_until(lambda: "The feature level is now" in cluster.master.log_text(), WAIT_S, "the feature level")
         client = {**cluster.client, "alluxio.user.file.writetype.default": write_type}
         fs = stack.enter_context(cluster.file_system(user_file_writetype_default=write_type, user_hostname="host-p"))
         fs.mount("/data", f"s3://{bucket}/", properties=storage.options)

@@ -23,7 +23,6 @@ from tests.support.waiting import wait_until
 
 HOST = "127.0.0.1"
 READY_TIMEOUT_S = 60.0
-LEVEL_TIMEOUT_S = 3.0
 STOP_TIMEOUT_S = 30.0
 COMMAND_TIMEOUT_S = 120.0
 PROCESSES = "alluxio.worker.serving.processes"
@@ -256,10 +255,6 @@ def running(
         process.wait_until_ready()
         for _ in range(workers):
             cluster.add_worker(worker, source)
-        if workers and source is None:
-            # A new cluster spends its first second at the lowest level. A property or a backup may keep it there.
-            with contextlib.suppress(AssertionError):
-                wait_until(lambda: "The feature level is now" in process.log_text(), LEVEL_TIMEOUT_S)
         yield cluster
     finally:
         cluster.tell()

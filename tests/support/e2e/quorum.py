@@ -12,6 +12,7 @@ from pathlib import Path
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.journal.disk.format import format_journal
+from pyalluxio.master.backup import restore
 from pyalluxio.master.cluster import level_rise
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
@@ -116,8 +117,9 @@ def running(
             master.spawn()
         for master in masters:
             master.wait_until_ready()
-        if source is None and masters[0].properties.get(level_rise.ENABLED) != "false":
-            # If the last master has started after the election, the level rises up to a second later.
+        given = masters[0].properties
+        if source is None and given.get(level_rise.ENABLED) != "false" and restore.SOURCE not in given:
+            # If a master has not replied before the leader serves, the level rises up to a second later.
             risen = "The feature level is now"
             wait_until(lambda: any(risen in each.log_text() for each in masters), 60, "the feature level")
         yield quorum

@@ -517,6 +517,14 @@ async def test_a_single_master_with_damage_stops_with_instructions(tmp_path: Pat
             JournalNode.open(leader.folder, self_address=leader.address)
 
 
+async def test_a_new_leader_reports_levels_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It raises a new cluster's level before it serves, which is sooner than the next regular report."""
+    monkeypatch.setattr("pyalluxio.journal.driver.PEERS_REPORT_TICKS", 10**9)
+    async with Quorum(tmp_path, options=replace(OPTIONS, feature_level=2)).start() as quorum:
+        status = (await quorum.leader()).node.status
+        await until(lambda: [each.feature_level for each in status().peers].count(2) >= 2, what="both levels")
+
+
 async def test_the_leader_knows_which_version_each_member_runs_now(tmp_path: Path) -> None:
     """A member that returns with an older version would end at an entry that it does not know."""
     new = replace(OPTIONS, feature_level=2)
