@@ -10,7 +10,6 @@ import asyncio
 import codecs
 import concurrent.futures
 import contextlib
-import gc
 import io
 import logging
 import os
@@ -20,11 +19,13 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Coroutine
+from functools import partial
 from typing import IO, TYPE_CHECKING, Any
 
 from pyalluxio.client.append.marks import NUMBER_BITS, Mark
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import AlluxioError
+from pyalluxio.heap import tracked_objects
 from pyalluxio.portable import at_fork
 
 if TYPE_CHECKING:
@@ -158,14 +159,13 @@ def _empty_wrappers(logs: set[_OpenLog]) -> None:
     child, those of an inherited file may hold the parent's bytes, and are left alone.
     """
     found: list[tuple[int, Any, _OpenLog]] = []
-    for wrapper in gc.get_objects():
-        if io.IOBase.__base__ in type.__getattribute__(type(wrapper), "__mro__"):
-            with contextlib.suppress(StopIteration, OSError, RuntimeError, ValueError):  # the last layer, or closed
-                below = wrapper
-                for depth in range(_LAYERS_MAX):
-                    below = next(getattr(below, name) for name in _BELOW if hasattr(below, name))
-                    if isinstance(below, AppendingFile) and below._opened in logs:
-                        found.append((depth, wrapper, below._opened))
+    for wrapper in tracked_objects(partial(type.__subclasscheck__, io.IOBase.__mro__[1])):
+        with contextlib.suppress(StopIteration, OSError, RuntimeError, ValueError):  # the last layer, or closed
+            below = wrapper
+            for depth in range(_LAYERS_MAX):
+                below = next(getattr(below, name) for name in _BELOW if hasattr(below, name))
+                if isinstance(below, AppendingFile) and below._opened in logs:
+                    found.append((depth, wrapper, below._opened))
     # The outermost first. A text file stays open, since `logging` flushes it later; a compressor has to write its end.
     for _, wrapper, each in sorted(found, key=lambda one: -one[0]):
         each.is_collecting = True

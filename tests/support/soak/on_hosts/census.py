@@ -13,6 +13,7 @@ import functools
 import gc
 import json
 import mmap
+import operator
 import os
 import sys
 import threading
@@ -85,11 +86,13 @@ class _Marks:
 
 
 def take() -> Census:
+    from pyalluxio.heap import tracked_objects  # the hosts' other programs have no pyalluxio
+
     gc.collect()
     mallinfo = ctypes.CDLL(None).mallinfo2
     mallinfo.restype = _Malloc
     heap, kinds, kinds_bytes, sizes = mallinfo(), Counter[str](), Counter[str](), Counter[str]()
-    rest, tasks = gc.get_objects(), sys.modules.get("asyncio.tasks")
+    rest, tasks = tracked_objects(functools.partial(operator.is_not, tuple)), sys.modules.get("asyncio.tasks")
     kept = [sys.modules, *(each for each in rest if tasks and type(each) is tasks.Task)]
     cached, seen, caches = list[object](), _Marks(), _Marks()
     seen.add(kinds)
