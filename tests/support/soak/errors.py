@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -62,7 +62,10 @@ class Step(NamedTuple):
 
 @dataclass(slots=True)
 class Event:
-    """The fault lasts until `over_s`, and at `ended_s` the cluster is whole again."""
+    """The fault lasts until `over_s`, and at `ended_s` the cluster is whole again.
+
+    stopped  the host and the role of each process that it may end
+    """
 
     name: str
     host: str
@@ -70,6 +73,7 @@ class Event:
     began_s: float
     over_s: float = math.inf
     ended_s: float = math.inf
+    stopped: Collection[tuple[str, str]] = ()
 
     def overlaps(self, began_s: float, ended_s: float) -> bool:
         return self.began_s <= ended_s and began_s <= self.ended_s + AFTERMATH_S

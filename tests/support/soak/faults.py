@@ -10,7 +10,7 @@ import random
 import signal
 import subprocess
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from functools import partial
 
 from tests.support.hosts import disks
@@ -34,7 +34,8 @@ async def kill(team: Team, rng: random.Random, role: str = "") -> None:
     """The supervisors of `up` and of the mount start a new process."""
     role = role or rng.choice((MASTER, WORKER, WORKER, ENDPOINT, MOUNT))
     host = rng.choice({MASTER: MORTAL, WORKER: (*MORTAL, OWNER)}.get(role, (OWNER,)))
-    async with _event(team, f"killed {role}", host, role, *[errors.KILLED] * (role in (MASTER, WORKER))):
+    failing = (role, *[errors.KILLED] * (role in (MASTER, WORKER)))
+    async with _event(team, f"killed {role}", host, *failing, stopped={(host, role)}):
         pids = _pids(team, host, role)
         os.kill(pid := pids[-1] if role == MOUNT else pids[0], signal.SIGKILL)
         await until_answered(lambda: asyncio.to_thread(lambda: set(_pids(team, host, role)) - {pid, *pids}), RECOVERY_S)
@@ -128,14 +129,15 @@ async def restart_in_turn(team: Team, rng: random.Random) -> None:
     """A host's own user stops working for that, since `down` unmounts the folder."""
     is_first = all(event.name != "rolling restart" for event in team.events)
     hosts = [host for host in HOSTS if is_first or host not in LASTING]
-    async with _event(team, "rolling restart", ""):
+    async with _event(team, "rolling restart", "", stopped=_all_of(*hosts)):
         for host in rng.sample(hosts, len(hosts)):
             async with team.breaks[host].rest():
                 await team.type(host, "alluxio down && alluxio up")
 
 
 async def leave_and_join(team: Team, rng: random.Random) -> None:
-    async with _event(team, "a host leaves and joins", host := rng.choice(MORTAL)):
+    host = rng.choice(MORTAL)
+    async with _event(team, "a host leaves and joins", host, stopped=_all_of(host)):
         team.keep_logs(host)
         await team.type(host, f"alluxio leave && alluxio join {team.master_token} --master {CACHE}")
 
@@ -175,12 +177,14 @@ async def status(team: Team) -> dict:
 
 
 @contextlib.asynccontextmanager
-async def _event(team: Team, name: str, host: str, *failing: str) -> AsyncIterator[None]:
+async def _event(
+    team: Team, name: str, host: str, *failing: str, stopped: Collection[tuple[str, str]] = ()
+) -> AsyncIterator[None]:
     async def is_whole() -> bool:
         survives = (await status(team))["survives"] or {}
         return (survives.get("masters"), survives.get("workers")) == (1, len(WORKERS) - 1)
 
-    team.events.append(event := Event(name, host, failing, time.monotonic()))
+    team.events.append(event := Event(name, host, failing, time.monotonic(), stopped=stopped))
     team.note(f"=== {name}: {host}")
     yield
     event.over_s = time.monotonic()
@@ -192,7 +196,10 @@ async def _event(team: Team, name: str, host: str, *failing: str) -> AsyncIterat
 @contextlib.asynccontextmanager
 async def _without_power(team: Team, name: str, host: str) -> AsyncIterator[None]:
     """A power cut may lose files that are not persisted. The model of `jobs.churn` forbids that, so it rests."""
-    async with team.breaks[CHURN].rest(), _event(team, name, host, MASTER, WORKER, errors.KILLED):
+    async with (
+        team.breaks[CHURN].rest(),
+        _event(team, name, host, MASTER, WORKER, errors.KILLED, stopped=_all_of(host)),
+    ):
         team.power_cuts += 1
         yield
 
@@ -214,6 +221,10 @@ def _duration_s(team: Team, rng: random.Random, choices_s: Sequence[float] = DUR
 async def _leader(team: Team) -> str:
     addresses = [each["host"] for each in (await status(team))["masters"] if each["state"] == "leader"]
     return next((name for name in MASTERS if team.site.host(name).address in addresses), MASTERS[0])
+
+
+def _all_of(*hosts: str) -> set[tuple[str, str]]:
+    return {(host, role) for host in hosts for role in (MASTER, WORKER, ENDPOINT, MOUNT, "supervisor")}
 
 
 def _pids(team: Team, host: str, role: str) -> list[int]:

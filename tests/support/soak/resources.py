@@ -136,7 +136,9 @@ async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
     """Sample all processes until the run is over. The servers on the `counted` hosts also take censuses, in turns."""
     logs, sizes = dict(ROLES.values()), {}
     census_s, due_s = max(CENSUS_S_MIN, (team.ends_s - time.monotonic()) / CENSUSES), {}
+    seen_s = dict[tuple[str, str, int], float]()
     while not team.is_over:
+        _check_ends(team, lives, seen_s)
         for host in (host for host in HOSTS if team.site.host(host).process):
             files = [Path(at, name) for at, _, names in os.walk(team.disk(host)) for name in names if name[0].isalpha()]
             for pid, role in processes_of(team.site.host(host)):
@@ -150,6 +152,7 @@ async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
                     life = lives[host, role, pid]
                     life.states += [_state(own_logs, life.states)] if role == MASTER else []
                     life.uses.append(use)
+                    seen_s[host, role, pid] = time.monotonic()
                     file = team.site.host(host).root / census.FOLDER.relative_to("/") / status["NSpid"].split()[-1]
                     _collect(file, life)
                     first_s = time.monotonic() + census_s * (len(due_s) % 8) / 8
@@ -159,6 +162,18 @@ async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
                         file.parent.chmod(0o777)
                         file.touch()
         await pace(INTERVAL_S)
+    _check_ends(team, lives, seen_s)
+
+
+def _check_ends(team: Team, lives: Lives, seen_s: dict[tuple[str, str, int], float]) -> None:
+    """Report each process that has ended without an event. Its supervisor would hide the crash from the jobs."""
+    for host, role, pid in list(seen_s):
+        with contextlib.suppress(OSError):
+            if Path(f"/proc/{pid}/cmdline").read_bytes():
+                continue
+        is_planned = any((host, role) in event.stopped for event in team.events_since(seen_s.pop((host, role, pid))))
+        is_passing = len(lives[host, role, pid].uses) == 1  # a child has its parent's command line until `exec`
+        team.check(is_planned or is_passing, f"the {role} of {host} has ended by itself; see its log")
 
 
 def _state(logs: Sequence[Path], earlier: Sequence[str]) -> str:
