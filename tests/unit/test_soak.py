@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import math
+import subprocess
+from types import SimpleNamespace
+
 import pytest
 
 from pyalluxio.client.file_info import FileInfo
@@ -23,7 +27,7 @@ from tests.support.soak.errors import (
 )
 from tests.support.soak.on_hosts import census
 from tests.support.soak.on_hosts.census import Census, _is_cache
-from tests.support.soak.resources import Life, Use, excesses
+from tests.support.soak.resources import Life, Use, _check_ends, excesses
 from tests.support.soak.versions import Versions
 
 
@@ -217,3 +221,27 @@ def test_only_in_an_outage_may_a_read_get_an_expired_version_and_none_before_the
     versions.note_read("c")
     assert versions.valid(300, [290]) == {"c"}
     assert versions.valid(300, [250]) == {"b", "c"}
+
+
+@pytest.mark.parametrize(
+    ("role", "samples", "stopped", "ended_s", "is_found"),
+    [
+        (WORKER, 3, [], math.inf, True),
+        (WORKER, 3, [("h2", WORKER)], math.inf, False),
+        (WORKER, 3, [("h2", WORKER)], 101, False),
+        (WORKER, 3, [("h2", WORKER)], 99, True),
+        (WORKER, 3, [("h2", MASTER), ("h3", WORKER)], math.inf, True),
+        (WORKER, 1, [], math.inf, False),
+        ("jobs", 3, [], math.inf, False),
+    ],
+)
+def test_a_process_may_only_end_by_an_event(role, samples, stopped, ended_s, is_found):
+    verdicts, event = [], Event("", "", (), 0, ended_s=ended_s, stopped=stopped)
+    team = SimpleNamespace(events=[event], check=lambda is_fine, _: verdicts.append(is_fine))
+    with subprocess.Popen(["sh", "-c", "echo; read line"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        lives, seen_s = {(key := ("h2", role, process.pid)): SimpleNamespace(uses=range(samples))}, {key: 100}
+        _check_ends(team, lives, seen_s)
+        assert verdicts == []
+    _check_ends(team, lives, seen_s)
+    assert verdicts == [not is_found]

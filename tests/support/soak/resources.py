@@ -171,8 +171,11 @@ def _check_ends(team: Team, lives: Lives, seen_s: dict[tuple[str, str, int], flo
         with contextlib.suppress(OSError):
             if Path(f"/proc/{pid}/cmdline").read_bytes():
                 continue
-        is_planned = any((host, role) in event.stopped for event in team.events_since(seen_s.pop((host, role, pid))))
-        is_passing = len(lives[host, role, pid].uses) == 1  # a child has its parent's command line until `exec`
+        last_s = seen_s.pop((host, role, pid))
+        is_planned = any((host, role) in event.stopped and last_s <= event.ended_s for event in team.events)
+        # A child has its parent's command line until `exec`. One of the jobs first closes their files, and so may wait
+        # for the cluster. Nothing restarts the jobs, so their own end fails a step.
+        is_passing = len(lives[host, role, pid].uses) == 1 or role == "jobs"
         team.check(is_planned or is_passing, f"the {role} of {host} has ended by itself; see its log")
 
 
