@@ -46,39 +46,46 @@ def site(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sit
             yield Site(bucket, host, fs, AlluxioFileSystem(properties=client), endpoint)
 
 
-def test_a_new_version_loses_what_describes_the_old_one(site: Site, s3: S3Server) -> None:
-    """`rclone sync` would keep the old backup, and a browser would unpack plain text."""
+@pytest.mark.parametrize("folder", ["seen", "unseen"])
+def test_a_new_version_loses_what_describes_the_old_one(site: Site, s3: S3Server, folder: str) -> None:
+    """`rclone sync` would keep the old backup, and a browser would unpack plain text. All else stays."""
     scripts = {
         "rewrite": "echo new > {}",
         "patch": "printf n | dd of={} conv=notrunc",
         "cut": "truncate -s 2 {}",
         "empty": ": > {}",
+        "stream": "head -c 12M /dev/zero > {}",
         "append": "echo more >> {}",
     }
     on_mounts = {
-        f"{name}-{top}": text.format(f"{top}/{name}-{top}")
+        f"{name}-{top}": text.format(f"{top}/{folder}/{name}-{top}")
         for name, text in scripts.items()
         for top in ("now", "later")
     }
+    root = f"/{site.bucket}/{folder}"
     keys = [*on_mounts, "append-python", "append-large", "append-fsspec"]
     described = {"Metadata": OF_CONTENT | OF_FILE, "ContentEncoding": "gzip", "ContentType": "text/csv"}
     for key in (*keys, "original"):
         body = bytes(6 << 20 if "large" in key else 4)  # the bucket copies a large one itself
-        s3.client.put_object(Bucket=site.bucket, Key=key, Body=body, **described)
-        site.endpoint.head_object(Bucket=site.bucket, Key=key)
-    site.host.run("; ".join([*on_mounts.values(), "ln now/original now/link"]))
+        s3.client.put_object(Bucket=site.bucket, Key=f"{folder}/{key}", Body=body, Tagging="keep=long", **described)
+        if folder == "seen":
+            site.endpoint.head_object(Bucket=site.bucket, Key=f"{folder}/{key}")
+    site.fs.list_status(root, sync_interval_ms=0)
+    site.host.run("; ".join([*on_mounts.values(), f"ln now/{folder}/original now/{folder}/link"]))
     for key in ("append-python", "append-large"):
-        site.fs.append(f"/{site.bucket}/{key}", b"more")
-    with site.spec.open(f"/{site.bucket}/append-fsspec", "ab") as file:
+        site.fs.append(f"{root}/{key}", b"more")
+    with site.spec.open(f"{root}/append-fsspec", "ab") as file:
         file.write(b"more")
-    site.fs.persist(f"/{site.bucket}")
+    site.fs.persist(root)
     for key in (*keys, "link"):
-        wait_until(lambda key=key: site.fs.get_status(f"/{site.bucket}/{key}").is_persisted, 60, key)
+        wait_until(lambda key=key: site.fs.get_status(f"{root}/{key}").is_persisted, 60, key)
         for client in (s3.client, site.endpoint):
-            head = client.head_object(Bucket=site.bucket, Key=key)
+            head = client.head_object(Bucket=site.bucket, Key=f"{folder}/{key}")
             assert head["Metadata"] == OF_FILE | (OF_CONTENT if key == "link" else {}), key
             assert ("gzip" in head.get("ContentEncoding", "")) == key.startswith(("append", "link")), key
             assert head["ContentType"] == "text/csv", key
+            tags = client.get_object_tagging(Bucket=site.bucket, Key=f"{folder}/{key}")["TagSet"]
+            assert tags == [{"Key": "keep", "Value": "long"}], key
 
 
 def test_times_advance_at_every_interface(site: Site, s3: S3Server) -> None:

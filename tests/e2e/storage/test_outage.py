@@ -218,6 +218,14 @@ def test_mount(setting: Setting, tmp_path: Path) -> None:
         assert host.run(f"cd {folder}/listed && {script}").split() == ["done"]
 
 
+@mounted.needs_fuse
+def test_a_mount_rewrites_an_object_whose_metadata_it_cannot_read(setting: Setting, tmp_path: Path) -> None:
+    setting.new_outage("rewritten").begin(s3_error(500, "InternalError"))
+    with mounted.host(tmp_path, setting.cluster.client) as host:
+        file = host.mount("write_type=ASYNC_THROUGH").folder / "rewritten/listed/cold"
+        assert host.run(f"echo new > {file} && sync {file} && cat {file}").strip() == "new"
+
+
 def test_copy_command(setting: Setting) -> None:
     """It copied nothing, with exit code 0."""
     outcome = setting.cluster.alluxio("fs", "cp", "-R", "/away/unlisted", "/copy")

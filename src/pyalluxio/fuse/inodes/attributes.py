@@ -154,6 +154,11 @@ class Attributes(Struct, array_like=True, gc=False):
             if getattr(self, name) == getattr(before, name):
                 setattr(self, name, getattr(theirs, name))
 
+    def take_object_attributes(self, theirs: Attributes) -> None:
+        """Replace the content type, user metadata and tags, which no program can set on a mount."""
+        own = {name: value for name, value in self.xattr.items() if name not in _OF_S3}
+        self.xattr = own | {name: value for name, value in theirs.xattr.items() if name in _OF_S3}
+
     def mtime_value(self, modified_ns: int, *, is_now: bool = False) -> bytes:
         """Return the value of `MTIME` for a time."""
         if self.kind == stat.S_IFDIR:

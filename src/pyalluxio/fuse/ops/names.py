@@ -215,7 +215,8 @@ class Names:
                 facts = copy.copy(source.attributes)
                 facts.set_lineage(None)
                 xattr = {**facts.xattr, MTIME: facts.mtime_value(facts.modified_ns)}
-                original = await tree.status(tree.nodes.last_path(source))
+                ask = tree.object_status if facts.stable_id else tree.status
+                original = await ask(tree.nodes.last_path(source))
                 if original is not None and original.file_id == facts.file_id and not source.is_dirty:
                     xattr |= of_copy(original.xattr)  # the same content has the same encoding and checksums
                 wanted: dict[str, Any] = {"mode": facts.mode_without_acl & 0o777, "xattr": xattr, "hidden": True}

@@ -56,8 +56,9 @@ class Original:
         if status is None or stream is None or status.file_id != stream.file_id:
             raise replaced(self._node.name)
 
-    def next_options(self) -> dict[str, Any]:
+    async def next_options(self) -> dict[str, Any]:
         """Return the options of `create_file` that give the next version its attributes."""
+        await self._merge_object_attributes()
         facts = self._node.attributes
         if not self._state.is_new:
             facts.set_lineage(facts.lineage)
@@ -66,6 +67,15 @@ class Original:
             return {"overwrite": True, "mode": facts.mode, "xattr": facts.xattr}
         # The master passes on the owner and the ACL, too.
         return {"overwrite": True, "default_mode": facts.mode_without_acl & 0o777, "xattr": facts.xattr}
+
+    async def _merge_object_attributes(self) -> None:
+        """Take over the content type, user metadata and tags of another program's object. No listing has them."""
+        node = self._node
+        if node.attributes.stable_id and (path := self._tree.nodes.find_path(node)):
+            found = await self._tree.object_status(path)
+            if found is not None and found.stable_id == node.attributes.stable_id:
+                for facts in (self.attributes, node.attributes):
+                    facts.take_object_attributes(Attributes.of(found))
 
     async def touch(self) -> None:
         """Give the stored version the attributes of a blank draft, if it is still there."""
