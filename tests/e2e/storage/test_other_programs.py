@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import random
 import shlex
 import time
 from collections.abc import Iterator
@@ -15,6 +17,7 @@ from pyalluxio.fsspec import AlluxioFileSystem
 from tests.support.e2e import mounted
 from tests.support.e2e.released import client_properties
 from tests.support.e2e.up import user_in
+from tests.support.scale import rounds
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
@@ -22,6 +25,24 @@ pytestmark = [pytest.mark.e2e, mounted.needs_fuse]
 
 OF_CONTENT = dict.fromkeys(("mtime", "md5chksum", "sha256", "s3cmd-attrs", "file-size"), "1600000000")
 OF_FILE = {"team": "data", "batch-size": "8", "git-hash": "abc", "git-sha1": "abc", "modified-by": "ann"}
+CHANGES = {
+    "rewrite": "echo new > {}",
+    "patch": "printf n | dd of={} conv=notrunc",
+    "cut": "truncate -s 2 {}",
+    "empty": ": > {}",
+    "stream": "head -c 12M /dev/zero > {}",
+    "append": "echo more >> {}",
+}
+OTHER_STEPS = (
+    "cat {0} > /dev/null",
+    "touch {0}",
+    "chmod 640 {0}",
+    "mv {0} {0}.moved; mv {0}.moved {0}",
+    "ln {0} {0}.link; rm {0}; mv {0}.link {0}",
+    "(echo new; mv {0} {0}.open; echo more) > {0}; mv {0}.open {0}",
+    "(mv {0} {0}.open; echo more) >> {0}; mv {0}.open {0}",
+    "mv $(dirname {0}) $(dirname {0}).moved; mv $(dirname {0}).moved $(dirname {0})",
+)
 
 
 class Site(NamedTuple):
@@ -49,17 +70,9 @@ def site(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sit
 @pytest.mark.parametrize("folder", ["seen", "unseen"])
 def test_a_new_version_loses_what_describes_the_old_one(site: Site, s3: S3Server, folder: str) -> None:
     """`rclone sync` would keep the old backup, and a browser would unpack plain text. All else stays."""
-    scripts = {
-        "rewrite": "echo new > {}",
-        "patch": "printf n | dd of={} conv=notrunc",
-        "cut": "truncate -s 2 {}",
-        "empty": ": > {}",
-        "stream": "head -c 12M /dev/zero > {}",
-        "append": "echo more >> {}",
-    }
     on_mounts = {
         f"{name}-{top}": text.format(f"{top}/{folder}/{name}-{top}")
-        for name, text in scripts.items()
+        for name, text in CHANGES.items()
         for top in ("now", "later")
     }
     root = f"/{site.bucket}/{folder}"
@@ -86,6 +99,39 @@ def test_a_new_version_loses_what_describes_the_old_one(site: Site, s3: S3Server
             assert head["ContentType"] == "text/csv", key
             tags = client.get_object_tagging(Bucket=site.bucket, Key=f"{folder}/{key}")["TagSet"]
             assert tags == [{"Key": "keep", "Value": "long"}], key
+
+
+def test_random_histories_keep_what_describes_the_file(site: Site, s3: S3Server) -> None:
+    """What stays must not depend on what the cluster has seen of an object. SEED=n replays the histories."""
+    seed = int(os.environ.get("SEED") or random.randrange(1 << 30))
+    print(f"seed {seed}")
+    chance, histories = random.Random(seed), {}
+    before = {
+        "nothing": lambda key: None,
+        "head": lambda key: site.endpoint.head_object(Bucket=site.bucket, Key=key),
+        "read": lambda key: site.fs.read_bytes(f"/{site.bucket}/{key}"),
+        "append": lambda key: site.fs.append(f"/{site.bucket}/{key}", b"more"),
+    }
+    described = {"Metadata": OF_FILE, "ContentType": "text/csv", "Tagging": "keep=long"}
+    for key in (f"random/{number}/f" for number in range(rounds("PYALLUXIO_HISTORIES", 30, 300))):
+        size = chance.choice([0, 4, 4, 300_000, 6 << 20])
+        s3.client.put_object(Bucket=site.bucket, Key=key, Body=bytes(size), **described)
+        path = f"{chance.choice(['now', 'later'])}/{key}"
+        steps = [
+            step.format(path) for step in chance.choices([*CHANGES.values(), *OTHER_STEPS], k=chance.randint(1, 3))
+        ]
+        histories[key] = (size, *chance.choices(list(before), [3, 1, 1, 1]), "; ".join(steps))
+    site.fs.list_status(f"/{site.bucket}", sync_interval_ms=0)
+    for key, (_, first, script) in histories.items():
+        before[first](key)
+        site.host.run(script)
+    site.fs.persist(f"/{site.bucket}/random")
+    for key, history in histories.items():
+        wait_until(lambda key=key: site.fs.get_status(f"/{site.bucket}/{key}").is_persisted, 60, key)
+        head = s3.client.head_object(Bucket=site.bucket, Key=key)
+        tags = s3.client.get_object_tagging(Bucket=site.bucket, Key=key)["TagSet"]
+        found = (head["Metadata"], head["ContentType"], tags)
+        assert found == (OF_FILE, "text/csv", [{"Key": "keep", "Value": "long"}]), f"SEED={seed}: {history}"
 
 
 def test_times_advance_at_every_interface(site: Site, s3: S3Server) -> None:

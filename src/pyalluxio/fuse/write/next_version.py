@@ -147,7 +147,8 @@ class NextVersion:
         """Take the name of a new file, which has gone with its writer."""
         path = self._tree.nodes.path(self._node)
         left = await self._tree.status(path)  # official masters keep what a writer gives up
-        options = await self._original.next_options() | {"overwrite": left is not None and left.file_id == file_id}
+        options = await self._original.next_options()
+        options["overwrite"] = left is not None and left.file_id == file_id
         try:
             self._created = await self._tree.fs.create_file(path, **options)
         except AlreadyExists:
