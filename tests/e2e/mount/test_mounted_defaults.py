@@ -294,6 +294,17 @@ def test_an_open_file_is_published_by_a_link(place: Place, content: bytes) -> No
     assert (stat.S_IMODE(seen.st_mode), seen.st_mtime) == (0o440, 5)
 
 
+def test_a_new_link_is_replaced_only_by_the_last_close(place: Place) -> None:
+    """It still shows the inode number of its source, by which /proc has to find its writers."""
+    (place.here / "source").write_bytes(b"old")
+    os.link(place.here / "source", place.here / "f")
+    with (place.here / "f").open("wb") as file:
+        os.close(os.dup(file.fileno()))
+        assert (place.other / "f").read_bytes() == b"old"
+        file.write(b"new")
+    assert (place.here / "f").read_bytes() == b"new"
+
+
 @pytest.mark.full
 @needs("git")
 def test_programs_that_keep_both_names_get_a_copy(mounts: dict[str, Path], host: Host) -> None:

@@ -721,7 +721,8 @@ class Files:
 
     async def _ask_proc(self, question: Callable[..., bool | None], node: Node, *arguments: object) -> bool | None:
         """Ask a question of `callers` about a file; None if /proc does not answer in time."""
-        file = callers.File(node.name, node.inode, self._tree.device)
+        first = self._drafts[node].first_inode if node in self._drafts else node.inode
+        file = callers.File(node.name, frozenset((first, node.inode)), self._tree.device)
         try:
             async with asyncio.timeout(PROC_TIMEOUT_S):
                 return await asyncio.to_thread(question, file, *arguments)
