@@ -18,6 +18,7 @@ from tests.support.e2e import mounted
 from tests.support.e2e.released import client_properties
 from tests.support.e2e.up import user_in
 from tests.support.scale import rounds
+from tests.support.storage.odd_service import OddService, odd_service
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
@@ -33,7 +34,8 @@ CHANGES = {
     "stream": "head -c 12M /dev/zero > {}",
     "append": "echo more >> {}",
 }
-OTHER_STEPS = (
+STEPS = (  # {1} is the file on the other mount
+    *CHANGES.values(),
     "cat {0} > /dev/null",
     "touch {0}",
     "chmod 640 {0}",
@@ -42,6 +44,8 @@ OTHER_STEPS = (
     "(echo new; mv {0} {0}.open; echo more) > {0}; mv {0}.open {0}",
     "(mv {0} {0}.open; echo more) >> {0}; mv {0}.open {0}",
     "mv $(dirname {0}) $(dirname {0}).moved; mv $(dirname {0}).moved $(dirname {0})",
+    "(echo other > {1}; echo new) > {0}",
+    "(echo other > {1}; head -c 12M /dev/zero) > {0}",
 )
 
 
@@ -51,20 +55,25 @@ class Site(NamedTuple):
     fs: FileSystem
     spec: AlluxioFileSystem
     endpoint: Any
+    service: OddService
 
 
 @pytest.fixture(scope="module")
 def site(s3: S3Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     """The bucket is mounted at `now`, which writes through, and at `later`."""
     bucket = s3.new_bucket()
-    with user_in(tmp_path_factory.mktemp("home"), s3.endpoint) as user, mounted.host(user.home, {}) as host:
+    with (
+        odd_service(s3.endpoint) as service,
+        user_in(tmp_path_factory.mktemp("home"), service.endpoint) as user,
+        mounted.host(user.home, {}) as host,
+    ):
         host.environment = user.variables
         host.run(shlex.join(["alluxio", *user.up_words, f"s3://{bucket}", "--mount", "now"]))
         host.run(f"mkdir later; alluxio fuse mount -o write_type=ASYNC_THROUGH /{bucket} later")
         client, keys = client_properties(user.folder), {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
         endpoint = Session().create_client("s3", "us-east-1", endpoint_url=user.endpoint, **keys)
         with FileSystem(properties=client) as fs:
-            yield Site(bucket, host, fs, AlluxioFileSystem(properties=client), endpoint)
+            yield Site(bucket, host, fs, AlluxioFileSystem(properties=client), endpoint, service)
 
 
 @pytest.mark.parametrize("folder", ["seen", "unseen"])
@@ -116,13 +125,12 @@ def test_random_histories_keep_what_describes_the_file(site: Site, s3: S3Server)
     for key in (f"random/{number}/f" for number in range(rounds("PYALLUXIO_HISTORIES", 30, 300))):
         size = chance.choice([0, 4, 4, 300_000, 6 << 20])
         s3.client.put_object(Bucket=site.bucket, Key=key, Body=bytes(size), **described)
-        path = f"{chance.choice(['now', 'later'])}/{key}"
-        steps = [
-            step.format(path) for step in chance.choices([*CHANGES.values(), *OTHER_STEPS], k=chance.randint(1, 3))
-        ]
+        paths = chance.sample([f"now/{key}", f"later/{key}"], 2)
+        steps = [step.format(*paths) for step in chance.choices(STEPS, k=chance.randint(1, 3))]
         histories[key] = (size, *chance.choices(list(before), [3, 1, 1, 1]), "; ".join(steps))
     site.fs.list_status(f"/{site.bucket}", sync_interval_ms=0)
     for key, (_, first, script) in histories.items():
+        print(histories[key])
         before[first](key)
         site.host.run(script)
     site.fs.persist(f"/{site.bucket}/random")
@@ -132,6 +140,49 @@ def test_random_histories_keep_what_describes_the_file(site: Site, s3: S3Server)
         tags = s3.client.get_object_tagging(Bucket=site.bucket, Key=key)["TagSet"]
         found = (head["Metadata"], head["ContentType"], tags)
         assert found == (OF_FILE, "text/csv", [{"Key": "keep", "Value": "long"}]), f"SEED={seed}: {history}"
+
+
+@pytest.mark.parametrize("early", [0, 12 << 20], ids=["small", "streamed"])
+@pytest.mark.parametrize("when", ["before", "while open"])
+def test_a_rewrite_keeps_what_describes_the_object_when_its_upload_begins(
+    site: Site, s3: S3Server, when: str, early: int
+) -> None:
+    where = {"Bucket": site.bucket, "Key": (key := f"replaced/{when}/{early}")}
+    first = {"Metadata": {"first": "1"}, "ContentType": "text/plain", "Tagging": "keep=short"}
+    second = {"Metadata": OF_FILE, "ContentType": "text/csv", "Tagging": "keep=long"}
+    s3.client.put_object(**where, Body=b"first", **first)
+    site.fs.list_status(f"/{site.bucket}", sync_interval_ms=0)
+    if when == "before":
+        s3.client.put_object(**where, Body=b"second", **second)
+    with (site.host.seen_here(site.host.folder / "now") / key).open("wb") as file:
+        file.write(bytes(early))
+        if when != "before":
+            s3.client.put_object(**where, Body=b"second", **second)
+            site.fs.get_status(f"/{site.bucket}/{key}", sync_interval_ms=0)
+        file.write(b"new")
+    kept = first if early and when != "before" else second
+    for client in (s3.client, site.endpoint):
+        head = client.head_object(**where)
+        (tag,) = client.get_object_tagging(**where)["TagSet"]
+        found = {"Metadata": head["Metadata"], "ContentType": head["ContentType"], "Tagging": f"keep={tag['Value']}"}
+        assert (head["ContentLength"], found) == (early + 3, kept)
+
+
+def test_a_rewrite_keeps_what_is_set_while_it_asks_the_bucket(site: Site, s3: S3Server) -> None:
+    path = f"/{site.bucket}/asked/f"
+    s3.client.put_object(Bucket=site.bucket, Key="asked/f", Body=b"old", Metadata=OF_FILE)
+    site.fs.list_status(f"/{site.bucket}", sync_interval_ms=0)
+    site.fs.set_attribute(path, xattr={"user.early": b"1"})
+
+    def set_and_answer(request):
+        site.fs.set_attribute(path, xattr={"user.late": b"1"})
+        return site.service.forwarded(request)
+
+    with (site.host.seen_here(site.host.folder / "now") / "asked/f").open("wb") as file:
+        site.service.serve(lambda each: each.method == "HEAD" and each.path.endswith(path), set_and_answer, times=1)
+        file.write(b"new")
+    assert {"user.early", "user.late"} <= site.fs.get_status(path).xattr.keys()
+    assert s3.client.head_object(Bucket=site.bucket, Key="asked/f")["Metadata"] == OF_FILE
 
 
 def test_times_advance_at_every_interface(site: Site, s3: S3Server) -> None:

@@ -166,7 +166,7 @@ class Tree:
     async def object_status(self, path: str) -> FileInfo | None:
         """Return a status with the content type, user metadata and tags; in an outage, with those that are known."""
         try:
-            return await self.fs.get_object_status(path)
+            return await self.status(path, await self.fs.get_object_status(path))
         except (NotFound, NotDirectory, StorageUnavailable):  # the master could not confirm that the path is missing
             return None
 

@@ -59,6 +59,7 @@ class NextVersion:
         await self.cancel_upload(0)
         if self._node.is_deleted:
             return Streamed(None)
+        await self._original.merge_attributes()
         async with self._writing(if_original_is_lost) as (writer, _):
             return Streamed(writer)
 
@@ -147,8 +148,7 @@ class NextVersion:
         """Take the name of a new file, which has gone with its writer."""
         path = self._tree.nodes.path(self._node)
         left = await self._tree.status(path)  # official masters keep what a writer gives up
-        options = await self._original.next_options()
-        options["overwrite"] = left is not None and left.file_id == file_id
+        options = {**self._original.next_options(), "overwrite": left is not None and left.file_id == file_id}
         try:
             self._created = await self._tree.fs.create_file(path, **options)
         except AlreadyExists:
@@ -166,8 +166,7 @@ class NextVersion:
         fs, original = self._tree.fs, self._original
         is_emptied = self._created is None and not self._state.is_copy
         condition = await admission.condition(self._tree, self._node, original.attributes) if is_emptied else {}
-        wanted = await original.next_options()
-        created, self._created = self._created, None
+        wanted, created, self._created = original.next_options(), self._created, None
         if created is not None:
             yield created, {**wanted, "overwrite": not admission.restricted(self._tree, self._node)}
             return
@@ -203,9 +202,8 @@ class NextVersion:
                 return None
             # Even a file that may replace any version names one: masters that would delete it first refuse that.
             file_id = self._node.attributes.file_id if self._state.is_copy else status.file_id
-            wanted = await self._original.next_options()
             try:
-                writer = await self._tree.fs.create_file(path, **wanted, if_file_id=file_id)
+                writer = await self._tree.fs.create_file(path, **self._original.next_options(), if_file_id=file_id)
             except Unimplemented:
                 return None
         try:

@@ -7,6 +7,7 @@ the attributes are merged three ways: those that the draft began with, those of 
 from __future__ import annotations
 
 import copy
+import stat
 import time
 from typing import Any
 
@@ -29,15 +30,18 @@ class Original:
         self._state = state
         self.attributes = copy.copy(node.attributes)  # as last seen
         self._gives_mode = True  # the next version is created with a mode of its own
+        self._replacement: Attributes | None = None  # of another client's file that an emptied draft will replace
 
     async def merge_attributes(self) -> bool:
         """Take over what other clients have set on the stored version; return whether it is there."""
         node = self._node
         path = self._tree.nodes.find_path(node)
         found = None if self._state.is_new or path is None else await self._tree.status(path)
+        if found is not None and found.loaded_id:  # no listing has its content type, user metadata and tags
+            found = await self._tree.object_status(found.path) or found
         if found is None or found.file_id != node.attributes.file_id:
             if found is not None and not (self._state.is_copy or self._state.is_blank):  # the commit rewrites that file
-                await admission.succeed(self._tree, node, self.attributes, found)
+                await self._succeed(found)
             return False
         if found.is_completed and found.length and not self.attributes.is_complete:  # its creator has filled it
             return False
@@ -45,6 +49,12 @@ class Original:
         node.attributes.merge(before, self.attributes)
         node.has_moved |= before.owner != found.owner
         return True
+
+    async def _succeed(self, found: FileInfo) -> None:
+        """Make an emptied draft the next version of another file."""
+        theirs = Attributes.of(found)
+        if await admission.succeed(self._tree, self._node, self.attributes, found) and theirs.kind == stat.S_IFREG:
+            self._replacement = theirs
 
     async def check(self, stream: Streamed | None = None) -> None:
         """Take over other clients' attributes, and refuse a copy whose original is gone before it is uploaded."""
@@ -56,10 +66,13 @@ class Original:
         if status is None or stream is None or status.file_id != stream.file_id:
             raise replaced(self._node.name)
 
-    async def next_options(self) -> dict[str, Any]:
+    def next_options(self) -> dict[str, Any]:
         """Return the options of `create_file` that give the next version its attributes."""
-        await self._merge_object_attributes()
         facts = self._node.attributes
+        if self._replacement is not None:  # not earlier: an upload that has begun cannot get other metadata
+            for each in (facts, self.attributes):
+                each.take_object_attributes(self._replacement)
+            self._replacement = None
         if not self._state.is_new:
             facts.set_lineage(facts.lineage)
         self._gives_mode = self._state.is_new or (facts.mode != self.attributes.mode and facts.group_bits is None)
@@ -67,15 +80,6 @@ class Original:
             return {"overwrite": True, "mode": facts.mode, "xattr": facts.xattr}
         # The master passes on the owner and the ACL, too.
         return {"overwrite": True, "default_mode": facts.mode_without_acl & 0o777, "xattr": facts.xattr}
-
-    async def _merge_object_attributes(self) -> None:
-        """Take over the content type, user metadata and tags of another program's object. No listing has them."""
-        node = self._node
-        if node.attributes.stable_id and (path := self._tree.nodes.find_path(node)):
-            found = await self._tree.object_status(path)
-            if found is not None and found.stable_id == node.attributes.stable_id:
-                for facts in (self.attributes, node.attributes):
-                    facts.take_object_attributes(Attributes.of(found))
 
     async def touch(self) -> None:
         """Give the stored version the attributes of a blank draft, if it is still there."""
