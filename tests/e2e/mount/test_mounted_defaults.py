@@ -294,15 +294,19 @@ def test_an_open_file_is_published_by_a_link(place: Place, content: bytes) -> No
     assert (stat.S_IMODE(seen.st_mode), seen.st_mtime) == (0o440, 5)
 
 
+@pytest.mark.parametrize("place", ["plain"], indirect=True)
 def test_a_new_link_is_replaced_only_by_the_last_close(place: Place) -> None:
-    """It still shows the inode number of its source, by which /proc has to find its writers."""
-    (place.here / "source").write_bytes(b"old")
-    os.link(place.here / "source", place.here / "f")
+    """/proc tells writers by name and inode number, and a new link may have both of them from its source."""
+    (source := place.here / "folder/f").parent.mkdir()
+    source.write_bytes(b"old")
+    os.link(source, place.here / "f")
     with (place.here / "f").open("wb") as file:
         os.close(os.dup(file.fileno()))
         assert (place.other / "f").read_bytes() == b"old"
         file.write(b"new")
-    assert (place.here / "f").read_bytes() == b"new"
+        with source.open("r+b"):
+            file.close()
+            assert (place.other / "f").read_bytes() == b"new"
 
 
 @pytest.mark.full

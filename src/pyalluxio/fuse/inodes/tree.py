@@ -107,7 +107,7 @@ class Tree:
         self.idle_marks: list[Mark] = []
         self._expected_reads = 0
         self._folder_lookups: dict[Node, asyncio.Event] = {}  # under way; each is set at its end
-        self._shared_inodes: dict[Node, int] = {}
+        self.shared_inodes: dict[Node, int] = {}  # of new links; neither their names nor attributes are cached
         if options.cluster_permissions:
             self.show_as_owner(os.geteuid(), os.getegid())
 
@@ -143,8 +143,8 @@ class Tree:
 
     def note_link(self, node: Node, source: Node) -> None:
         """Note that a file was just made by link(2)."""
-        self._shared_inodes[node] = self.stat(source).inode
-        asyncio.get_running_loop().call_later(SHARED_INODE_S, self._shared_inodes.pop, node)
+        self.shared_inodes[node] = self.stat(source).inode
+        asyncio.get_running_loop().call_later(SHARED_INODE_S, self.shared_inodes.pop, node, None)
 
     def path_in(self, parent: Node, name: str) -> str:
         """Return the path of a name in a directory."""
@@ -495,7 +495,7 @@ class Tree:
         if node.is_dirty:
             return self.options.attr_timeout
         is_outdated = node.changed_s > node.known_s or self.outdated_s >= node.known_s
-        if is_outdated or not node.attributes.is_complete or node in self._shared_inodes:
+        if is_outdated or not node.attributes.is_complete or node in self.shared_inodes:
             return 0.0
         lag_s = FOLDER_LAG_S if node.leased and node.attributes.kind == stat.S_IFDIR else 0.0
         return node.known_s + self.options.attr_timeout - lag_s - monotonic()
@@ -504,7 +504,7 @@ class Tree:
         """Return what stat(2) shows for a node."""
         facts = node.attributes
         return Stat(
-            self._shared_inodes.get(node, node.inode),
+            self.shared_inodes.get(node, node.inode),
             facts.size_bytes if node.shown_bytes is None else node.shown_bytes,
             self.shown_mode(facts),
             0 if node.is_deleted else 1,  # also for directories: it makes `find` stop counting on their subdirectories

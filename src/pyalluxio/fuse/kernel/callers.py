@@ -35,7 +35,7 @@ class File(NamedTuple):
     """How a file of the mount is recognized in /proc. Only the device, `major:minor`, differs between two mounts."""
 
     name: str
-    inodes: frozenset[int]
+    inode: int
     device: str | None
 
     def is_on(self, device: str | None) -> bool:
@@ -182,7 +182,7 @@ def _writes(file: File, pid: int) -> bool | None:
                 if os.readlink(descriptor.path).endswith(f"/{file.name}"):  # noqa: PTH115 - runs for every descriptor
                     facts = _fields(Path(f"/proc/{pid}/fdinfo/{descriptor.name}"))
                     is_writable = int(facts["flags"], 8) & os.O_ACCMODE
-                    if int(facts["ino"]) in file.inodes and is_writable and file.is_on(_device_of(descriptor.path)):
+                    if int(facts["ino"]) == file.inode and is_writable and file.is_on(_device_of(descriptor.path)):
                         return True
     return False
 
@@ -196,11 +196,11 @@ def _device_of(path: str) -> str | None:
 
 
 def _maps(file: File, pid: int, access: str = "") -> bool:
-    ending = "/" + file.name.replace("\n", "\\012") + "\n"
+    inode, ending = str(file.inode), "/" + file.name.replace("\n", "\\012") + "\n"
     with Path(f"/proc/{pid}/maps").open(encoding="utf-8", errors="replace", newline="\n") as lines:
         # The columns are addresses, access, offset, device, inode and path.
         rows = (line.split(maxsplit=5) for line in lines if line.endswith(ending))
-        devices = (row[3].split(":") for row in rows if int(row[4]) in file.inodes and row[1].startswith(access))
+        devices = (row[3].split(":") for row in rows if row[4] == inode and row[1].startswith(access))
         return any(file.is_on(f"{int(major, 16)}:{int(minor, 16)}") for major, minor in devices)
 
 

@@ -679,6 +679,9 @@ class Files:
         is_last = (bool(pid) or appends) and self.is_restarted(node.last_parent, node.name, pid)
         if pid:
             self.restarts.end(_open_of(node.last_parent, node.name, pid))
+        # /proc has to show a new link's own number, by which its writers are recognized. Only a lookup brings that.
+        if self._tree.shared_inodes.pop(node, None) and pid and not is_last:
+            raise self.restart_open(node.last_parent, node.name, pid)
         try:
             await self._check_writable(node, replaces=replaces, reads=reads)
         except (Refused, NotFound) as error:
@@ -721,8 +724,7 @@ class Files:
 
     async def _ask_proc(self, question: Callable[..., bool | None], node: Node, *arguments: object) -> bool | None:
         """Ask a question of `callers` about a file; None if /proc does not answer in time."""
-        first = self._drafts[node].first_inode if node in self._drafts else node.inode
-        file = callers.File(node.name, frozenset((first, node.inode)), self._tree.device)
+        file = callers.File(node.name, node.inode, self._tree.device)
         try:
             async with asyncio.timeout(PROC_TIMEOUT_S):
                 return await asyncio.to_thread(question, file, *arguments)

@@ -57,7 +57,6 @@ class Draft:
         self.user = tree.acting
         self.lock = asyncio.Lock()
         self.writers = 0
-        self.first_inode = tree.stat(node).inode  # a new link has its source's number, and the kernel may keep that
         node.is_dirty |= created is not None
 
     @property
