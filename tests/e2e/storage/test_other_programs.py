@@ -147,25 +147,30 @@ def test_random_histories_keep_what_describes_the_file(site: Site, s3: S3Server)
 def test_a_rewrite_keeps_what_describes_the_object_when_its_upload_begins(
     site: Site, s3: S3Server, when: str, early: int
 ) -> None:
-    where = {"Bucket": site.bucket, "Key": (key := f"replaced/{when}/{early}")}
-    first = {"Metadata": {"first": "1"}, "ContentType": "text/plain", "Tagging": "keep=short"}
-    second = {"Metadata": OF_FILE, "ContentType": "text/csv", "Tagging": "keep=long"}
-    s3.client.put_object(**where, Body=b"first", **first)
+    where = {"Bucket": site.bucket, "Key": (key := f"replaced/{when} {early}/f")}
+    first = {"Metadata": {"first": "1"}, "ContentType": "text/plain"}
+    second = {"Metadata": OF_FILE, "ContentType": "text/csv"}
+    s3.client.put_object(**where, Body=b"first", Tagging="keep=short", **first)  # so no GET describes it
     site.fs.list_status(f"/{site.bucket}", sync_interval_ms=0)
+    site.host.run(f"ls -l 'now/{key}'")
     if when == "before":
         s3.client.put_object(**where, Body=b"second", **second)
-    with (site.host.seen_here(site.host.folder / "now") / key).open("wb") as file:
+    with (site.host.seen_here(site.host.folder / "now") / key).open("wb", buffering=0) as file:
         file.write(bytes(early))
         if when != "before":
             s3.client.put_object(**where, Body=b"second", **second)
+        if early:  # a small file's upload has not begun, so it finds the second version itself
             site.fs.get_status(f"/{site.bucket}/{key}", sync_interval_ms=0)
         file.write(b"new")
+        os.fsync(file)
+        tags = [{"Key": "keep", "Value": "set"}]
+        site.endpoint.put_object_tagging(**where, Tagging={"TagSet": tags})
+        file.write(b"more")
     kept = first if early and when != "before" else second
     for client in (s3.client, site.endpoint):
         head = client.head_object(**where)
-        (tag,) = client.get_object_tagging(**where)["TagSet"]
-        found = {"Metadata": head["Metadata"], "ContentType": head["ContentType"], "Tagging": f"keep={tag['Value']}"}
-        assert (head["ContentLength"], found) == (early + 3, kept)
+        assert (head["ContentLength"], {name: head[name] for name in kept}) == (early + 7, kept)
+        assert client.get_object_tagging(**where)["TagSet"] == tags
 
 
 def test_a_rewrite_keeps_what_is_set_while_it_asks_the_bucket(site: Site, s3: S3Server) -> None:

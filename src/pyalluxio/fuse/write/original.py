@@ -93,6 +93,7 @@ class Original:
 
         begun, completed  its status when it was created, and at its completion if the master has sent one
         """
+        self._replacement = None
         node, status = self._node, await self._tree.status(path, completed)
         if status is not None and status.file_id == begun.file_id:
             stored, first = Attributes.of(status), Attributes.of(begun)

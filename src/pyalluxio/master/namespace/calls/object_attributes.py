@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import NamedTuple
 
@@ -65,39 +66,42 @@ class ObjectAttributes:
         is_due = (again or state in (rules.OUTDATED, rules.TAGS_CHANGED)) if state else rules.are_unknown(inode)
         return is_due and self._object(context, path, inode) is not None
 
-    async def load(self, path: str, *, with_tags: bool, are_needed: bool = False) -> None:
+    async def load(self, path: str, *, with_tags: bool, are_needed: bool = False) -> bool:
         """Give a file the attributes of its object. If the bucket does not answer, it keeps those that it has.
 
+        Returns:  whether the bucket has turned out to have another version, or none.
         Raises:   StorageFailed: the tags are asked for, and were never seen; or the current ones `are_needed`.
         """
         with self._master.view() as context:
             found = self._object(context, path, lookup(context.tx, path).inode)
         if found is None:
-            return
+            return False
+        ask: Callable[[], Awaitable[bool | None]]
         if rules.state_of(found.inode) == rules.TAGS_CHANGED:
             ask = partial(self._send_changed, found)
         else:
             ask = partial(self._load, found, with_tags=with_tags or bool((found.inode.xattr or {}).get(TAGS)))
         if are_needed or (with_tags and rules.are_unknown(found.inode)):
-            await self._master.under_storages.health(found.mount_id).insist(ask, now_s())
-            return
+            return bool(await self._master.under_storages.health(found.mount_id).insist(ask, now_s()))
         try:
-            await ask()
+            return bool(await ask())
         except NotLeader:
             raise
         except AlluxioError as error:
             log.info("%s keeps the attributes that are known: %s", path, error)
+            return False
 
-    async def _load(self, found: _Object, *, with_tags: bool) -> None:
+    async def _load(self, found: _Object, *, with_tags: bool) -> bool:
         describe = partial(found.ufs.describe, found.ufs_path, with_tags=with_tags)
         health = self._master.under_storages.health(found.mount_id)
         status = await health.ask(describe, f"The attributes of {found.ufs_path} cannot be read")
         text = "" if status is None else fingerprint.text_of(found.ufs.type_name, status)
         if status is None or not fingerprint.is_same_content(found.inode.ufs_fingerprint, text):
-            return  # they belong to another version, which the next comparison loads
+            return True
         xattr = {**status.xattr, AS_OF: as_of(status.last_modified_ms, self._master.clock.now_ms())}
         if any((found.inode.xattr or {}).get(name, b"") != value for name, value in xattr.items()):
             await self._master.write(None, lambda context: rules.record(context, found.inode, xattr))
+        return False
 
     # --- changing tags ---------------------------------------------------------------------------------------------
 

@@ -95,7 +95,11 @@ class ReadCalls:
             reply = await reply
         if not self._lacks_attributes(path, options):
             return reply
-        await self._objects.load(path, with_tags=options.withObjectTags, are_needed=options.needsObjectAttributes)
+        load = partial(self._objects.load, with_tags=options.withObjectTags, are_needed=options.needsObjectAttributes)
+        if await load(path):  # the attributes of the known version have gone with it
+            await self._metadata.path_sync.resync(path)
+            if self._lacks_attributes(path, options):
+                await load(path)
         data = self._status(path, options, call)
         return messages.GetStatusPResponse.FromString(data) if isinstance(data, bytes) else data  # not for reuse
 
