@@ -7,6 +7,7 @@ import random
 import shlex
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 import pytest
@@ -188,6 +189,24 @@ def test_a_rewrite_keeps_what_is_set_while_it_asks_the_bucket(site: Site, s3: S3
         file.write(b"new")
     assert {"user.early", "user.late"} <= site.fs.get_status(path).xattr.keys()
     assert s3.client.head_object(Bucket=site.bucket, Key="asked/f")["Metadata"] == OF_FILE
+
+
+def test_an_object_is_read_although_head_reports_another_etag(site: Site, s3: S3Server) -> None:
+    """A master that took that for a new version would make each GET fail its condition."""
+    where = {"Bucket": site.bucket, "Key": "odd/f"}
+    s3.client.put_object(**where, Body=b"content", Tagging="keep=long")
+    site.service.change(
+        lambda each: each.method == "HEAD" and each.path.endswith("/odd/f"),
+        lambda _, answer: replace(
+            answer,
+            headers={name: '"odd"' if name.lower() == "etag" else value for name, value in answer.headers.items()},
+        ),
+    )
+    site.fs.list_status(f"/{site.bucket}", sync_interval_ms=0)
+    site.fs.list_status(f"/{site.bucket}/odd", sync_interval_ms=0)
+    listed = site.fs.get_status(path := f"/{site.bucket}/odd/f")
+    assert site.fs.get_object_status(path).ufs_fingerprint == listed.ufs_fingerprint
+    assert site.endpoint.get_object(**where)["Body"].read() == b"content"
 
 
 def test_times_advance_at_every_interface(site: Site, s3: S3Server) -> None:

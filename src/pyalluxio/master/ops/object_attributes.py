@@ -47,6 +47,11 @@ def are_outdated_by(inode: Inode, modified_ms: int | None) -> bool:
     return modified_ms is not None and not inode.is_directory and modified_ms > current_upto_ms(inode)
 
 
+def is_replaced_by(inode: Inode, length_bytes: int, modified_ms: int | None) -> bool:
+    """Return whether an object with another ETag is surely another version: a gateway may give HEAD its own ETags."""
+    return length_bytes != inode.length_bytes or (modified_ms or 0) > inode.last_modified_ms
+
+
 def current_upto_ms(inode: Inode) -> int:
     """Return the latest time that a file's object may have for its attributes to be the known ones."""
     state = state_of(inode)

@@ -97,7 +97,7 @@ class ObjectAttributes:
         status = await health.ask(describe, f"The attributes of {found.ufs_path} cannot be read")
         text = "" if status is None else fingerprint.text_of(found.ufs.type_name, status)
         if status is None or not fingerprint.is_same_content(found.inode.ufs_fingerprint, text):
-            return True
+            return status is None or rules.is_replaced_by(found.inode, status.length_bytes, status.last_modified_ms)
         xattr = {**status.xattr, AS_OF: as_of(status.last_modified_ms, self._master.clock.now_ms())}
         if any((found.inode.xattr or {}).get(name, b"") != value for name, value in xattr.items()):
             await self._master.write(None, lambda context: rules.record(context, found.inode, xattr))
