@@ -96,7 +96,8 @@ class ReadCalls:
         if not self._lacks_attributes(path, options):
             return reply
         load = partial(self._objects.load, with_tags=options.withObjectTags, are_needed=options.needsObjectAttributes)
-        if await load(path):  # the attributes of the known version have gone with it
+        # The attributes of the known version have gone with it. An append finds such a conflict itself.
+        if await load(path) and not options.needsObjectAttributes:
             await self._metadata.path_sync.resync(path)
             if self._lacks_attributes(path, options):
                 await load(path)
