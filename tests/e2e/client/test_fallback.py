@@ -18,6 +18,7 @@ import pytest
 from pyalluxio.client import FileSystem
 from pyalluxio.client.file_info import MountPoint
 from pyalluxio.client.read.direct_storage import Mount
+from pyalluxio.client.read.fallback import Fallback
 from pyalluxio.errors import NotFound, OutOfRange, Unavailable
 from pyalluxio.fsspec.s3_paths import Cache, CachedS3FileSystem
 from pyalluxio.fuse.inodes import links
@@ -201,6 +202,31 @@ def test_a_mount_is_read_while_the_master_hangs(place: Place, tmp_path: Path) ->
             (folder / "new").write_bytes(b"new")
             assert (folder / "new").read_bytes() == b"new"
             assert large.readall() == DATA[100:]
+
+
+def test_a_client_that_starts_beside_a_late_master_learns_its_mirrors(
+    place: Place, s3: S3Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It asked again only after a minute, and waited through any outage that began before."""
+    master, usual, served = place.cluster.master, Fallback.serve, []
+    with place.cluster.file_system() as fs:
+        fs.unmount(place.path)
+        fs.mount(place.path, f"s3://{place.bucket}", properties=s3.options, read_only=True)
+
+    async def serve(fallback, *arguments):
+        os.kill(master.pid, signal.SIGSTOP)
+        await usual(fallback, *arguments)
+        os.kill(master.pid, signal.SIGCONT)
+        served.append(fallback)
+
+    monkeypatch.setattr(Fallback, "serve", serve)
+    left_out = ("alluxio.user.ufs.fallback.enabled", "alluxio.security.login.username")
+    properties = {key: value for key, value in place.properties.items() if key not in left_out}
+    with FileSystem(properties=properties) as fs:
+        assert fs.exists(place.path)
+        wait_until(lambda: served[0]._may_read(place.path), 30, "the mirror")
+        master.kill()
+        assert fs.read_bytes(f"{place.path}/folder/small") == b"small"
 
 
 @pytest.mark.full

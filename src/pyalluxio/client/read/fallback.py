@@ -7,7 +7,6 @@ call waits for the masters. So does every lookup that is part of a change (`fall
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from bisect import bisect_right
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -46,6 +45,7 @@ T = TypeVar("T")
 
 MOUNTS_VALID_S = 60.0
 GATEWAY_MOUNTS_VALID_S = 10.0
+RENEW_AGAIN_S = 1.0  # while the masters are known to be away, this sends nothing
 REPORT_EVERY_S = 60.0
 PAGED_FOR_S = 60.0
 PAGED_MAX = 16
@@ -108,9 +108,7 @@ class Fallback:
         self._context = context
         self._storage.configure(configuration)
         context.shared(lambda _: self)
-        with contextlib.suppress(MastersAway, AlluxioError):  # the first call reports it
-            await self._presence.answer(self._renew)
-        self._renewing.start(self._keep_renewing(), "renew-mount-table")
+        self._renewing.start(self._keep_renewing(await self._try_to_renew()), "renew-mount-table")
         if not fallback_rules.choice(configuration):
             return
         # The property may come from the cluster, so this is not an error. But an outage is too late to learn of it.
@@ -127,14 +125,24 @@ class Fallback:
         if self._gateway is None:
             await self._storage.close()
 
-    async def _keep_renewing(self) -> None:
+    async def _keep_renewing(self, was_answered: bool) -> None:
         """Follow the mount table also while the client is idle or has only hits: in an outage it is too late."""
         gateway, clock = self._gateway, asyncio.get_running_loop().time
+        valid_s = GATEWAY_MOUNTS_VALID_S if gateway else MOUNTS_VALID_S
         while True:
-            await asyncio.sleep(GATEWAY_MOUNTS_VALID_S if gateway else MOUNTS_VALID_S)
-            if gateway is None or clock() - gateway.renewed_at_s > GATEWAY_MOUNTS_VALID_S / 2:
-                with contextlib.suppress(MastersAway, AlluxioError):
-                    await self._presence.answer(self._renew)
+            await asyncio.sleep(valid_s if was_answered else RENEW_AGAIN_S)
+            is_fresh = gateway is not None and clock() - gateway.renewed_at_s <= valid_s / 2
+            was_answered = is_fresh or await self._try_to_renew()
+
+    async def _try_to_renew(self) -> bool:
+        """Return whether a master has answered. If it has refused, the program's next call reports that."""
+        try:
+            await self._presence.answer(self._renew)
+        except MastersAway:
+            return False
+        except AlluxioError as error:
+            return is_answer(error)
+        return True
 
     async def _renew(self) -> None:
         """Fetch the mount table with the leader's terms, and save it if it has changed."""
