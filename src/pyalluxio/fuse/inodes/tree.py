@@ -164,10 +164,10 @@ class Tree:
         return await self.links.cleared(status) if is_unclear(status) else status
 
     async def object_status(self, path: str) -> FileInfo | None:
-        """Return a status with the content type, user metadata and tags; in an outage, with those that are known."""
+        """Return a status with the content type, user metadata and tags; None if it is missing or unavailable."""
         try:
             return await self.status(path, await self.fs.get_object_status(path))
-        except (NotFound, NotDirectory, StorageUnavailable):  # the master could not confirm that the path is missing
+        except (NotFound, NotDirectory, StorageUnavailable):
             return None
 
     async def status_for(self, node: Node | None, path: str, **options: Any) -> FileInfo | None:

@@ -96,7 +96,7 @@ class ReadCalls:
         if not self._lacks_attributes(path, options):
             return reply
         load = partial(self._objects.load, with_tags=options.withObjectTags, are_needed=options.needsObjectAttributes)
-        # The attributes of the known version have gone with it. An append finds such a conflict itself.
+        # If another program has replaced the object, describe the new one. Appends handle that as a conflict.
         if await load(path) and not options.needsObjectAttributes:
             await self._metadata.path_sync.resync(path)
             if self._lacks_attributes(path, options):
