@@ -14,6 +14,8 @@ from uuid import uuid4
 
 import pytest
 
+from pyalluxio.fuse.inodes.tree import EXPECTED_READS
+from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX
 from tests.support.e2e import cluster, mounted, proxy
 from tests.support.scale import IS_FULL
 from tests.support.storage.odd_service import OddService, odd_service
@@ -174,6 +176,21 @@ def test_a_small_file_is_confirmed_by_the_request_that_reads_it(folder: Folder, 
     with path.open("rb", buffering=0) as file:
         assert b"".join(iter(lambda: file.read(5000), b"")) == content(length, 1)
     assert folder.requests() == ["GET"]
+
+
+@pytest.mark.parametrize("kind", ["missing", "folder", "small", "large"])
+def test_lookups_without_opens_soon_stop_to_fetch(folder: Folder, kind: str) -> None:
+    """After a single first read, each missing name would cost a GET for as long as the folder is mounted."""
+    names = [f"{number}/name" for number in range(2 * EXPECTED_READS)]
+    for name in names:
+        key = {"missing": f"{name}-other", "folder": f"{name}/below"}.get(kind, name)
+        folder.put(key, bytes(DATA_BYTES_MAX + 1 if kind == "large" else 1))
+    folder.put("f", b"first")
+    assert (folder.here / "f").read_bytes() == b"first"
+    folder.requests()
+    for name in names:
+        assert (folder.here / name).exists() == (kind != "missing")
+    assert folder.requests().count("GET") <= EXPECTED_READS
 
 
 def test_a_rename_takes_four_requests_and_a_deletion_one(folder: Folder) -> None:

@@ -48,8 +48,9 @@ from pyalluxio.fuse.rules.versions import NO_FILE_ID
 from pyalluxio.shielding import quiet_task, shield, wait_for_event
 from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX
 
-# A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
-# files count as the beginning of a read, and one request to the bucket fetches both their status and their content.
+# A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups that reach
+# the bucket count as the beginning of a read, and one request fetches both a file's status and its content. For a
+# missing name or a folder, that request is wasted.
 EXPECTED_READS = 32
 # After a change in a directory, the master is asked for it and for new names in it for so long.
 CHANGING_S = 5.0
@@ -234,17 +235,21 @@ class Tree:
         # Open the file too, if the kernel will probably do so next. Threads outside the pid namespace share id 0.
         may_open = not is_new and pid != 0 and self._may_open_early(known, asked_s)
         opens = may_open and not self.fs.prefetcher.scheduler.is_wanted(path) and self.early_opens.guess()
+        expects_missing = may_be_created and asked_s - parent.found_s >= CHANGING_S
         lookup = self.fs.routes.stat(
             path,
             confirm_absence=confirm_absence,
             will_read=self._expected_reads > 0,
-            expects_missing=may_be_created and asked_s - parent.found_s >= CHANGING_S,
+            expects_missing=expects_missing,
             folder_may_lag=folder_may_lag,
             passes_folder=folder_may_lag and not (is_new or self.options.kernel_checks_permissions),
             may_fetch=self._expected_reads > 0 and run is None and (opens or known is None),
             early_open_bytes=self.page_cache.bytes_to_bring(known) if opens else None,
         )
-        if isinstance(status := await self._answer(known, path, lookup, confirm_absence), Hit):
+        status = await self._answer(known, path, lookup, confirm_absence)
+        if self._expected_reads and _has_used_guess(status, is_unknown=known is None and not expects_missing):
+            self._expected_reads -= 1
+        if isinstance(status, Hit):
             if status.is_owned:
                 parent.found_s = asked_s
                 self._ahead.end_run(parent)
@@ -253,8 +258,6 @@ class Tree:
             self.early_opens.withdraw()
         if known is None and status is not None and status.loaded_id and not status.is_directory:
             parent.found_s = asked_s
-        if status is not None and is_cold(status):
-            self._expected_reads = max(0, self._expected_reads - 1)
         if run is not None and listed is None and status is not None and not status.is_volatile:
             await self._read_ahead(run, parent, name)
         return self._learn(parent, name, status, asked_s)
@@ -263,9 +266,7 @@ class Tree:
         """Return the node for a worker's answer, and keep that if it has opened the file early for a thread."""
         node = self.nodes.learn(parent, name, await self._attributes_in(hit, parent.children.get(name)), asked_s)
         assert node is not None
-        if hit.is_fetched:
-            self._expected_reads = max(0, self._expected_reads - 1)
-        else:
+        if not hit.is_fetched:
             self._note_hit(node, hit, asked_s)
         if opener_pid is not None:
             is_name_lent = node.cached_name is not None and node.cached_name[1] + KERNEL_LAG_S > asked_s
@@ -526,6 +527,13 @@ class Tree:
             return 4096
         is_large = facts.is_complete and facts.size_bytes > TRANSFER_BYTES_MAX
         return READ_BUFFER_BYTES if is_large and not self.options.direct_io else TRANSFER_BYTES_MAX
+
+
+def _has_used_guess(found: Hit | FileInfo | None, *, is_unknown: bool) -> bool:
+    """Return whether a lookup counts as one of the `EXPECTED_READS`."""
+    if isinstance(found, Hit):
+        return found.is_fetched or (is_unknown and found.status.is_directory)
+    return is_unknown if found is None or found.is_directory else is_cold(found)
 
 
 def _was_uncached(hit: Hit) -> bool:
