@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 import os
 import signal
+import subprocess
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -122,6 +124,29 @@ def test_interrupted_it_ends_what_runs_here(tmp_path: Path) -> None:
         run(job)
     thread.join()
     assert not Path(f"/proc/{pid.read_text().strip()}").exists()
+
+
+def test_an_interruption_waits_until_a_new_process_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
+    started = []
+
+    class Interrupted(subprocess.Popen):
+        def __init__(self, *args, **options):
+            super().__init__(*args, **options)
+            started.append(self)
+            signal.raise_signal(signal.SIGINT)
+
+    monkeypatch.setattr(subprocess, "Popen", Interrupted)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            run(Job(HERE, ("tail", "-f", "/dev/null")))
+        assert started[0].returncode == -signal.SIGTERM
+    finally:
+        started[0].kill()
+
+
+def test_it_runs_in_any_thread() -> None:
+    with ThreadPoolExecutor(1) as pool:
+        assert pool.submit(run, Job(HERE, ("echo", "said"))).result(60).output == "said\n"
 
 
 SAID = {

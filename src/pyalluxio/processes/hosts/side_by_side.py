@@ -21,6 +21,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
+from pyalluxio.processes.local.starting import interruptions_later
+
 # Output beyond this is dropped: a report has some kB.
 OUTPUT_BYTES_MAX = 16 << 20
 LINES_MAX = 200
@@ -76,7 +78,8 @@ def run(
                     command = waiting.popleft()
                     began(command)
                     try:
-                        running.append(_Running(command, selector, timeout_s))
+                        with interruptions_later():
+                            running.append(_Running(command, selector, timeout_s))
                     except OSError as error:
                         command.error = error
                         ended(command)
@@ -154,8 +157,8 @@ class _Running:
     def _read(self, descriptor: int) -> bytes:
         chunk = os.read(descriptor, CHUNK_BYTES)
         if not chunk:
-            self._selector.unregister(descriptor)
             del self._open[descriptor]
+            self._selector.unregister(descriptor)
         return chunk
 
     def note_end(self) -> None:
@@ -181,8 +184,8 @@ class _Running:
             except subprocess.TimeoutExpired:
                 self.signal(signal.SIGKILL)
                 self._process.wait(END_TIMEOUT_S)
-        for descriptor in self._open:
-            self._selector.unregister(descriptor)
+        while self._open:  # after an interruption, this runs again
+            self._selector.unregister(self._open.popitem()[0])
         for stream in (self._process.stdout, self._process.stderr):
             assert stream is not None
             stream.close()

@@ -90,7 +90,7 @@ def start(process: LocalProcess, ports: Sequence[Port], started: list[Outcome], 
                 f"Port {port.number} ({port.key}) is in use by {proc.holder_of(port.number)}: stop that process, or "
                 f"set {port.key} to a free port."
             )
-    with _interruptions_later():
+    with interruptions_later():
         identity = process.start()
         started.append(Outcome(process, identity, False))
     if timeout_s <= 0:
@@ -221,8 +221,11 @@ def without_interruptions() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _interruptions_later() -> Iterator[None]:
+def interruptions_later() -> Iterator[None]:
     """Delay signals until the block ends: the cleanup must know a process that was just created."""
+    if threading.current_thread() is not threading.main_thread():  # no signal interrupts it
+        yield
+        return
     pending: list[int] = []
     numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
     before = {number: signal.signal(number, lambda number, frame: pending.append(number)) for number in numbers}
