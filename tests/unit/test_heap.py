@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import io
+import multiprocessing
 import threading
 import weakref
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from functools import partial
 
 import pytest
@@ -22,6 +23,12 @@ from tests.support.soak.on_hosts import census
 )
 def test_a_search_of_the_heap_lets_other_threads_finish_their_tuples(search, times):
     """Closing a file system with an open log would raise SystemError in any other thread of the program."""
+    # In a new process: this one holds all tests, and their census takes ten times as long.
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        pool.submit(search_beside_tuples, search, times).result(120)
+
+
+def search_beside_tuples(search, times):
     has_begun, is_over = threading.Event(), threading.Event()
     _many = [[] for _ in range(200_000)]  # a search takes longer than a thread's turn
 
