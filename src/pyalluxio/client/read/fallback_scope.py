@@ -22,6 +22,7 @@ C = TypeVar("C", bound=type)
 
 # Whether the running call only reads. None: no interface has said so, as in a program's own call of `exists`.
 only_reads: ContextVar[bool | None] = ContextVar("only_reads", default=None)
+_UNCHANGED = contextlib.nullcontext()  # a mount passes here for each open of a reader
 
 
 def needs_master() -> bool:
@@ -29,10 +30,14 @@ def needs_master() -> bool:
     return only_reads.get() is False
 
 
-@contextlib.contextmanager
-def masters_only(*, when: bool = True) -> Iterator[None]:
+def masters_only(*, when: bool = True) -> contextlib.AbstractContextManager[None]:
     """Let all lookups wait for a master."""
-    before = only_reads.set(False if when else only_reads.get())
+    return _masters_only() if when else _UNCHANGED
+
+
+@contextlib.contextmanager
+def _masters_only() -> Iterator[None]:
+    before = only_reads.set(False)
     try:
         yield
     finally:

@@ -249,9 +249,7 @@ class Nodes:
     def update(self, node: Node, found: Attributes | None, asked_s: float) -> bool:
         """Take in what the master had at a node's path; return False if that was another file, or none."""
         old = node.attributes
-        brings_id = old.is_direct and found is not None and not found.is_direct and old.is_same_file(found)
-        completes = old.is_only_passed and not (found is not None and found.is_only_passed)
-        if node.is_dirty or (asked_s < node.known_s and not (brings_id or completes)):
+        if node.is_dirty or (asked_s < node.known_s and not _counts_when_late(old, found)):
             return True
         if found is not None and found.is_direct:
             stays_directory = found.kind == old.kind == stat.S_IFDIR
@@ -365,3 +363,9 @@ class Nodes:
         for node_id in ids:
             self._by_id[node_id] = self._by_id.pop(node_id)
         return ids
+
+
+def _counts_when_late(old: Attributes, found: Attributes | None) -> bool:
+    """Apply rules 8 and 9 to a status that was requested before the known one."""
+    brings_id = old.is_direct and found is not None and not found.is_direct and old.is_same_file(found)
+    return brings_id or (old.is_only_passed and not (found is not None and found.is_only_passed))
