@@ -19,6 +19,7 @@ from tests.support.soak.errors import (
     MASTER,
     MOUNT,
     NETWORK,
+    ROTATED_KEYS,
     SLOW,
     WORKER,
     Event,
@@ -72,9 +73,10 @@ def test_a_power_cut_explains_no_quick_failure_of_a_later_write():
     assert [event.explains(step, "EIO") for step in steps] == [True, False]
 
 
-def test_no_endpoint_and_no_other_mount_excuses_a_late_log():
+def test_no_endpoint_new_key_or_other_mount_excuses_a_late_log():
     events = [Event("", host, (role,), 0.0) for host in ("g1", "c1") for role in (MOUNT, ENDPOINT)]
     assert [event.delays_log_of("g1") for event in events] == [True, False, False, False]
+    assert not Event(ROTATED_KEYS, "", (), 0.0).delays_log_of("g1")
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from typing import NamedTuple
 MASTER, WORKER, BUCKET, MOUNT, ENDPOINT, NETWORK = "master", "worker", "bucket", "mount", "endpoint", "network"
 LOCKS = "locks"  # the host may hold one, and cannot give it back
 KILLED = "killed"  # the process had no time to abort its uploads
+ROTATED_KEYS = "rotated keys"  # the name of an event in which no part fails
 SLOW = "slow"  # bytes or requests get through, but fewer
 # For so long after an event, processes may still find their connections dead.
 AFTERMATH_S = 10.0
@@ -115,7 +116,8 @@ class Event:
 
     def delays_log_of(self, host: str) -> bool:
         """Return whether the bytes of a host's log may take more than LOG_S meanwhile."""
-        return self.failing != (ENDPOINT,) and (self.failing != (MOUNT,) or host == self.host)
+        is_harmless = self.name == ROTATED_KEYS or self.failing == (ENDPOINT,)
+        return not is_harmless and (self.failing != (MOUNT,) or host == self.host)
 
     def holds_up(self, step: Step) -> bool:
         """Return whether a step may have to wait until the fault is over."""

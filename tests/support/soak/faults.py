@@ -109,7 +109,7 @@ async def throttle(team: Team, rng: random.Random) -> None:
 
 async def rotate_keys(team: Team, rng: random.Random) -> None:
     """Another program replaces the files with the bucket's keys, and the old ones end at once."""
-    async with _event(team, "rotated keys", ""):
+    async with _event(team, errors.ROTATED_KEYS, ""):
         await asyncio.to_thread(team.hand_out_keys)
         team.site.revoked_keys.add(KEY_IDS[team.key_number - 1])
 
