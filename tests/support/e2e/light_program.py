@@ -14,6 +14,7 @@ import logging
 import os
 import pickle
 import socket
+import struct
 import sys
 from functools import partial
 from pathlib import Path
@@ -45,6 +46,13 @@ PROPERTIES = {"alluxio.user.block.size.bytes.default": "1MB"}
 linux_paths: list[str] = []
 
 
+def set_windows_option(connection: socket.socket, level: int, option: int, value: int | bytes) -> None:
+    """Windows' `struct linger` has two shorts, which Linux would refuse."""
+    if (level, option) == (socket.SOL_SOCKET, socket.SO_LINGER):
+        value = struct.pack("ii", *struct.unpack("HH", value))
+    socket.SocketType.setsockopt(connection, level, option, value)
+
+
 def pretend(platform: str) -> None:
     for name in PRELOADED.split():
         importlib.import_module(name)
@@ -59,6 +67,7 @@ def pretend(platform: str) -> None:
     if platform == "win32":
         sys.modules.update(dict.fromkeys(UNIX_MODULES))
         os.environ["USERNAME"] = "root"
+        socket.socket.setsockopt = set_windows_option
     sys.platform = platform
 
     def note(event: str, arguments: tuple) -> None:
