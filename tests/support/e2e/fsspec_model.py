@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import random
+import re
 import shutil
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -154,7 +155,8 @@ class Calls:
         source, target = pick((path, shown, pattern, [path, other])), Relative(new + pick(("", "/")))
         on_disk = OnDisk(self.path("disk/") + pick(("", "/")))
         copying = {"recursive": flag, "maxdepth": depth}
-        if isinstance(source, list):  # fsspec gives files with one name the same target, and any of a batch may be last
+        # A batch has no order. It matters if fsspec gives files with one name the same target, or a target is a source.
+        if isinstance(source, list) or _may_overlap(source, target):
             copying["batch_size"] = 1
         return pick(
             [
@@ -187,6 +189,11 @@ class Calls:
                 ("put", (on_disk, target), {"recursive": flag, "maxdepth": depth}),
             ]
         )
+
+
+def _may_overlap(source: str, target: str) -> bool:
+    fixed = re.split(r"[*?[]", source)[0]
+    return target.startswith(fixed) or fixed.startswith(target)
 
 
 def compare(fs: AbstractFileSystem, top: str, folder: Path, seed: int, count: int) -> list[str]:
