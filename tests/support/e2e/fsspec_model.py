@@ -155,9 +155,9 @@ class Calls:
         source, target = pick((path, shown, pattern, [path, other])), Relative(new + pick(("", "/")))
         on_disk = OnDisk(self.path("disk/") + pick(("", "/")))
         copying = {"recursive": flag, "maxdepth": depth}
-        # A batch has no order. It matters if fsspec gives files with one name the same target, or a target is a source.
-        if isinstance(source, list) or _may_overlap(source, target):
+        if isinstance(source, list):  # fsspec gives files with one name the same target, and any of a batch may be last
             copying["batch_size"] = 1
+        in_order = {"batch_size": 1} if isinstance(source, str) and _may_overlap(source, target) else {}
         return pick(
             [
                 *((name, (shown,), {}) for name in ("info", "exists", "lexists", "isfile", "isdir", "read_text")),
@@ -184,7 +184,7 @@ class Calls:
                 ("rm", (path,), {"recursive": flag}),
                 *[("mv", (path, pick((new, other))), {})] * 3,
                 ("cp_file", (path, new), {}),
-                ("copy", (source, target), copying),
+                ("copy", (source, target), copying | in_order),
                 ("get", (source, on_disk), copying),
                 ("put", (on_disk, target), {"recursive": flag, "maxdepth": depth}),
             ]
@@ -192,6 +192,7 @@ class Calls:
 
 
 def _may_overlap(source: str, target: str) -> bool:
+    """Return whether a copy may replace one of its sources. Its result then depends on the order within a batch."""
     fixed = re.split(r"[*?[]", source)[0]
     return target.startswith(fixed) or fixed.startswith(target)
 
