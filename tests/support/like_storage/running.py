@@ -63,6 +63,12 @@ def shrunk(site: Site, result: Result) -> Program:
     return shrink([result.program], still_fails)[0]
 
 
+def _is_made_first(step: Step, wrong: Mismatch) -> bool:
+    """Return whether this is a folder that a step on a mount has made by a call of its own, as `mkdir -p` does."""
+    is_parent = wrong.name.endswith("/") and any(name.startswith(wrong.name) for name in (step.name, step.other))
+    return step.by == "mount" and is_parent and not wrong.part and wrong.expected is None
+
+
 class _Run:
     """One run of a program. After a finding the twin gets what the storage holds, so later steps can find more."""
 
@@ -72,6 +78,7 @@ class _Run:
         self._twins = self._place.twins
         self._contents: Contents = {}
         self._unseen: set[str] = set()
+        self._read_by_mount: dict[str, bytes | None] = {}  # it remembers these, whatever others have read since
         self._moved: set[str] = set()
         self._linked: set[str] = set()
         self._uploads: set[int] = set()  # the numbers of those that have begun
@@ -154,7 +161,7 @@ class _Run:
             return self._compare(step)
 
     def _compare(self, step: Step) -> bool:
-        situation = Situation(self._storage, step, self._contents, self._unseen, self._moved, self._linked)
+        situation = Situation(self._storage, step, self._contents, self._unseen_by(step.by), self._moved, self._linked)
         counts, began_s = self._result.counts, time.monotonic()
         answer = self._place.through_cache(step)
         has_failed, texts, mismatches = isinstance(answer, Failure), [], []
@@ -163,7 +170,8 @@ class _Run:
         if step.by != "mount" and step.call not in _READS:
             self._mount_fresh_s = max(self._mount_fresh_s, time.monotonic() + KERNEL_AGE_S + MARGIN_S)
 
-        if has_failed and (refusal := allowed.refusal_for(situation, answer)):
+        refusal = allowed.refusal_for(situation, answer) if has_failed else None
+        if refusal:
             counts[refusal] += 1  # the twin stays as it is, so any effect shows
         else:
             expected = outcome(self._twins.direct, step)
@@ -175,8 +183,11 @@ class _Run:
         linked = with_other_names(situation.contents) | with_other_names(self._contents)
         if any(situation.contents.get(name) != self._contents.get(name) for name in linked):
             self._note_unseen(linked)  # a file's other names show a change within the maximum age
+        if situation.contents.get(step.name) != self._contents.get(step.name):
+            self._read_by_mount.pop(step.name, None)
         if self._contents != expected_contents:
-            mismatches += comparing.of_contents(self._contents, expected_contents)
+            unlike = comparing.of_contents(self._contents, expected_contents)
+            mismatches += [each for each in unlike if not (refusal and _is_made_first(step, each))]
             self._twins.make_equal()
 
         for mismatch in mismatches:
@@ -188,7 +199,13 @@ class _Run:
             self._result.findings.append(Finding(self._storage, step, "; ".join(texts)))
         return not has_failed
 
+    def _unseen_by(self, interface: str) -> set[str]:
+        read = self._read_by_mount if interface == "mount" else {}
+        return self._unseen | {name for name, data in read.items() if self._contents.get(name, {}).get("bytes") != data}
+
     def _note_success(self, step: Step) -> None:
+        if (step.by, step.call) == ("mount", "read"):
+            self._read_by_mount[step.name] = self._contents.get(step.name, {}).get("bytes")
         if step.call == "begin":
             self._uploads.add(step.number)
         elif step.call == "rename":
