@@ -113,11 +113,11 @@ class Machine:
 
     def is_local(self, host: str) -> bool:
         """Return whether a host name or address is this machine, according to the resolver and the kernel."""
-        return any(address in self.local_addresses or _is_bindable(address) for address in resolve(host))
+        return any(address in self.local_addresses or _is_assigned(address) for address in resolve(host))
 
     def has_interface_for(self, host: str) -> bool:
         """Like `is_local`, but only the kernel counts: a line in /etc/hosts may be outdated."""
-        return any(map(_is_bindable, resolve(host)))
+        return any(map(_is_assigned, resolve(host)))
 
     def is_itself(self, host: str) -> bool:
         """Return whether a command for `host` runs on this machine, without ssh.
@@ -128,7 +128,7 @@ class Machine:
         if host.lower() in ("localhost", socket.gethostname().lower()):
             return True
         return any(
-            address in self.local_addresses or (not address.startswith("127.") and _is_bindable(address))
+            address in self.local_addresses or (not address.startswith("127.") and _is_assigned(address))
             for address in resolve(host)
         )
 
@@ -171,14 +171,21 @@ def resolve(host: str) -> frozenset[str]:
         return frozenset()
 
 
-def _is_bindable(address: str) -> bool:
-    family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    with socket.socket(family, socket.SOCK_DGRAM) as probe:
-        try:
-            probe.bind((address, 0))
-        except OSError:
-            return False
-        return True
+def _is_assigned(address: str) -> bool:
+    """Return whether the kernel has an address. Nothing is sent.
+
+    With `ip_nonlocal_bind`, any address can be bound, so this asks for a route from the address to itself. IPv4 has
+    none from a foreign source. IPv6 does not check the source, but chooses the destination as such if it is local.
+    """
+    is_ipv6 = ":" in address
+    try:
+        with socket.socket(socket.AF_INET6 if is_ipv6 else socket.AF_INET, socket.SOCK_DGRAM) as probe:
+            if not is_ipv6:
+                probe.bind((address, 0))
+            probe.connect((address, 9))
+            return not is_ipv6 or bool(probe.getsockname()[0] == probe.getpeername()[0])
+    except OSError:
+        return False
 
 
 def _existing_parent(folder: str) -> str:

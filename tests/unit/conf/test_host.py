@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import os
+import shutil
+import subprocess
+import sys
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -12,6 +15,7 @@ from pyalluxio.conf import Machine, addresses
 from pyalluxio.conf.control_groups import limits_bytes, limits_cpus
 from pyalluxio.conf.host import process_user
 from tests.support.configuration import conf_of
+from tests.support.e2e import own_mounts
 
 
 @pytest.mark.parametrize(
@@ -97,3 +101,27 @@ def test_room_does_not_shrink_when_blocks_fill_it(tmp_path: Path, monkeypatch: p
     figures.f_bavail = 2
     assert Machine().room_bytes(str(tmp_path)) == 5 << 20
     assert Machine().room_bytes(str(tmp_path / "not" / "yet")) == 2 << 20, "what others hold is not ours"
+
+
+@own_mounts.needs_mounts
+@pytest.mark.skipif(shutil.which("ip") is None, reason="not installed: ip")
+@pytest.mark.parametrize("may_bind_any", [0, 1])
+def test_only_assigned_addresses_are_local(may_bind_any: int) -> None:
+    """Beside keepalived, a clone would start as its original, and two machines would act as one host."""
+    own = ["127.0.0.2", "192.0.2.1", "192.0.2.2", "2001:db8::1", "2001:db8::2"]
+    others = ["192.0.2.3", "198.51.100.7", "2001:db8::3"]
+    program = (
+        "import sys; from pyalluxio.conf import Machine; machine = Machine(local_addresses=frozenset())\n"
+        "print(*filter(machine.has_interface_for, sys.argv[1:]))\n"
+        "print(*filter(machine.is_local, sys.argv[1:]))"
+    )
+    script = f"""
+        ip link add one type veth peer name two; for link in lo one two; do ip link set $link up; done
+        for n in 1 2; do ip address add 192.0.2.$n/24 dev one; ip address add 2001:db8::$n/64 dev one nodad; done
+        ip route add default via 192.0.2.254
+        for family in ipv4 ipv6; do echo {may_bind_any} > /proc/sys/net/$family/ip_nonlocal_bind; done
+        exec "$@"
+    """
+    command = [*own_mounts.UNSHARE, "--net", "sh", "-ec", script, "sh", sys.executable, "-c", program, *own, *others]
+    printed = subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=60, check=True).stdout
+    assert [line.split() for line in printed.splitlines()] == [own, own]
