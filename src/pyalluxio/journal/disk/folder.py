@@ -95,9 +95,14 @@ class JournalFolder:
             if not isinstance(error, BlockingIOError | PermissionError):
                 raise
             pid, _, host = holder.partition("@")
+            for_other_host = (
+                f" If that host no longer exists, delete {LOCK_NAME} in that folder: NFSv3 keeps it locked."
+            )
             raise errors.FailedPrecondition(
                 f"The journal folder {self.path} is in use by process {pid or 'unknown'}"
                 f"{f' on {host}' if host else ''}. Stop that process first."
+                + for_other_host
+                * (host not in ("", socket.gethostname()))
             ) from None
         os.ftruncate(fd, 0)
         os.pwrite(fd, f"{os.getpid()}@{socket.gethostname()}".encode(), 0)

@@ -5,7 +5,11 @@ of the owner's name would not do: a container that is made anew has another name
 
 So the supervisor and the commands of a machine hold a shared lock on one byte of a file, at an offset that stands for
 that machine. A lock on any other byte means that another machine uses the folder. File servers keep such locks for all
-their clients, and drop those of a client that has ended. A file system without locks gives no protection.
+their clients. A file system without locks gives no protection.
+
+Most servers drop the locks of a client that has ended, but NFSv3 keeps them until that same client boots again. A
+machine that was deleted looks like one that is only paused or cut off, and that would continue to write its journal.
+So no time limit ends a claim: the refusal gives the user a command that deletes the locked files.
 """
 
 from __future__ import annotations
@@ -13,6 +17,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
+import shlex
 import socket
 import struct
 import zlib
@@ -22,6 +27,8 @@ from pathlib import Path
 from pyalluxio.errors import FailedPrecondition
 
 CLAIM_FILE = ".hosts"
+# All files that a running cache keeps locked. They have no data, and the next start creates them.
+_LOCKED_FILES = f"{CLAIM_FILE} .lock master1/journal/raft/*/in_use.lock master1/metastore/*/lock.mdb"
 # Locks of an open file, which stay when the process closes another descriptor of it. Not every Python has their names.
 _GET_LOCK, _SET_LOCK = 36, 37
 _LOCK = struct.Struct("hhqqi4x")  # type, whence, start, length, pid
@@ -34,8 +41,17 @@ class UsedElsewhere(FailedPrecondition):
     def at(cls, folder: Path) -> UsedElsewhere:
         return cls(
             f"Another host runs the cache in {folder}, and shares that folder with this one: run this command there, "
-            "or name a folder of this host with --dir."
+            f"or name a folder of this host with --dir. {advice_on_takeover(folder)}"
         )
+
+
+def advice_on_takeover(folder: Path) -> str:
+    """Return how to continue the cache of a machine whose locks have outlived it."""
+    name = shlex.quote(str(folder))
+    return (
+        "If that host no longer exists, NFSv3 keeps its locks; only then, take its cache over with "
+        f"`(cd {name} && rm -f {_LOCKED_FILES}) && alluxio up --dir {name}`."
+    )
 
 
 def is_used_elsewhere(folder: Path) -> bool:
