@@ -11,6 +11,7 @@ from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import LOST, PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.ops.publication_state import Kind
 from pyalluxio.master.state import features
+from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import BLOCKS, INTENTS, LOCKS, PATH_LOCKS, PUBLICATIONS, PUBLISHING, SESSIONS, WRITERS
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, overflowed_block_of
 from pyalluxio.wire.server.handlers import Handler
@@ -114,7 +115,7 @@ def _of_bucket(cluster: Cluster) -> Iterator[str]:
     lost_blocks = {
         block_id
         for inode in cluster.data_checker.inodes.values()
-        if inode.persistence_state == LOST
+        if inode.persistence_state == LOST or _waits_for_lost_blocks(cluster, inode)
         for block_id in inode.block_ids
     }
     kept = {key_of(path) for path in cluster.data_checker.inodes if f"/{CONFLICTS_FOLDER}/" in path}
@@ -126,6 +127,10 @@ def _of_bucket(cluster: Cluster) -> Iterator[str]:
             and overflowed_block_of(key) not in lost_blocks
         ):
             yield f"the temporary object {key} is left"
+
+
+def _waits_for_lost_blocks(cluster: Cluster, inode: Inode) -> bool:
+    return inode.persistence_state == TO_BE_PERSISTED and bool(cluster.data_checker.missing_blocks(inode))
 
 
 def _of_worker(cluster: Cluster, worker: Worker) -> Iterator[str]:

@@ -7,9 +7,19 @@ from itertools import islice
 
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.ids import file_id_of_block
-from pyalluxio.journal.entries import LOST, PERSISTED, BlockInfoEntry, DeleteBlockEntry, UpdateInodeEntry
+from pyalluxio.journal.entries import (
+    LOST,
+    PERSISTED,
+    TO_BE_PERSISTED,
+    BlockInfoEntry,
+    DeleteBlockEntry,
+    UpdateInodeEntry,
+)
+from pyalluxio.master.ops import older_version
 from pyalluxio.master.ops.context import Chunks, OpContext
+from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import BLOCKS, INODES
+from pyalluxio.path import is_temporary
 from pyalluxio.wire.key_folders import is_passed_part
 
 UNKNOWN_LENGTH = -1
@@ -75,8 +85,19 @@ def mark_lost(context: OpContext, lost_block_ids: Iterable[int]) -> list[int]:
         inode = context.tx.get(INODES, file_id)
         if inode is None or block_id not in inode.block_ids or inode.persistence_state in (PERSISTED, LOST):
             continue
-        if is_passed_part(inode.xattr):
+        if is_passed_part(inode.xattr) or _waits_for_worker(inode):
             continue
         context.emit(UpdateInodeEntry(id=file_id, persistence_state=LOST))
         marked[file_id] = None
     return list(marked)
+
+
+def _waits_for_worker(inode: Inode) -> bool:
+    """Return whether a file is still to be stored, however long its worker is away.
+
+    A host may be switched off over the weekend before its uploads have ended. As LOST, its files would neither be
+    stored after its return, nor be kept from eviction. Only one that hides a stored version cannot wait: see
+    `lost_files.py`.
+    """
+    is_acknowledged = inode.completed and not is_temporary(inode.name)
+    return is_acknowledged and inode.persistence_state == TO_BE_PERSISTED and not older_version.fingerprint_of(inode)

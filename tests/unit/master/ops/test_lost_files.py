@@ -17,7 +17,7 @@ from pyalluxio.processes.master.master_gauges import own_counters
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import ASYNC_THROUGH, DAY_MS, Disk, Harness
-from tests.support.master.overwrites import OLD, STORED, files, lose, replaced, take_place
+from tests.support.master.overwrites import OLD, STORED, files, lose, replace_again, replaced, take_place
 from tests.support.master.periodic_checks import checks
 from tests.support.waiting import until
 
@@ -293,3 +293,20 @@ async def test_the_only_copy_on_a_stopped_worker_is_missing_at_once() -> None:
         registry.heartbeat(worker, Heartbeat(numbering=Numbering(0, 1, 0), leaving=True), cluster.clock.ms)
         await until(lambda: registry.blocks.missing.has_file(status.fileId))
         assert worker in registry.parked and not registry.blocks.lost
+
+
+async def test_a_new_file_is_stored_however_late_its_worker_returns() -> None:
+    """A shutdown has killed the uploads. As LOST, the file was never stored, and its only copy could be evicted."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        worker = await cluster.worker()
+        await cluster.heartbeat(worker)
+        file_id = await replace_again(cluster, worker, "/new", beside=False)
+        block_ids = list((await cluster.status("/new")).blockIds)
+        lose(cluster, worker)
+        disk.clock.ms += 3 * DAY_MS
+        await checks(cluster).mark_lost_files()
+        assert (await cluster.status("/new")).persistenceState == "TO_BE_PERSISTED"
+        worker = await cluster.worker(block_ids=block_ids)
+        assert await cluster.heartbeat(worker) == {file_id: block_ids}
+    disk.check()

@@ -225,7 +225,7 @@ def test_given_up(namespace: Namespace) -> None:
 
 LOSSES = {
     "not persisted": (NOT_PERSISTED, False, LOST),
-    "waiting": (TO_BE_PERSISTED, False, LOST),
+    "waiting": (TO_BE_PERSISTED, False, TO_BE_PERSISTED),
     "persisted": (PERSISTED, False, PERSISTED),
     "back on a worker": (NOT_PERSISTED, True, NOT_PERSISTED),
 }
