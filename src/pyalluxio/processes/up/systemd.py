@@ -3,6 +3,10 @@
 A unit lacks the variables of the shell, and would find no credentials, or those of another account. So it gets those
 that the running cache has, from a file that `up` keeps current. A file of the user's takes precedence, and is never
 written.
+
+At a shutdown, the unit's own time limit does not count. The user's systemd runs in `user@.service`, of which all
+processes get SIGKILL after 120 s, or after 5 s on Ubuntu. So `down` only uses the time that it gets: files that are not
+stored yet are in the journal and on the worker's disk, and the next `up` stores them.
 """
 
 from __future__ import annotations
@@ -38,9 +42,9 @@ Environment={state}
 EnvironmentFile=-{saved}
 EnvironmentFile=-{own}
 ExecStart={program} up --dir {folder}
-ExecStop={program} down --force --dir {folder}
+ExecStop={program} down --force --wait 90 --dir {folder}
 TimeoutStartSec=600
-TimeoutStopSec=600
+TimeoutStopSec=120
 # Without a leader `up` cannot mount its folders. It is repeated, and its servers keep running for the other hosts.
 Restart=on-failure
 RestartSec=10
