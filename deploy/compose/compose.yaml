@@ -66,12 +66,18 @@ services:
     hostname: proxy
     environment:
       <<: *properties
-      S3_KEYS: ${ALLUXIO_S3_ACCESS_KEY:-alluxio} ${ALLUXIO_S3_SECRET_KEY:-alluxio-secret} alluxio
-    entrypoint: [tini, --, sh, -c]
+      S3_ACCESS_KEY: ${ALLUXIO_S3_ACCESS_KEY:-alluxio}
+      S3_SECRET_KEY: ${ALLUXIO_S3_SECRET_KEY:-}
+    entrypoint: [tini, --, sh, -ec]
+    # The first start makes a secret, which stays in the volume. `docker compose exec proxy cat s3-keys` shows the key.
     command:
-      - >-
-        (umask 077 && printenv S3_KEYS > /tmp/s3-keys) &&
-        exec alluxio process run proxy -Dalluxio.proxy.s3.keys.file=/tmp/s3-keys -Dalluxio.proxy.web.bind.host=0.0.0.0
+      - |
+        (
+          umask 077
+          test -s s3-secret || od -An -v -N20 -tx1 /dev/urandom | tr -dc 0-9a-f > s3-secret
+          printf '%s %s alluxio\n' "$$S3_ACCESS_KEY" "$${S3_SECRET_KEY:-$$(cat s3-secret)}" > s3-keys
+        )
+        exec alluxio process run proxy -Dalluxio.proxy.s3.keys.file="$$PWD/s3-keys" -Dalluxio.proxy.web.bind.host=0.0.0.0
     ports: ["127.0.0.1:39999:39999"]
     volumes: ["proxy:/var/lib/alluxio"]
 

@@ -15,6 +15,7 @@ _KINDS = {
     "apps/v1": ("StatefulSet", "Deployment", "DaemonSet"),
     "batch/v1": ("Job",),
     "policy/v1": ("PodDisruptionBudget",),
+    "networking.k8s.io/v1": ("NetworkPolicy",),
     "storage.k8s.io/v1": ("StorageClass", "CSIDriver"),
     "rbac.authorization.k8s.io/v1": ("ClusterRole", "ClusterRoleBinding"),
 }

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
+from pyalluxio.proxy.access_keys import Key, parse
 from tests.peer import api_server
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -86,9 +87,20 @@ def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any
     return result
 
 
-def compose_services() -> dict[str, Manifest]:
-    """Return the services of the Compose file as Compose itself reads them."""
+def compose_services(**variables: str) -> dict[str, Manifest]:
+    """Return the services of the Compose file as Compose itself reads them, in a shell with these variables."""
     command = [program("docker-compose") or "docker-compose", "-f", str(COMPOSE_FILE), "config", "--format", "json"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    environ = os.environ | variables
+    done = subprocess.run(command, env=environ, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert done.returncode == 0 and not done.stderr, done.stderr
-    return dict(json.loads(done.stdout)["services"])
+    return dict(json.loads(done.stdout.replace("$$", "$"))["services"])
+
+
+def compose_s3_key(volume: Path, **variables: str) -> Key:
+    """Run what Compose's proxy does before it starts, with a folder as its volume; return the key `alluxio`."""
+    service = compose_services(**variables)["proxy"]
+    preparation = service["command"][0].partition("exec alluxio")[0]
+    volume.mkdir(exist_ok=True)
+    environ = {"PATH": os.environ["PATH"], **service["environment"]}
+    subprocess.run([*service["entrypoint"][2:], preparation], cwd=volume, env=environ, timeout=TIMEOUT_S, check=True)
+    return parse((volume / "s3-keys").read_text(), "s3-keys")["alluxio"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import ipaddress
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -27,6 +28,7 @@ EVERYTHING = {
     "secrets": {"master": {"tls.master": "tls"}, "worker": {"tls.worker": "tls"}},
     "configmaps": {"master": {"hadoop": "hdfs"}},
     "metrics": {"enabled": True},
+    "networkPolicy": {"clients": ["ml", "10.0.0.0/16"], "s3": ["*"], "monitoring": ["prometheus"]},
     "journal": {"storageClass": "fast"},
     "properties": {
         ROOT_UFS: "/mnt/ufs/root",
@@ -59,6 +61,36 @@ def configuration(objects: dict[str, Manifest], secret: str, folder: Path) -> co
     environ = {"ALLUXIO_CONF_DIR": str(folder), "ALLUXIO_HOME": str(folder)}
     environ["ALLUXIO_MASTER_HOSTNAME"] = "alluxio-master-0.alluxio-master.data.svc.cluster.local"
     return conf.load(secret.rpartition("-")[2], environ=environ, machine=ImaginedMachine())
+
+
+def open_ports(objects: dict[str, Manifest], caller: str) -> set[str]:
+    """Return the ports, such as "master:rpc", that the network policies leave open to a namespace or an address."""
+    policies = [each["spec"] for each in objects.values() if each["kind"] == "NetworkPolicy"]
+    found = set()
+    for each in objects.values():
+        if each["kind"] in ("StatefulSet", "Deployment"):
+            labels, spec = each["spec"]["template"]["metadata"]["labels"], each["spec"]["template"]["spec"]
+            own = [policy for policy in policies if _selects(policy["podSelector"], labels)]
+            rules = [rule for policy in own for rule in policy["ingress"]]
+            for port in spec["containers"][0].get("ports", ()):
+                if not own or any(_admits(rule, caller, port["name"]) for rule in rules):
+                    found.add(f"{labels['app.kubernetes.io/component']}:{port['name']}")
+    return found
+
+
+def _selects(selector: Manifest, labels: dict[str, str]) -> bool:
+    is_among = all(labels.get(each["key"]) in each["values"] for each in selector.get("matchExpressions", ()))
+    return is_among and selector["matchLabels"].items() <= labels.items()
+
+
+def _admits(rule: Manifest, caller: str, port: str) -> bool:
+    def is_caller(peer: Manifest) -> bool:
+        if "ipBlock" in peer:
+            return "." in caller and ipaddress.ip_address(caller) in ipaddress.ip_network(peer["ipBlock"]["cidr"])
+        return _selects(peer["namespaceSelector"], {"kubernetes.io/metadata.name": caller})
+
+    has_port = not rule.get("ports") or {"port": port} in rule["ports"]
+    return has_port and (not rule.get("from") or any(map(is_caller, rule["from"])))
 
 
 WITH_CSI = {**LEAST, "csi": {"enabled": True}}

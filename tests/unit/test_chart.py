@@ -13,7 +13,7 @@ from pyalluxio.conf import validate
 from pyalluxio.worker.disk.tier_config import tier_directories
 from tests.peer import helm
 from tests.peer.helm import ROOT_UFS, Manifest, Refused
-from tests.support.chart import EVERYTHING, LEAST, ODD_TEXT, configuration, pod_specs
+from tests.support.chart import EVERYTHING, LEAST, ODD_TEXT, WITH_CSI, configuration, open_ports, pod_specs
 
 pytestmark = [helm.needs("helm")]
 
@@ -151,6 +151,30 @@ def test_every_port_that_a_process_opens_is_declared(least: dict[str, Manifest],
         assert sorted(map(settings.integer, keys)) == sorted(declared_ports(least, role).values())
 
 
+def test_only_the_own_namespace_is_admitted_by_default(least: dict[str, Manifest]) -> None:
+    """Any pod of any team could act as the superuser."""
+    declared = {f"{role}:{port}" for role in ("master", "worker") for port in declared_ports(least, role)}
+    assert open_ports(least, helm.NAMESPACE) == declared
+    assert open_ports(least, "ml") == open_ports(least, "10.0.0.7") == set()
+    assert open_ports(helm.render({**LEAST, "networkPolicy": {"enabled": False}}), "ml") == declared
+
+
+def test_named_callers_reach_only_their_ports(everything: dict[str, Manifest]) -> None:
+    """An endpoint that is open to everybody must not open the masters, which check no keys."""
+    for client in ("ml", "10.0.0.7"):
+        assert open_ports(everything, client) == open_ports(everything, helm.NAMESPACE) > {"master:rpc", "worker:rpc"}
+    assert open_ports(everything, "prometheus") == {"master:web", "worker:web", "proxy:web"}
+    assert open_ports(everything, "other") == open_ports(everything, "10.1.0.7") == {"proxy:web"}
+
+
+def test_hooks_and_the_driver_call_from_the_own_namespace() -> None:
+    """On the node's network, or in another namespace, the policy would shut them out."""
+    objects = helm.render(WITH_CSI)
+    callers = [each for each in objects.values() if each["kind"] in ("DaemonSet", "Deployment", "Job", "Pod")]
+    assert {each["metadata"]["namespace"] for each in callers} == {helm.NAMESPACE}
+    assert not any(each["spec"].get("template", each)["spec"].get("hostNetwork") for each in callers)
+
+
 def test_ports_in_properties_keep_their_numbers(tmp_path: Path) -> None:
     """That was the only way to fix them in earlier releases of the chart."""
     given = {"alluxio.master.rpc.direct.port": "7000", "alluxio.worker.rpc.direct.port": 0}
@@ -202,6 +226,9 @@ def test_workers_with_a_folder_of_the_node_stay_apart_despite_own_rules() -> Non
         ({"properties": {"alluxio.master.hostname": "h"}}, "alluxio.master.hostname is set by the chart"),
         ({"worker": {"properties": {"alluxio.worker.ramdisk.size": "9G"}}}, "describe the cache in tieredstore.levels"),
         ({"proxy": {"enabled": True}}, "kubectl create secret generic"),
+        ({"worker": {"hostNetwork": True}, "networkPolicy": {"clients": ["ml"]}}, "Add the nodes' network"),
+        ({"proxy": {"enabled": True, "service": {"type": "NodePort"}}}, "no caller outside Kubernetes is admitted"),
+        ({"networkPolicy": {"clients": ["10.0.0.7"]}}, "networkPolicy"),
         (tier(quota="5G"), "limits.memory is 5Gi, but a worker needs 6145Mi"),
         ({"worker": {"resources": {"limits": {"memory": "1.7G"}}}}, "limits.memory is 1.7G, but a worker needs 1639Mi"),
         ({"master": {"extraVolumes": [{"name": "a"}]}}, "use `mounts`, `secrets` or `configmaps`"),
@@ -251,7 +278,8 @@ def test_the_default_image_has_the_version_of_the_program(least: dict[str, Manif
 def test_the_values_of_a_release_without_secure_mode_and_csi_suffice() -> None:
     """`helm upgrade --reuse-values` takes the defaults of the installed chart, and ended with "nil pointer"."""
     earlier = {"secure": None, "csi": None, "metrics": {"enabled": True}, "proxy": {"enabled": True, "keysSecret": "k"}}
-    assert "StatefulSet/alluxio-master" in helm.render(helm.merged(LEAST, earlier))
+    objects = helm.render(helm.merged(LEAST, {**earlier, "networkPolicy": None}))
+    assert "StatefulSet/alluxio-master" in objects and not open_ports(objects, "ml")
 
 
 def test_the_notes_warn_of_data_that_a_pod_could_lose() -> None:
@@ -265,7 +293,18 @@ def test_the_notes_warn_of_data_that_a_pod_could_lose() -> None:
 
 @helm.needs("docker-compose")
 def test_the_compose_file_opens_ports_to_this_machine_only() -> None:
-    """The cluster verifies no user names, and its default S3 key is public."""
+    """The cluster verifies no user names."""
     services = helm.compose_services()
     assert {port["host_ip"] for each in services.values() for port in each.get("ports", ())} == {"127.0.0.1"}
     assert all(each["read_only"] and each["hostname"] == name for name, each in services.items())
+
+
+@helm.needs("docker-compose")
+def test_compose_makes_a_secret_of_its_own_and_keeps_it(tmp_path: Path) -> None:
+    """With a secret from the manual, every user of the machine could sign requests."""
+    first, second = tmp_path / "first", tmp_path / "second"
+    key = helm.compose_s3_key(first)
+    assert len(key.secret) >= 40 and key == helm.compose_s3_key(first) != helm.compose_s3_key(second)
+    assert (first / "s3-keys").stat().st_mode & 0o777 == 0o600
+    assert helm.compose_s3_key(first, ALLUXIO_S3_SECRET_KEY="my-own-secret").secret == "my-own-secret"
+    assert helm.compose_s3_key(first) == key, "a secret that was given once does not stay valid"

@@ -26,6 +26,14 @@ properties:
   alluxio.user.network.streaming.keepalive.time: 15s
   alluxio.user.network.streaming.keepalive.timeout: 10s
 
+# Who may connect, besides the pods of the release's namespace. Each entry is a namespace, a network such as
+# 10.0.0.0/16, or "*" for everybody. The network plugin of Kubernetes has to enforce network policies.
+networkPolicy:
+  enabled: true
+  clients: []  # all ports. Outside secure mode these callers can act as the superuser
+  s3: []  # only the S3 endpoint, which checks keys
+  monitoring: []  # only the metrics and pages of masters and workers. Outside secure mode the pages show files
+
 # TLS on every port, and only verified users.
 secure:
   # Off unless true. Once it is on, an upgrade has to say true or false.

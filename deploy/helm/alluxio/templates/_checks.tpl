@@ -2,7 +2,7 @@
 
 {{- define "alluxio.check" -}}
 {{- $problems := list -}}
-{{- range $check := list "alluxio.checkStorage" "alluxio.checkProperties" "alluxio.checkProcesses" "alluxio.checkPods" "alluxio.checkSecure" "alluxio.checkOfficialValues" "alluxio.checkName" "alluxio.checkForgottenValues" "alluxio.checkClaims" "alluxio.checkStorageClass" -}}
+{{- range $check := list "alluxio.checkStorage" "alluxio.checkProperties" "alluxio.checkProcesses" "alluxio.checkPods" "alluxio.checkCallers" "alluxio.checkSecure" "alluxio.checkOfficialValues" "alluxio.checkName" "alluxio.checkForgottenValues" "alluxio.checkClaims" "alluxio.checkStorageClass" -}}
 {{- range splitList "\n" (include $check $) -}}
 {{- if trim . }}{{ $problems = append $problems (trim .) }}{{ end -}}
 {{- end -}}
@@ -60,7 +60,7 @@ master.count is {{ .Values.master.count }}. Use 1, 3, 5 or 7: an even number sur
 user is 0, but the pods do not run as root. Choose any other id.
 {{- end }}
 {{- if and .Values.proxy.enabled (not .Values.proxy.keysSecret) (not (.Values.secure).enabled) }}
-proxy.keysSecret is not set. Create a Secret with `kubectl create secret generic NAME --from-literal=keys="ACCESS_KEY SECRET_KEY USER"`, and set the value to its name.
+proxy.keysSecret is not set. Create a Secret with `kubectl create secret generic NAME --from-file=keys=FILE`, whose FILE has the line ACCESS_KEY SECRET_KEY USER, and set the value to its name.
 {{- end }}
 {{- range $level, $tier := .Values.tieredstore.levels }}
 {{- if and (hasKey $tier "level") (ne (int $tier.level) $level) }}
@@ -144,6 +144,27 @@ The path {{ .path }} in `mounts` or journal.folder would hide the program in /op
 {{- if ne (len $folders) (len (uniq $folders)) }}
 {{ $kind }}.{{ $role }} has a folder twice. Give each entry its own.
 {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Whether the release has network policies; "" for no. The reused values of an older chart do not say. */}}
+{{- define "alluxio.hasNetworkPolicy" -}}
+{{ if ne (toString (.Values.networkPolicy).enabled) "false" }}yes{{ end }}
+{{- end }}
+
+{{/* Callers that the other values imply, and whose packets the network policies would drop without a word. */}}
+{{- define "alluxio.checkCallers" -}}
+{{- if include "alluxio.hasNetworkPolicy" . }}
+{{- $clients := toJson (.Values.networkPolicy).clients }}
+{{- range $role := list "master" "worker" "proxy" }}
+{{- $own := get $.Values $role }}
+{{- if and $own.hostNetwork (or (ne $role "proxy") $own.enabled) (not (regexMatch "[/*]" $clients)) }}
+{{ $role }}.hostNetwork is set, so these pods call from the addresses of their nodes. Add the nodes' network, such as 10.0.0.0/16, to networkPolicy.clients.
+{{- end }}
+{{- end }}
+{{- if and .Values.proxy.enabled (ne .Values.proxy.service.type "ClusterIP") (not (regexMatch "[/*]" (print $clients (toJson (.Values.networkPolicy).s3)))) }}
+proxy.service.type is {{ .Values.proxy.service.type }}, but no caller outside Kubernetes is admitted. Add the networks of the callers and of the nodes, or "*", to networkPolicy.s3.
 {{- end }}
 {{- end }}
 {{- end }}

@@ -25,8 +25,9 @@ def test_the_services_of_the_compose_file(tmp_path: Path) -> None:
             node.create("services", {"metadata": {"name": name}, "spec": names})
             start(node, name, services[name])
         node.wait_until_ready(*services)
-        call_s3(node, "proxy", "create_bucket", Bucket="bucket")
-        call_s3(node, "proxy", "put_object", Bucket="bucket", Key="kept", Body=b"content")
+        secret = node.exec("proxy", "cat", "s3-keys").split()[1]
+        call_s3(node, "proxy", "create_bucket", secret, Bucket="bucket")
+        call_s3(node, "proxy", "put_object", secret, Bucket="bucket", Key="kept", Body=b"content")
         for name in services:
             node.sh(name, "kill 1")
             assert node.wait_until_ended(name) == 0
@@ -40,6 +41,7 @@ def test_the_services_of_the_compose_file(tmp_path: Path) -> None:
             start(node, name, services[name])
         node.wait_until_ready(*services)
         assert node.exec("master1", "alluxio", "fs", "cat", "/bucket/kept") == "content"
+        assert call_s3(node, "proxy", "get_object", secret, Bucket="bucket", Key="kept") == b"content"
         client = {"hostname": "job", "entrypoint": ["tini", "--"], "command": JOB, "volumes": []}
         start(node, "job", services["worker1"] | client)
         Job(node, "job").finish()

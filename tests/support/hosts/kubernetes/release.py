@@ -52,7 +52,7 @@ _SECRETS = {
         "AWS_REGION": "us-east-1",
         "AWS_EC2_METADATA_DISABLED": "true",
     },
-    "s3-keys": {"keys": "alluxio alluxio-secret alluxio\n"},  # also the defaults of the Compose file
+    "s3-keys": {"keys": "alluxio alluxio-secret alluxio\n"},
 }
 
 _WHY_NOT = why_impossible()
@@ -201,14 +201,14 @@ class Release:
         return name
 
 
-def call_s3(node: Node, pod: str, operation: str, **arguments: object) -> Any:
+def call_s3(node: Node, pod: str, operation: str, secret: str = "alluxio-secret", **arguments: object) -> Any:
     """Return the result of an S3 call to a proxy, without retries; for `get_object` the content."""
     client = Session().create_client(
         "s3",
         endpoint_url=f"http://{node.status(pod)['podIP']}:39999",
         region_name="us-east-1",
         aws_access_key_id="alluxio",
-        aws_secret_access_key="alluxio-secret",
+        aws_secret_access_key=secret,
         config=Config(retries={"total_max_attempts": 1}, proxies={}),
     )
     with closing(client):
