@@ -5,6 +5,7 @@ The routes come from the tables that serve them, so a new one is tested without 
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import json
 import os
@@ -17,6 +18,7 @@ from unittest.mock import Mock
 from urllib.parse import urlsplit
 
 import pytest
+from botocore.exceptions import ClientError
 from cryptography import x509
 from starlette.responses import Response
 from starlette.routing import Route
@@ -384,6 +386,25 @@ def test_the_proxy_keeps_a_private_file_from_other_users(doors: Doors) -> None:
     assert ann.ask("POST", f"{calls.STREAMS}{reading}/read").body == CONTENT
     assert ann.ask("POST", f"{calls.STREAMS}{written}/close").status == 200
     assert "version" in json.loads(doors.client("proxy", doors.token("root").secret).get(INFO).body)
+
+
+def test_user_metadata_needs_read_permission_at_every_interface(doors: Doors) -> None:
+    """Bob may list the folder, and so gets the status of Ann's file."""
+    path, key = "/all/scan", {"Bucket": "all", "Key": "scan"}
+    doors.s3(KEYS["ann"]).put_object(**key, Body=b"x", Metadata={"patient": "Jane"}, Tagging="patient=Jane")
+    doors.root.set_attribute(path, mode=0o600, xattr={"user.patient": b"Jane"})
+    for user in ("ann", "bob"):
+        token = doors.token(user).secret
+        rest = doors.client("proxy", token).ask("POST", f"{calls.PATHS}{path}/get-status").body
+        with doors.site.file_system(user) as fs:
+            seen = [fs.get_status(path).xattr, fs.get_object_status(path, with_tags=True).xattr]
+            seen.append(next(each.xattr for each in fs.list_status("/all") if each.path == path))
+        seen.append([*map(base64.b64decode, json.loads(rest)["xattr"].values())])
+        seen.append(doors.client("master", token).get(f"/browse?path={path}").body)
+        assert ["Jane" in str(each) for each in seen] == [user == "ann"] * 5, user
+    for call in (doors.s3(KEYS["bob"]).head_object, doors.s3(KEYS["bob"]).get_object_tagging):
+        with pytest.raises(ClientError, match=r"403|AccessDenied"):
+            call(**key)
 
 
 def test_an_overwrite_keeps_permissions_at_every_interface(doors: Doors) -> None:

@@ -111,8 +111,11 @@ class Metadata:
         name = raw_name.decode(errors="replace")
         if not name.startswith(USER_PREFIX):
             raise Refused(errno.EOPNOTSUPP)
-        value = (await self.current(node)).xattr.get(name)
+        facts = await self.current(node)
+        value = facts.xattr.get(name)
         if value is None:
+            if not facts.mode & stat.S_IROTH:  # the master may have left it out
+                await self.check_access(node, os.R_OK)
             raise Refused(errno.ENODATA)
         return value
 

@@ -13,6 +13,7 @@ import msgspec
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import LOST, PERSISTED
+from pyalluxio.master.ops import user_metadata
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import ALL, EXECUTE, NONE, READ, Acl, permitted
 from pyalluxio.master.state.inode import Inode
@@ -53,7 +54,8 @@ def acls_of(context: ReadContext, chain: Sequence[Inode]) -> bytes:
     """Return what decides who may read the last of the inodes from the root down; empty if all users may."""
     if not context.settings.permission_enabled:
         return b""
-    return _encoded(tuple(inode.acl for inode in chain), NONE if chain[-1].is_directory else READ)
+    needs_read = not chain[-1].is_directory or user_metadata.has_any(chain[-1])
+    return _encoded(tuple(inode.acl for inode in chain), READ if needs_read else NONE)
 
 
 @lru_cache(maxsize=1024)

@@ -10,7 +10,7 @@ from msgspec import Struct
 from pyalluxio.errors import SafeMode
 from pyalluxio.ids import sequence_number
 from pyalluxio.journal.entries import PERSISTED, TtlAction
-from pyalluxio.master.ops import limits
+from pyalluxio.master.ops import limits, user_metadata
 from pyalluxio.master.ops.context import BlockLocation, ReadContext
 from pyalluxio.master.state import loaded
 from pyalluxio.master.state.acl import Acl
@@ -82,9 +82,12 @@ def new_stable_id(context: ReadContext, inode: Inode) -> int:
 
 
 def info_of(context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> Any:
-    """Return the result of a status call: a `FileInfo`, or the result of the context's `make_info`."""
+    """Return the result of a status call: a `FileInfo`, or the result of the context's `make_info`.
+
+    Unlike `file_info`, it leaves out the user metadata that the caller may not see.
+    """
     make = context.make_info or file_info
-    return make(context, inode, path, exclude_mount_info=exclude_mount_info)
+    return make(context, user_metadata.as_shown(context, inode, path), path, exclude_mount_info=exclude_mount_info)
 
 
 def file_info(context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> FileInfo:

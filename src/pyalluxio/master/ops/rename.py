@@ -31,6 +31,7 @@ from pyalluxio.master.ops import (
     rewrites,
     rewritten_objects,
     ttl_rights,
+    user_metadata,
 )
 from pyalluxio.master.ops.complete_file import schedule_persist
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext, require
@@ -344,6 +345,8 @@ def _run(context: OpContext, request: RenameRequest, results: UfsResults) -> Non
         context.emit(UpdateInodeEntry(id=inode.id, ttl=NO_TTL))  # its user has rescued it, so it must not expire
     if inode.xattr and EXTENDS in inode.xattr:
         append.take_over(context, checked.replaced, inode.id, request.new_path)
+    elif checked.replaced is not None:
+        user_metadata.pass_on(context, checked.replaced, inode, request.new_path)
     if results.by_path:
         rewritten_objects.note_own_write(context, inode, request.new_path)
     for path, ancestor in parents:

@@ -32,12 +32,13 @@ def mark_if_rewrite(
 ) -> None:
     """Mark a new hidden file if its writer has chosen no mode, or has changed the old file on a mount."""
     old = inode_at(context.tx, permissions_of or paths.without_mark(path))
-    if old is not None and _may_rewrite(context, old) and (permissions_of or _continues(context, xattr, old)):
+    if old is not None and _may_rewrite(context, old) and (permissions_of or continues(context, xattr, old)):
         strategy = XAttrStrategy.UNION_REPLACE
         context.emit(UpdateInodeEntry(id=file_id, xattr={REWRITES: b"1"}, xattr_update_strategy=strategy))
 
 
-def _continues(context: ReadContext, xattr: Mapping[str, bytes], old: Inode) -> bool:
+def continues(context: ReadContext, xattr: Mapping[str, bytes], old: Inode) -> bool:
+    """Return whether a mount has made the file with these attributes by changing `old`."""
     old_xattr = old.xattr or {}
     origin_id = origin_of(old_xattr, old.id) or loaded.stable_id(context.tx, old.id) or old.id
     return xattr.get(LINEAGE_ATTRIBUTE) == (old_xattr.get(LINEAGE_ATTRIBUTE) or b"%d" % origin_id)

@@ -238,6 +238,18 @@ async def test_permissions_groups_and_limits_hold(monkeypatch: pytest.MonkeyPatc
         assert not holder.find(FILE, "bob")
 
 
+async def test_only_readers_get_the_user_metadata_of_a_folder() -> None:
+    """A worker answers for a folder to all who may pass it, and has one status for all of them."""
+    async with leasing(Disk()) as (cluster, [holder]):
+        paths = [*await cached(cluster, holder), "/m/set"]
+        await cluster.set("/m/set", mode=0o711, owner="ann", xattr={"user.patient": b"Jane"})
+        await holder.read(paths, "ann", flags=FOLDERS)
+        for _ in range(2):  # the second time, the leader has answered the question
+            assert not holder.find("/m/set", "eve", flags=FOLDERS)
+            await holder.read([FILE], "eve")
+        assert holder.find("/m/set", "ann", flags=FOLDERS).xattr["user.patient"] == b"Jane"
+
+
 async def test_only_a_listing_renews_freshness() -> None:
     """Another program's overwrite would stay unseen, or each file would cost a status in each maximum age."""
     async with leasing(Disk()) as (cluster, [holder]):

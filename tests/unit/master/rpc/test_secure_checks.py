@@ -11,15 +11,18 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AccessDenied, FileDoesNotExist, NotFound, ResourceExhausted, UfsError, Unauthenticated
-from pyalluxio.journal.entries import FeatureLevelEntry, JobState
+from pyalluxio.ids import LINEAGE_ATTRIBUTE
+from pyalluxio.journal.entries import FeatureLevelEntry, JobState, UpdateInodeEntry
 from pyalluxio.master.jobs import jobs as jobs_module
 from pyalluxio.master.jobs.job import JobKind, JobRequest
 from pyalluxio.master.ops import credentials, intents, write_through
+from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.rpc.security import audited_refusals
 from pyalluxio.master.rpc.security.audit_log import FILE_NAME
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.features import Feature
+from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.path import beside
 from pyalluxio.processes.master.file_handlers import audit_of_refusals, file_handlers
 from pyalluxio.wire.auth.sasl import CERTIFICATE, TOKEN, Identity
@@ -103,6 +106,59 @@ async def test_folders_above_a_limit_show_only_the_way_to_it(site: Harness) -> N
         request.options.keys.after = page.next
         positions += page.positions
     assert [*positions, *page.positions] == ["top/", "top/team/", "top/team/a"]
+
+
+OF_USER = {"user.patient": b"Jane", "patient": b"Jane", "s3_content_type": b"text/Jane", "s3_tags": b"<Jane/>"}
+HEADERS = b'{"x-amz-meta-patient": "Jane", "x-amz-storage-class": "GLACIER_IR"}'
+
+
+async def answers_about(site: Harness, path: str, user: str) -> list[Any]:
+    """Return each kind of status of a path in /top, and last the pages of keys with each attribute."""
+    found = [await site.status(path, user=user), await site.infos("/top", user=user)]
+    found.append(await site.call("list_status_partial", messages.ListStatusPartialPRequest(path="/top"), user))
+    for name in (*OF_USER, "s3_headers"):
+        request = messages.ListStatusPartialPRequest(path="/top")
+        request.options.keys.count = 100
+        request.options.keys.fileAttribute = request.options.keys.directoryAttribute = name
+        found.append(await site.call("list_status_partial", request, user))
+    return found
+
+
+@pytest.mark.parametrize("path", ["/top/scan", "/top/team"])
+async def test_only_readers_see_user_metadata(site: Harness, path: str) -> None:
+    """Names of patients are in tags. The leader keeps statuses, so the reader asks before and after the other user."""
+    await site.through_file("/top/scan")
+    xattr = {**OF_USER, "s3_headers": HEADERS, "s3_etag": b"e", "fuse.mtime": b"7"}
+    await site.master.file_system.write(OWNER, lambda context: set_xattr(context, path, xattr))
+    await site.set(path, owner="ann", group="staff", mode=0o751)
+    for user in ("bob", "eve", "ann", OWNER):
+        are_shown = ["Jane" in str(each) for each in await answers_about(site, path, user)]
+        assert are_shown == [user != "eve"] * 3 + [False] * 5, user
+    rest = {"s3_etag": b"e", "fuse.mtime": b"7", "s3_headers": b'{"x-amz-storage-class": "GLACIER_IR"}'}
+    assert dict((await site.status(path, user="eve")).xattr) == rest
+
+
+def set_xattr(context: OpContext, path: str, xattr: dict[str, bytes]) -> None:
+    context.emit(UpdateInodeEntry(id=lookup(context.tx, path).deepest.id, xattr=xattr))
+
+
+async def test_a_limited_token_sees_no_user_metadata_on_its_way(site: Harness) -> None:
+    """A colleague's token is a superuser's, whom no mode binds."""
+    for path in ("/top", "/top/team"):
+        await site.set(path, xattr={"user.patient": b"Jane"})
+    assert ["Jane" in str(await site.status(path, user=IN_TEAM)) for path in ("/top", "/top/team")] == [False, True]
+
+
+async def test_a_writer_who_may_not_read_keeps_the_attributes_of_a_file(site: Harness) -> None:
+    """A mount gives the next version those that it has seen."""
+    old = await site.through_file("/top/box")
+    await site.set("/top/box", owner="ann", mode=0o622, xattr={"user.patient": b"Jane"})
+    hidden = beside("/top/box", 1)
+    await site.create(hidden, xattr={LINEAGE_ATTRIBUTE: b"%d" % old.fileId}, xattrPropStrat=messages.LEAF_NODE)
+    await site.set(hidden, owner="ann", mode=0o622)
+    await site.complete(hidden)
+    await site.rename(hidden, "/top/box", user="eve", replaceFile=True)
+    assert ["Jane" in str(await site.status("/top/box", user=user)) for user in ("ann", "eve")] == [True, False]
 
 
 async def test_groups_and_read_only_reach_the_checks_by_id(site: Harness) -> None:

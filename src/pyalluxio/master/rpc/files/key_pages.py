@@ -17,7 +17,7 @@ from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import NEVER_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, StorageFailed, Wanted
-from pyalluxio.master.ops import list_keys
+from pyalluxio.master.ops import list_keys, user_metadata
 from pyalluxio.master.ops.list_keys import KeyPage, KeysRequest
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
@@ -138,11 +138,12 @@ def _is_bare_prefix(inode: Inode) -> bool:
 
 
 def message_of(found: KeyPage, keys: Any) -> Any:
-    """Return the page for the wire, with the attributes that `keys` names."""
+    """Return the page for the wire, with the attributes that `keys` names, unless they are user metadata."""
     positions: list[str] = []
     ids, lengths, modified_ms, owners, attributes = [], [], [], [], []
     classes: dict[int, str] = {}
-    of_file, of_directory = keys.fileAttribute, keys.directoryAttribute
+    named = keys.fileAttribute, keys.directoryAttribute
+    of_file, of_directory = (None if user_metadata.is_of_user(name) else name for name in named)
     for at, inode in found.entries:
         if inode.xattr and (storage_class := storage_class_of(inode.xattr)):
             classes[len(positions)] = storage_class
@@ -151,7 +152,8 @@ def message_of(found: KeyPage, keys: Any) -> Any:
         lengths.append(inode.child_count if inode.is_directory else inode.length_bytes)
         modified_ms.append(inode.last_modified_ms)
         owners.append(inode.acl.owner)
-        attributes.append(inode.xattr.get(of_directory if inode.is_directory else of_file, b"") if inode.xattr else b"")
+        name = of_directory if inode.is_directory else of_file
+        attributes.append(inode.xattr.get(name, b"") if inode.xattr and name else b"")
         if (run := found.runs.get(at)) is not None:
             above, count = at.removesuffix(inode.name), len(run.names)
             classes |= {at: storage_class_of(row.xattr) for at, row in enumerate(run.rows, len(positions)) if row.xattr}
