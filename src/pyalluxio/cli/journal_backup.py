@@ -47,8 +47,8 @@ def backup(
 ) -> None:
     """Write the whole namespace to one file, without blocking clients.
 
-    DIRECTORY is in the root under storage; its default is alluxio.master.backup.directory. The file contains the
-    credentials of all mount points: only its owner may read it.
+    DIRECTORY is in the root under storage; its default is alluxio.master.backup.directory. The file has no keys of
+    storages: keep those elsewhere. `journal verify` says which ones a restore needs.
 
     \b
     Examples:

@@ -113,7 +113,11 @@ def restore(
             if not yes:
                 require_consent("Restore it?")
             recovery.restore(cache, source, backup)
-    _start(folder, f"The backup is restored, with {backup.file_count:,} files.", cache_size=cache_size)
+    try:
+        _start(folder, f"The backup is restored, with {backup.file_count:,} files.", cache_size=cache_size)
+    finally:
+        for advice in backup.missing_keys:
+            report(printable(advice))
 
 
 def _folder_for(invocation: Invocation, named: Path | None, saved: AuthorityFile | None) -> Path:

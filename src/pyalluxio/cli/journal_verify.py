@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from pyalluxio.cli.cluster import cluster_folder
-from pyalluxio.cli.forms import form_options, show
+from pyalluxio.cli.forms import form_options, printable, show
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import JournalCorrupt
@@ -61,6 +61,7 @@ def _verify_backup(invocation: Invocation, source: str) -> dict[str, Any]:
         "files": found.file_count,
         "blocks": found.block_count,
         "mountPoints": found.mount_count,
+        "missingKeys": found.missing_keys,
     }
 
 
@@ -70,6 +71,7 @@ def _words_of_backup(found: Mapping[str, Any]) -> Iterable[str]:
         f"{found['files']:,} files, {found['blocks']:,} blocks, {found['mountPoints']:,} mount points."
     )
     yield f"It is from cluster {found['clusterId'] or '(without an id)'}, and / belongs to {found['rootOwner']}."
+    yield from map(printable, found["missingKeys"])
 
 
 def _verify_journal(invocation: Invocation, folder: Path) -> dict[str, Any]:

@@ -28,6 +28,7 @@ from pyalluxio.journal.entries import (
     InodeFileEntry,
     TokenEntry,
 )
+from pyalluxio.ufs.left_out_keys import advice_on_keys
 from pyalluxio.wire.blocks.frames import read_varint, varint
 
 PART_BYTES = 256 << 10
@@ -121,7 +122,10 @@ def _unpacked(file: BinaryIO, name: object) -> Iterator[bytes]:
 
 
 class Summary(Struct):
-    """The content of a complete backup; `root_owner` is "" if it has none."""
+    """The content of a complete backup; `root_owner` is "" if it has none.
+
+    missing_keys  for each storage whose keys were left out, how it gets them again
+    """
 
     entry_count: int = 0
     file_count: int = 0
@@ -131,6 +135,7 @@ class Summary(Struct):
     cluster_id: str = ""
     root_owner: str = ""
     mount_uris: list[str] = field(default_factory=list)
+    missing_keys: list[str] = field(default_factory=list)
     tokens: list[TokenEntry] = field(default_factory=list)
     revoked_serials: set[str] = field(default_factory=set)
 
@@ -157,6 +162,8 @@ def inspect(file: BinaryIO, name: object) -> Summary:
             case AddMountPointEntry():
                 found.mount_count += 1
                 found.mount_uris.append(entry.ufs_path)
+                if advice := advice_on_keys(entry.alluxio_path, entry):
+                    found.missing_keys.append(advice)
             case TokenEntry():
                 found.tokens.append(entry)
             case CertificateRevokedEntry():

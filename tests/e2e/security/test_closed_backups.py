@@ -1,4 +1,4 @@
-"""A backup has the keys of all mounts, so in a mounted storage it would give them to every reader."""
+"""A backup has the names of all files, so in a mounted storage it would give them to every reader."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def site(tmp_path_factory: pytest.TempPathFactory, s3: S3Server) -> Iterator[Sec
     options = {f"alluxio.master.mount.table.root.option.{name}": value for name, value in s3.options.items()}
     with secure.running(tmp_path_factory.mktemp("backups"), master=options) as it:
         with it.file_system("root") as root:
-            root.mount("/keyed", f"s3://{s3.new_bucket()}/", properties=s3.options | {"vendor.pin": SECRET})
+            root.mount(f"/{SECRET}", f"s3://{s3.new_bucket()}/", properties=s3.options)
         yield it
 
 

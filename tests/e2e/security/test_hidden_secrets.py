@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import gzip
+import re
+import shlex
 import tarfile
 import urllib.request
 from pathlib import Path
@@ -9,10 +12,11 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import AlluxioError
+from pyalluxio.master.backup.restore import SOURCE
 from tests.peer.hdfs import HdfsServer
 from tests.support.e2e import cluster, proxy
 from tests.support.e2e.cluster import HOST
-from tests.support.storage.odd_service import odd_service
+from tests.support.storage.odd_service import Answer, odd_service
 from tests.support.storage.s3_server import s3_server
 
 pytestmark = pytest.mark.e2e
@@ -59,13 +63,43 @@ def test_secrets_are_used_but_not_shown(tmp_path: Path) -> None:
                     address = f"http://{server.wait_until_ready()['web']}/{page}"
                     with urllib.request.urlopen(address, timeout=30) as answer:
                         seen[f"{role}/{page}"] = answer.read().decode()
+            assert servers.alluxio("journal", "backup", "--local", tmp_path / "backups").returncode == 0
             assert servers.alluxio("info", "collect", "all", "--output-dir", tmp_path / "out").returncode == 0
     with tarfile.open(next((tmp_path / "out").iterdir())) as archive:
         seen |= {each.name: archive.extractfile(each).read().decode() for each in archive}  # type: ignore[union-attr]
+    seen["backup"] = gzip.decompress(next((tmp_path / "backups").glob("*.gz")).read_bytes()).decode("latin-1")
 
     assert [name for name, text in seen.items() if SECRET in text] == []
     assert all(service.endpoint in seen[name] and "vendor.pin" in seen[name] for name in ("table", "master/mounttable"))
     assert sum(f"proxy.host=******@{HOST}" in text for name, text in seen.items() if "configuration" in name) >= 1
+
+
+def test_a_restored_storage_says_how_it_gets_its_keys(tmp_path: Path) -> None:
+    """It must not use the servers' own keys meanwhile, and the line in the error has to work as it is."""
+    keys = tmp_path / "keys"
+    keys.write_text(f"# of the team\ns3a.accessKeyId = TEAM\r\ns3a.secretKey={SECRET}=\n")
+    with s3_server() as service, odd_service(service.endpoint) as strict:
+        bucket, refusal = service.new_bucket(), Answer(403, b"<Error><Code>InvalidAccessKeyId</Code></Error>")
+        service.put(bucket, "k", b"stored")
+        strict.answer(lambda request: "=TEAM/" not in request.headers.get("authorization", ""), refusal)
+        options = service.options | {"alluxio.underfs.s3.endpoint": strict.endpoint}
+        given = [*(f"--option={name}={value}" for name, value in options.items()), f"--option=@{keys}"]
+        with cluster.running(tmp_path / "old", workers=0) as old:
+            assert old.alluxio("fs", "mount", "--readonly", *given, "/team", f"s3://{bucket}/").returncode == 0
+            assert old.alluxio("journal", "backup", "--local", tmp_path / "backups").returncode == 0
+        file = next((tmp_path / "backups").glob("*.gz"))
+        assert SECRET.encode() not in gzip.decompress(file.read_bytes())
+        of_servers = {"s3a.accessKeyId": "TEAM", "s3a.secretKey": SECRET}
+        with (
+            cluster.running(tmp_path / "new", master={SOURCE: str(file), **of_servers}) as new,
+            new.file_system() as fs,
+        ):
+            with pytest.raises(AlluxioError, match=r"/team lacks s3a\.accessKeyId, s3a\.secretKey") as caught:
+                fs.read_bytes("/team/k")
+            (line,) = set(re.findall(r"`alluxio (fs updateMount .*?)`", str(caught.value)))
+            assert line in new.alluxio("journal", "verify", file).stdout and line in new.master.log_text()
+            assert new.alluxio(*shlex.split(line.replace("FILE", str(keys)))).returncode == 0
+            assert fs.read_bytes("/team/k") == b"stored" and fs.mount_table()["/team"].is_read_only
 
 
 @pytest.mark.hdfs

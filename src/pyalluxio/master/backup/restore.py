@@ -129,6 +129,8 @@ class Restore:
             await self._apply(file, source, summary)
         self.entry_count, self.duration_ms = summary.entry_count, round(1000 * (time.monotonic() - began_s))
         log.info("%s is restored completely.", source)
+        for advice in summary.missing_keys:
+            log.warning("%s", advice)
         return True
 
     async def _complete_forced_quorum(self) -> None:

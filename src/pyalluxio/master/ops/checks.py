@@ -7,7 +7,7 @@ further down. The folders above a limit only show their status and the way to th
 Reserved paths hold the data of all users. They are neither created nor loaded; if a namespace has one from an earlier
 version, only superusers reach it.
 
-A backup has the credentials of all mounts and the names of all files. It may lie in any storage, also in one that is
+A backup has the names of all files, and before 0.7 the keys of all mounts. It may lie in any storage, also one that is
 mounted or shared years later, and a bucket keeps no mode for it. So secure mode goes by its name, and treats it as
 beyond the limits of every credential but an administrator's. That also keeps others from renaming or forging one.
 """

@@ -68,6 +68,7 @@ class StorageHealth:
     is_throttled  returns whether requests wait for a limit of the mount; their duration then raises no suspicion
                   as long as others are answered
     busy_wait_s   replaces `wait_s` while the service itself throttles
+    advice        a sentence for every failure, if its likely cause is known
     """
 
     def __init__(
@@ -77,7 +78,9 @@ class StorageHealth:
         wait_s: float,
         is_throttled: Callable[[], bool] = lambda: False,
         busy_wait_s: float = 0.0,
+        advice: str = "",
     ) -> None:
+        self._advice = advice and f" {advice}"
         self._busy_wait_s = max(wait_s, busy_wait_s)
         self._is_busy = False
         self._is_throttled = is_throttled
@@ -146,7 +149,7 @@ class StorageHealth:
         except AlluxioError as error:
             self.note_failure()
             may_pass, is_refusal = isinstance(error, UfsError), isinstance(error, REFUSALS)
-            raise StorageFailed(f"{what}: {error}", may_pass=may_pass, is_refusal=is_refusal) from error
+            raise StorageFailed(f"{what}: {error}{self._advice}", may_pass=may_pass, is_refusal=is_refusal) from error
         except TimeoutError:
             if not limit.expired():
                 raise
@@ -279,7 +282,7 @@ class StorageHealth:
         return None
 
     def _went_away(self, error: Exception) -> None:
-        self.reason = reason = str(error) or type(error).__name__
+        self.reason = reason = (str(error) or type(error).__name__) + self._advice
         is_refused, at_s = isinstance(error, REFUSALS), now_s()
         if isinstance(error, Throttled):
             self._throttled_s = at_s

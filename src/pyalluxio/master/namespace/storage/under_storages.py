@@ -48,6 +48,7 @@ from pyalluxio.retry import now_s
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, fingerprint
 from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
 from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus
+from pyalluxio.ufs.left_out_keys import advice_on_keys
 from pyalluxio.ufs.limited import limited
 from pyalluxio.ufs.limits import Limits, confirming, limits_of, urgently
 from pyalluxio.ufs.local.local import LocalUfs
@@ -128,7 +129,8 @@ class UnderStorages:
             uri = "" if mount is None else mount.ufs_uri
             patience, has_waiters = Patience.of(self._conf), self.throttles(mount_id).has_waiters
             probe = partial(urgently, lambda: self.of_mount(mount_id).status(uri))
-            health = StorageHealth(uri, probe, patience.outage_s, has_waiters, patience.throttling_s)
+            advice = "" if mount is None else advice_on_keys(mount.path, mount)
+            health = StorageHealth(uri, probe, patience.outage_s, has_waiters, patience.throttling_s, advice)
             if mount is not None:
                 self._health[mount_id] = health
         return health
