@@ -83,7 +83,9 @@ class SharedCluster:
             self._hosts.boot_with_disk(name)
         command = f"up s3://{BUCKET}"
         if host_count > 1:
-            command = re.findall(r"join \S+ --master", self.alluxio(f"{command} --share"))[0]
+            token = re.findall(r"alxj_master_[\w-]+", self.alluxio(f"{command} --share"))[0]
+            self._hosts.profile += f"export ALLUXIO_JOIN_TOKEN={token}\n"
+            command = "join --master"
         for name in self._names[1:-1]:
             self.alluxio(command, name)
         self.alluxio(f"{command} --mount {MOUNT_POINT}", self._names[-1])

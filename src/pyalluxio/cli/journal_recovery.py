@@ -41,8 +41,8 @@ _LINES = """\
 {done} {survives}
 These lines add a host, or bring an old one back with its data; keep them secret:
 
-  alluxio join {master} --master
-  alluxio join {worker}
+  ALLUXIO_JOIN_TOKEN={master} alluxio join --master
+  ALLUXIO_JOIN_TOKEN={worker} alluxio join
 """
 
 

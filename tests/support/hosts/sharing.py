@@ -57,7 +57,7 @@ def token_in(text: str, role: str) -> str:
 
 def type_lines(site: Site, lines: list[pages.Typed], printed: str) -> list[str]:
     def filled(line: str) -> str:
-        return re.sub(r"(\w+)_TOKEN", lambda match: token_in(printed, match[1].lower()), line)
+        return re.sub(r"\b(MASTER|WORKER)_TOKEN", lambda match: token_in(printed, match[1].lower()), line)
 
     return [site.run(line.host, filled(line.command)) for line in lines]
 

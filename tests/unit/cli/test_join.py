@@ -36,6 +36,21 @@ def test_a_token_is_read_as_mail_and_editors_leave_it(encoding: str, tmp_path: P
     assert join.read_token(str(tmp_path / "token")) == TOKEN
 
 
+def test_a_token_is_taken_from_the_variable_or_asked_for(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Advice says only `alluxio join`. Scripts for version 0.6 still pass the token itself."""
+    monkeypatch.setenv(join.VARIABLE, TOKEN.text())
+    assert (join.read_token(None), capsys.readouterr().err) == (TOKEN, "")
+    assert join.read_token(TOKEN.text()) == TOKEN and join.VARIABLE in capsys.readouterr().err
+    monkeypatch.delenv(join.VARIABLE)
+    with pytest.raises(InvalidArgument, match=join.VARIABLE):
+        join.read_token(None)
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("click.termui.hidden_prompt_func", lambda prompt: TOKEN.text())
+    assert join.read_token(None) == TOKEN
+
+
 def test_a_part_of_a_token_is_refused_and_never_shown() -> None:
     """A cut address would lead to another host, and errors end up in tickets."""
     text = TOKEN.text()

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Mapping, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -19,12 +21,13 @@ if TYPE_CHECKING:
     from pyalluxio.client.file_system import AsyncFileSystem
 
 _BUCKETS = ("s3://", "s3a://", "gs://")
+OPTION_HELP = "A property of the storage; or @FILE with a line for each, which keeps keys from other users' `ps`."
 
 
 def mount_options(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options of a mount point to a command."""
     for option in (
-        click.option("--option", "properties", multiple=True, metavar="KEY=VALUE", help="A property of the storage."),
+        click.option("--option", "properties", multiple=True, metavar="KEY=VALUE", help=OPTION_HELP),
         click.option("--shared", is_flag=True, help="Give all users the access of the mounting user."),
         click.option("--readonly", is_flag=True, help="Refuse changes below the mount point."),
     ):
@@ -33,21 +36,31 @@ def mount_options(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def properties_of(texts: Sequence[str]) -> dict[str, str]:
-    """Return the properties of `key=value` texts, and warn of misspelled keys.
+    """Return the properties of `key=value` and `@file` texts, and warn of misspelled keys.
 
     Raises:   InvalidArgument: no key; a text may be secret and is not shown.
     """
     from pyalluxio.cli.storage.option_names import warning_for
 
     properties = {}
-    for text in texts:
+    for text in chain.from_iterable(map(_lines_of, texts)):
         key, separator, value = text.partition("=")
         if not separator or not key:
-            raise InvalidArgument("--option needs key=value.")
+            raise InvalidArgument("--option needs key=value, or @FILE with such lines.")
         if warning := warning_for(key):
             click.echo(f"Warning: {printable(warning)}", err=True)
         properties[key] = value
     return properties
+
+
+def _lines_of(text: str) -> list[str]:
+    """Return a text itself, or for `@file` the lines of that file without comments. Raises ConfigurationError."""
+    if not text.startswith("@"):
+        return [text]
+    from pyalluxio.conf import text_file
+
+    lines = map(str.strip, text_file.read_lines(os.path.expanduser(text[1:])))  # noqa: PTH111 - pathlib loads slowly
+    return [re.sub(r"\s*=\s*", "=", line, count=1) for line in lines if line and not line.startswith("#")]
 
 
 def warn_of_options(uri: str, options: Mapping[str, str]) -> None:

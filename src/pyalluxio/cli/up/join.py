@@ -49,7 +49,7 @@ HEARD_WITHIN_S = 5
 
 
 @click.command(context_settings=HELP_NAMES)
-@click.argument("source", metavar="[TOKEN]", required=False)
+@click.argument("source", metavar="[FILE]", required=False)
 @click.option("--master", "is_master", is_flag=True, help="Also run a master; it needs a master's token.")
 @click.option("--mount", "mount_at", metavar="DIR", help="Also show the storage, or all of several, in this folder.")
 @click.option("-o", "mount_options", multiple=True, metavar="OPTIONS", help="For the folder of --mount.")
@@ -73,14 +73,14 @@ def join(
 ) -> None:
     """Add this host to a cache that `up --share` has started.
 
-    TOKEN is a token, a file with one, or - for standard input; by default it is in ALLUXIO_JOIN_TOKEN. It decides
+    The token is in FILE (- for standard input) or in ALLUXIO_JOIN_TOKEN; otherwise the command asks for it. It decides
     whether this host becomes a master, a worker or only a client. Masters and workers use the storage's credentials of
     this shell. Afterwards, `down` and `up` stop and start this host, and `leave` removes it. On a host that has
     got a new address, or whose certificate has ended, `join` enrolls it again with its data.
 
     \b
     Examples:
-      alluxio join alxj_master_... --master
+      ALLUXIO_JOIN_TOKEN=alxj_master_... alluxio join --master
       alluxio join ~/worker.token --mount ~/lake --systemd
     """
     context, token = click.get_current_context(), read_token(source)
@@ -119,17 +119,21 @@ def join(
 
 
 def read_token(source: str | None) -> JoinToken:
-    """Return the token of the command line. Raises InvalidArgument, which never shows what was given."""
+    """Return the token of the command. Raises InvalidArgument, which never shows what was given."""
     text = os.environ.get(VARIABLE, "") if source is None else source
+    if source is None and not text and sys.stdin.isatty():
+        text = click.prompt("Token", hide_input=True, err=True)
     if not text.strip():
-        raise InvalidArgument(f"Give the token that `up --share` or `invite` has printed, or set {VARIABLE}.")
+        raise InvalidArgument(f"Set {VARIABLE} to the token that `up --share` or `invite` has printed, or name a file.")
+    if source is not None and source.lstrip().startswith(join_token.PREFIX):
+        report(f"Warning: Other users of this host can see a token in an argument. Next time, put it in {VARIABLE}.")
     if not text.lstrip().startswith(join_token.PREFIX):
         try:
             with contextlib.nullcontext(sys.stdin.buffer) if text == "-" else Path(text).open("rb") as file:
                 text = text_file.decode(file.read(TOKEN_FILE_BYTES_MAX), "The token's file").content
         except OSError as error:
             raise InvalidArgument(
-                f"TOKEN neither begins with {join_token.PREFIX}, nor is it a file with a token ({error.strerror})."
+                f"The token does not begin with {join_token.PREFIX}, nor is it a file with one ({error.strerror})."
             ) from None
     return JoinToken.parse(text)
 

@@ -46,8 +46,8 @@ _OF_THE_HOST = ("mount_at", "mount_options", "write_type", "fallback", "cache_si
 _LINES = """
 The cache is shared. Run one of these lines on each further host, and keep them secret:
 
-  alluxio join {master[0]} --master
-  alluxio join {worker[0]}
+  ALLUXIO_JOIN_TOKEN={master[0]} alluxio join --master
+  ALLUXIO_JOIN_TOKEN={worker[0]} alluxio join
 
 master    reads and writes all storages, and administers the cache ({master[1]})
 worker    reads and writes all storages ({worker[1]})
@@ -177,7 +177,7 @@ def enroll_again(cache: HostCache, host: str) -> None:
 
     if reenrollment.is_only_master(cache):
         reenrollment.move_only_master(cache, host)
-        report(f"Other hosts find it after `alluxio join TOKEN --via {host}`, with a valid token of their role.")
+        report(f"Other hosts find it after `alluxio join --via {host}`, with a valid token of their role.")
         return
     host_certificate.renew_own(cache.folder / settings.TLS_FOLDER)
     try:
@@ -188,7 +188,7 @@ def enroll_again(cache: HostCache, host: str) -> None:
             "run `alluxio journal force-quorum` here."
         ) from None
     except LoginRefused as error:
-        raise LoginRefused(f"{error} `alluxio join TOKEN --master` enrolls this host again with its data.") from None
+        raise LoginRefused(f"{error} `alluxio join --master` enrolls this host again with its data.") from None
     token = JoinToken.parse(invite.create(cache, MASTER, OWN_TOKEN_MS)[0])
     reenrollment.enroll_again(cache, token, host, token.masters)
 

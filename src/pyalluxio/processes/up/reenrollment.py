@@ -34,7 +34,7 @@ from pyalluxio.processes.share.settings import CLIENT, MASTER, WORKER
 from pyalluxio.processes.up import enrollment, host_cache, recovery, shared_cluster
 from pyalluxio.processes.up.host_cache import HostCache
 
-_AS_NEW_HOST = "If this folder is a copy, delete it, and run `alluxio join TOKEN` to make this machine a new host."
+_AS_NEW_HOST = "If this folder is a copy, delete it, and run `alluxio join` to make this machine a new host."
 
 
 def folder_to_join(role: str, report: Report) -> Path:
