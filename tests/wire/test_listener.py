@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import socket
 import ssl
 import subprocess
@@ -15,8 +14,9 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.wire.server import own_user
+from pyalluxio.wire.server import admission
 from pyalluxio.wire.server.listener import Listener, Slot
+from tests.support.strangers import connect_as_stranger, needs_root
 from tests.support.waiting import until
 from tests.support.wire.http2_server import WRITE, on_uvloop, served
 
@@ -153,31 +153,14 @@ def test_the_journal_gets_a_descriptor_when_nothing_else_does(tmp_path: Path) ->
     assert (tmp_path / "raft-meta").read_bytes() == b"49"
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can connect as another user")
+@needs_root
 @on_uvloop
 async def test_a_private_port_serves_no_other_user(monkeypatch: pytest.MonkeyPatch) -> None:
     """Through the cache of `alluxio up`, any user of the host could read and write the files of its owner."""
     async with echoing(connections_max=8, idle_s=60) as (listener, connect):
-
-        async def as_stranger() -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-            stranger = socket.socket()
-            os.fchown(stranger.fileno(), 65534, 65534)  # as if that user had opened it
-            stranger.connect(("127.0.0.1", listener.port))
-            return await asyncio.open_connection(sock=stranger)
-
         for is_restricted in (False, True):
-            monkeypatch.setattr(own_user.OF_THIS_PROCESS, "is_restricted", is_restricted)
-            reader, writer = await as_stranger()
+            monkeypatch.setattr(admission.OF_THIS_PROCESS, "is_restricted", is_restricted)
+            reader, writer = await asyncio.open_connection(sock=connect_as_stranger(listener.port))
             assert await is_served(reader, writer) != is_restricted
             writer.transport.abort()
             assert await is_served(*await connect())
-
-
-def test_a_caller_who_has_closed_has_no_user() -> None:
-    """The kernel shows such a socket as root's: a stranger could send a request and close before it is accepted."""
-    assert own_user.is_available()
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        with socket.create_connection(server.getsockname()) as caller:
-            caller.sendall(b"request")
-        with server.accept()[0] as connection:
-            assert own_user.peer_user_id(connection) is None

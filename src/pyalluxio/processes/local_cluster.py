@@ -37,6 +37,7 @@ from pyalluxio.conf.masked import masked
 from pyalluxio.conf.sources import is_mistyped
 from pyalluxio.conf.values import parse_size_bytes
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
+from pyalluxio.processes import local_guards
 from pyalluxio.processes.local import proc, starting
 from pyalluxio.processes.local.folder_claim import CLAIM_FILE
 from pyalluxio.processes.local.local_process import STOP_TIMEOUT_S, LocalProcess, StartFailed, WasRemoved, make_folder
@@ -411,6 +412,8 @@ class LocalCluster:
     def write(self, overrides: Mapping[str, str] | None = None) -> None:
         """Write `cluster.json` and `conf/`; `overrides` are the properties to keep after a failed start."""
         make_folder(self.folder)
+        with contextlib.suppress(PermissionError):  # a volume of another user, whose subfolders are closed anyway
+            self.folder.chmod(0o700)  # it gets copies of the user's data
         kept = worth_keeping(self.overrides if overrides is None else overrides)
         content = {
             "version": FORMAT_VERSION,
@@ -467,7 +470,7 @@ def create_or_start(
             ports = [dict(member.ports) for member in cluster.members]
             cluster.add_job_ports()
             cluster.overrides |= cluster.move_ports(overrides, report)
-            _check_properties(cluster, warn)
+            _check_properties(cluster, warn, report)
             _check_same_security(cluster, remembered)
             _check_backup(cluster, overrides, report)
             if ports != [member.ports for member in cluster.members] or not cluster.formatted or cluster.is_shared:
@@ -487,7 +490,7 @@ def create_or_start(
             cluster = make(
                 folder, 1 if masters is None else masters, 1 if workers is None else workers, overrides, report
             )
-            _check_properties(cluster, warn)
+            _check_properties(cluster, warn, report)
         except BaseException:
             remove_lock(folder, whole=folder_is_new)
             raise
@@ -551,7 +554,7 @@ def _check_same_security(cluster: LocalCluster, remembered: Mapping[str, str]) -
         )
 
 
-def _check_properties(cluster: LocalCluster, warn: Warn) -> None:
+def _check_properties(cluster: LocalCluster, warn: Warn, report: Report) -> None:
     """Pass the configurations of a cluster's processes to `warn`, as these will see them.
 
     Raises:  ConfigurationError: a process would not start with one.
@@ -565,6 +568,8 @@ def _check_properties(cluster: LocalCluster, warn: Warn) -> None:
         configuration = conf.load(members[0].role, overrides={**properties, **place}, environ=environ)
         warn(configuration)
         validate.require_valid(configuration)
+        if members[0].role == "master" and (missing := local_guards.why_missing("master", configuration)):
+            report(f"Warning: {missing}")
 
 
 def _check_backup(cluster: LocalCluster, overrides: Mapping[str, str], report: Report) -> None:

@@ -1,4 +1,7 @@
-"""`ProcessService`: superusers change the log levels of a running process, and fetch its data for troubleshooting."""
+"""`ProcessService`: superusers change the log levels of a running process, and fetch its data for troubleshooting.
+
+The leader also asks other masters about its callers here; see `master/rpc/security/host_paths.py`.
+"""
 
 from __future__ import annotations
 
@@ -7,14 +10,17 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
 from pyalluxio.conf import Configuration
+from pyalluxio.errors import InvalidArgument
 from pyalluxio.obs import log as log_settings
 from pyalluxio.processes.troubleshooting_data import PARTS, PIECE_BYTES, Wanted, collect
 from pyalluxio.wire.gen import process_pb2 as pb
+from pyalluxio.wire.server import own_user
 from pyalluxio.wire.server.handlers import Call
 
 log = logging.getLogger(__name__)
 
 SERVICE = "pyalluxio.process.ProcessService"
+CONNECTIONS_MAX = 64
 
 
 class ProcessService:
@@ -42,6 +48,15 @@ class ProcessService:
                 request.level,
             )
         return pb.LogLevelResponse(logger=request.logger, level=log_settings.level_of(request.logger))
+
+    def identify_caller(self, request: pb.Connections, call: Call) -> pb.CallerIdentity:
+        if len(request.connections) > CONNECTIONS_MAX:
+            raise InvalidArgument(f"A caller has at most {CONNECTIONS_MAX} connections from one port.")
+        connections = [
+            own_user.Connection(each.caller, each.caller_port, each.server, each.server_port)
+            for each in request.connections
+        ]
+        return pb.CallerIdentity(is_own_user=own_user.has_opened(connections))
 
     async def collect(self, request: Any, call: Call) -> AsyncIterator[Any]:
         self._check_superuser(call.user)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -10,7 +9,9 @@ from typing import TYPE_CHECKING, Final
 
 from pyalluxio.conf import text_file
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.processes.local_guards import is_loopback, why_missing, with_guards
 from pyalluxio.wire.auth import expiry, tls
+from pyalluxio.wire.server import own_user
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -20,7 +21,9 @@ TURN_ON: Final = "Unless a firewall admits only trusted hosts, turn on secure mo
 
 def at_start(role: str, conf: Configuration) -> Iterator[str]:
     """Yield the warnings for a process that starts with this configuration."""
-    if exposed := exposure(role, conf.text_or_none):
+    if missing := why_missing(role, conf):
+        yield missing
+    if exposed := exposure(role, with_guards(role, conf).text_or_none):
         yield f"{exposed} {TURN_ON}"
     for text in expiring_files(conf):
         yield f"{text} {expiry.RENEW}"
@@ -39,7 +42,7 @@ def exposure(role: str, value_of: Callable[[str], str | None]) -> str:
     def is_true(key: str) -> bool:
         return (value_of(key) or "").lower() == "true"
 
-    if role not in ("master", "worker") or is_true(tls.SECURE):
+    if role not in ("master", "worker") or is_true(tls.SECURE) or is_true(own_user.PROPERTY):
         return ""
     keys = (f"alluxio.{role}.bind.host", f"alluxio.{role}.web.bind.host")
     host = next((host for key in keys if not is_loopback(host := value_of(key) or "0.0.0.0")), None)
@@ -59,10 +62,3 @@ def expiring_files(conf: Configuration) -> Iterator[str]:
                 ends_s = expiry.expiry_s(text_file.read(path).content.encode(), is_authority=key == tls.CA)
                 if ends_s is not None and expiry.is_near(ends_s, now_s := time.time()):
                     yield expiry.sentence(path, ends_s, now_s)
-
-
-def is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host.lower() == "localhost"

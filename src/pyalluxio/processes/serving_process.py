@@ -29,7 +29,7 @@ from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.worker import worker_port
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.ufs.registry import load_libraries
-from pyalluxio.wire.server import own_user
+from pyalluxio.wire.server import admission
 from pyalluxio.wire.server.options import group_mapping
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.hits.misses import Misses
@@ -78,7 +78,7 @@ async def _main() -> NoReturn:
 async def _serve(link: Link, reporter: Reporter) -> None:
     settings: worker_port.Settings = pickle.loads(await reporter.settings())  # from our own parent
     conf = settings.conf
-    own_user.OF_THIS_PROCESS.is_restricted = conf.boolean(own_user.PROPERTY)
+    admission.OF_THIS_PROCESS.configure(conf)
     leases = LeaseTable()
     if settings.leases is not None:
         leases.attach(settings.leases)

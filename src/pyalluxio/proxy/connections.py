@@ -22,6 +22,9 @@ import httptools
 
 from pyalluxio.proxy.exchange import Exchange, last_response
 from pyalluxio.proxy.receive_buffer import NARROW_BYTES, ReceiveBuffer, SmallSegments
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.refused import RefusedConnection
+from pyalluxio.proxy.s3 import documents
 from pyalluxio.proxy.slow_readers import PatientProtocol
 from pyalluxio.wire.auth.tls import Tls, server_context
 from pyalluxio.wire.server import open_files
@@ -56,6 +59,7 @@ class Server:
             connections_max=min(CONNECTIONS_MAX + EXTRA_CONNECTIONS, open_files.share(DESCRIPTORS_SHARE)),
             idle_s=IDLE_S,
             tls=None if tls is None else server_context(tls),
+            refusing=_refused,
         )
 
     async def close(self) -> None:
@@ -68,6 +72,12 @@ class Server:
             await asyncio.wait(self.connections.values(), timeout=STOP_GRACE_S)
         if unfinished := [task for task in self.connections.values() if task.cancel()]:
             await asyncio.wait(unfinished, timeout=STOP_GRACE_S / 4)
+
+
+def _refused(slot: Slot, why: str) -> RefusedConnection:
+    """S3 clients show a reason only if it is in the document of an error."""
+    document = documents.DECLARATION + documents.of_refusal(Refusal("AccessDenied", why), "", "")
+    return RefusedConnection(slot, document.decode())
 
 
 class _Connection(PatientProtocol):

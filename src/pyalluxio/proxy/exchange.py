@@ -15,6 +15,7 @@ from wsgiref.handlers import format_date_time
 
 from pyalluxio.obs.request_id import new_id
 from pyalluxio.proxy.receive_buffer import ReceiveBuffer
+from pyalluxio.wire.server.http2.listening import peer_name
 
 Pieces = AsyncGenerator[bytes | memoryview, None]
 
@@ -87,6 +88,11 @@ class Exchange:
     @property
     def certificate(self) -> Mapping[str, Any] | None:
         return self._line.certificate
+
+    @property
+    def peer(self) -> str:
+        """The client's address and port, as gRPC names its callers."""
+        return peer_name(self._line.transport.get_extra_info("peername"))
 
     @property
     def receive_buffer(self) -> ReceiveBuffer:

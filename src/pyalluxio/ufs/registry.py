@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from pyalluxio.errors import ConfigurationError, InvalidArgument
+from pyalluxio.passwords import shown_uri
 from pyalluxio.portable import IS_LINUX
 from pyalluxio.schemes import BUCKET_SCHEMES, is_bucket, scheme_of
 from pyalluxio.ufs import nowhere
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
 
 OPENS_FOLDERS = "alluxio.underfs.local.enabled"
+# The options of a mount that name a file on the servers.
+_FILE_OPTIONS = ("fs.gcs.credential.path",)
 
 Factory = Callable[[str, Mapping[str, str], "Configuration | None"], Ufs]
 
@@ -97,6 +100,20 @@ def require_allowed(uri: str, conf: Configuration | None) -> None:
 
 def is_folder(uri: str) -> bool:
     return _factories.get(scheme_of(uri)) is _open_local
+
+
+def host_path_of(uri: str, options: Mapping[str, str], conf: Configuration) -> str:
+    """Return a file or folder of the servers' hosts that a mount names; "" if there is none.
+
+    An option may also change the servers' own value of a property, which refers to that option with `${…}`.
+    """
+    if is_folder(folder := shown_uri(uri)):
+        return folder
+    of_mount = conf.with_mount_options(options)
+    for key in _FILE_OPTIONS:
+        if of_mount.raw(key) != conf.raw(key) or of_mount.text_or_none(key) != conf.text_or_none(key):
+            return of_mount.raw(key) or ""
+    return ""
 
 
 def why_unusable(uri: str) -> str:

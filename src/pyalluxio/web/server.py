@@ -12,6 +12,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.proxy.credentials import CERTIFICATE_KEY
+from pyalluxio.proxy.refused import RefusedConnection
 from pyalluxio.proxy.slow_readers import PatientProtocol
 from pyalluxio.shielding import wait_for_event
 from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
@@ -96,7 +97,12 @@ class _Server(uvicorn.Server):
         assert sockets, "the process binds its ports itself"
         await super().startup([])
         self._listener = Listener(
-            sockets, self._connection, connections_max=self._connections_max, idle_s=self._idle_s, tls=self.config.ssl
+            sockets,
+            self._connection,
+            connections_max=self._connections_max,
+            idle_s=self._idle_s,
+            tls=self.config.ssl,
+            refusing=RefusedConnection,
         )
 
     async def main_loop(self) -> None:

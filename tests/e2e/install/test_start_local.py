@@ -11,6 +11,7 @@ import socket
 import stat
 import subprocess
 import sys
+import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,6 +20,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.processes.local import proc
+from tests.support import strangers
 from tests.support.e2e.local_cluster import (
     TIMEOUT_S,
     alluxio,
@@ -92,6 +94,22 @@ def test_it_listens_on_the_loopback_only(folder: Path) -> None:
         addresses = listening_addresses(row["pid"])
         assert addresses
         assert addresses <= LOOPBACK
+
+
+@strangers.needs_root
+def test_other_users_and_web_sites_are_kept_out(folder: Path) -> None:
+    """Another user could state the superuser's name, and any site could point its own name at the pages."""
+    described = start(folder)
+    for row in described["masters"] + described["workers"]:
+        ports = {kind: int(row[kind].rpartition(":")[2]) for kind in ("rpc", "job", "web") if kind in row}
+        assert strangers.is_refused_by_http(ports.pop("web"))
+        assert all(map(strangers.is_refused_by_grpc, ports.values()))
+        request = urllib.request.Request(f"http://{row['web']}/", headers={"Host": "site.example"})
+        with pytest.raises(urllib.error.HTTPError, match="403") as refusal:
+            urllib.request.urlopen(request, timeout=TIMEOUT_S)
+        refusal.value.close()
+    for closed in (folder, folder / "worker1/tier/alluxioworker"):
+        assert stat.S_IMODE(closed.stat().st_mode) == 0o700
 
 
 def test_a_second_start_keeps_what_runs(folder: Path) -> None:

@@ -29,6 +29,7 @@ from pyalluxio.processes.local import proc
 from pyalluxio.processes.local.local_process import LocalProcess
 from pyalluxio.processes.up.host_cache import HostCache
 from tests.peer.hdfs import HdfsServer
+from tests.support import strangers
 from tests.support.e2e import mounted
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in
 from tests.support.hosts import pages
@@ -86,14 +87,6 @@ def endpoint_client(user: User, key_id: str) -> Any:
     return Session().create_client("s3", "us-east-1", endpoint_url=user.endpoint, **keys)
 
 
-def is_closed_to_others(port: int) -> bool:
-    with socket.socket() as stranger:
-        os.fchown(stranger.fileno(), 65534, 65534)  # as if that user had opened it
-        stranger.settimeout(20)  # less than a silent connection is kept
-        stranger.connect(("127.0.0.1", port))
-        return stranger.recv(1) == b""
-
-
 def is_download(request: Request) -> bool:
     return request.method == "GET" and request.path.endswith(".csv")
 
@@ -135,8 +128,10 @@ def test_from_a_bucket_to_a_cached_read(user: User, s3: S3Server, service: OddSe
     assert re.match(rf"Cache of s3://{bucket}/shop/2026/? The S3 endpoint is {user.endpoint}\. .*Saved\d", shown), shown
     assert not re.search("Term|leads|uploads", shown)
     if os.geteuid() == 0:
-        for port in (user.port, *(member.ports[kind] for member in cluster.members for kind in ("rpc", "web"))):
-            assert is_closed_to_others(port), "another user could mount this user's home folder"
+        for port in (user.port, *(member.ports["web"] for member in cluster.members)):
+            assert strangers.is_refused_by_http(port), "another user could read this user's files"
+        for member in cluster.members:
+            assert strangers.is_refused_by_grpc(member.ports["rpc"])
 
     s3_client, key = endpoint_client(user, "any"), {"Bucket": bucket, "Key": "shop/2026/large"}
     for is_completed in (True, False):  # `down` would wait for the parts of either

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client import FileSystem
-from pyalluxio.client.read.fallback_rules import ENABLED, PERMISSIONS
+from pyalluxio.client.read.fallback_rules import ENABLED, PERMISSIONS, SINGLE_USER
 from pyalluxio.errors import Unavailable
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import proxy
@@ -121,8 +121,9 @@ def test_an_unchanged_object_meets_its_etag_in_an_outage_and_after_it(s3: S3Serv
 
 def test_the_default_gives_no_wrong_answer_and_no_wider_access(s3: S3Server, tmp_path: Path) -> None:
     """An outage would hide the files that only the cluster has, or open a bucket to users whom it refuses."""
+    of_many_users = NO_SAFE_MODE | {SINGLE_USER: "false"}
     with ExitStack() as stack:
-        cluster = stack.enter_context(clusters.running(tmp_path, workers=0, master=NO_SAFE_MODE))
+        cluster = stack.enter_context(clusters.running(tmp_path, workers=0, master=of_many_users))
         with cluster.file_system() as fs:
             mirror, writable, once_writable = (mounted_bucket(fs, s3, read_only=each) for each in (True, False, False))
             fs.create_directory(f"/{once_writable}/d/unstored", recursive=True, write_type="MUST_CACHE")

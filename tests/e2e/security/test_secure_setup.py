@@ -257,6 +257,7 @@ def test_a_running_installation_with_data_becomes_secure(tmp_path: Path) -> None
     (tmp_path / "underFSStorage").mkdir()
     properties = own_ports() | {
         "alluxio.master.hostname": "localhost",
+        "alluxio.security.own.user.only": "false",  # like a cluster of several hosts
         "alluxio.worker.hostname": "localhost",
         "alluxio.worker.ramdisk.size": "256MB",
         "alluxio.worker.serving.processes": "1",

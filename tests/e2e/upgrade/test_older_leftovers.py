@@ -68,7 +68,7 @@ def test_the_doctor_finds_them_and_its_advice_removes_them(tmp_path: Path, s3: S
         assert done.returncode == 0, done.stdout + done.stderr
 
         assert not reported()
-        assert [file.name for file in servers.tier.rglob("*") if file.is_file()] == [".worker"]
+        assert {file.name for file in servers.tier.rglob("*") if file.is_file()} == {".private", ".worker"}
         theirs = [f"taken.{write_type}" for write_type in sorted(WRITE_TYPES)]
         local = sorted(file.name for file in servers.ufs.rglob("*") if file.is_file())
         assert (local, sorted(s3.keys(bucket))) == (theirs, ["old.CACHE_THROUGH", *theirs])

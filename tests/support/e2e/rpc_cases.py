@@ -165,7 +165,7 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
             "ListQuotas": refused(),
         },
         "ShareService": {"SyncShares": refused(askedFileIds=[it.file_id])},
-        "ProcessService": {"LogLevel": refused(level="DEBUG"), "Collect": refused()},
+        "ProcessService": {"LogLevel": refused(level="DEBUG"), "Collect": refused(), "IdentifyCaller": refused()},
         "BlockMasterClientService": {
             "GetBlockInfo": reads(blockId=it.block_id) + refused(askedBlockIds=[it.block_id]),
             "DecommissionWorker": refused(**worker),

@@ -73,6 +73,7 @@ OWN_KEYS = {
     "alluxio.network.tls.key.path",
     "alluxio.network.tls.mutual.enabled",
     "alluxio.security.credential.check.interval",
+    "alluxio.security.allowed.networks",
     "alluxio.security.own.user.only",
     "alluxio.master.rpc.addresses.file",
     "alluxio.master.share.folder",

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import grpc
 import pytest
+from tests.support import strangers
 from tests.support.certificates import Authority, Files
 from tests.support.journal.callers import H1, H2, H3, Caller, Names
 from tests.support.journal.transport_member import HOST, Member, heartbeat
@@ -20,6 +21,7 @@ from pyalluxio.journal.transport.grpc_transport import GrpcTransport
 from pyalluxio.journal.transport.options import TransportOptions, path
 from pyalluxio.wire.auth.callers import KnownAddresses, address_of
 from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.server.admission import OF_THIS_PROCESS
 
 JOURNALS = ["h1:19200", "h2:19200", "h3:19200"]
 
@@ -196,6 +198,22 @@ def vote_of_a_stranger(port: int, credentials: grpc.ChannelCredentials | None = 
     code = caught.value.code()
     assert isinstance(code, grpc.StatusCode)
     return code
+
+
+@strangers.needs_root
+def test_a_local_quorum_refuses_other_unix_users(members: list[Member], monkeypatch: pytest.MonkeyPatch) -> None:
+    """They call from the members' address, and could append any entry to the journal."""
+    monkeypatch.setattr(OF_THIS_PROCESS, "is_restricted", True)
+    admission = Admission(lambda: [f"{HOST}:1"])
+    a, b = started(members, admission), started(members, admission)
+    a.transport.set_peers([b.peer])
+
+    def is_answered() -> bool:
+        a.transport.send([heartbeat(a.id, b.id, 7)])
+        return bool(a.messages)
+
+    wait_until(is_answered, what="an answer to the own user")
+    assert strangers.is_refused_by_grpc(b.port, path("requestVote"))
 
 
 def test_members_hear_each_other_under_tls_and_a_user_is_refused(tmp_path: Path, members: list[Member]) -> None:

@@ -19,12 +19,12 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.obs import log
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.obs.standard_output import copy_log_if_wanted
-from pyalluxio.processes import installation, security_warnings
+from pyalluxio.processes import installation, local_guards, security_warnings
 from pyalluxio.processes.local import proc, ready
 from pyalluxio.processes.local.local_process import make_folder
 from pyalluxio.processes.validation import folders
 from pyalluxio.ufs.objects import upload_buffer
-from pyalluxio.wire.server import open_files, own_user
+from pyalluxio.wire.server import admission, open_files
 
 logger = logging.getLogger(__name__)
 
@@ -60,7 +60,7 @@ def run(invocation: Invocation, role: str) -> NoReturn:
 
 def serve(invocation: Invocation, role: str) -> int:
     """Run the process of `role` to its end; return its exit code."""
-    conf = invocation.configuration(role)
+    conf = local_guards.with_guards(role, invocation.configuration(role))
     installation.require_home(conf)
     logs = Path(conf.text("alluxio.logs.dir"))
     make_folder(logs)
@@ -80,7 +80,7 @@ def serve(invocation: Invocation, role: str) -> int:
     logger.info("The %s process starts (pid %d)", role, os.getpid())
     logger.info("It may have %d open files", open_files.raise_limit())
     upload_buffer.OF_THIS_PROCESS.configure(conf.size_bytes(upload_buffer.PROPERTY), conf.items(upload_buffer.FOLDERS))
-    own_user.OF_THIS_PROCESS.is_restricted = conf.boolean(own_user.PROPERTY)
+    admission.OF_THIS_PROCESS.configure(conf)
     process_module = import_module(f"pyalluxio.processes.{MODULES[role]}")
     # Imported objects stay until the end, so the garbage collector can skip them.
     gc.freeze()

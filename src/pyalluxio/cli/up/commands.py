@@ -49,7 +49,6 @@ from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.storage import Storage
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.local.host_mounts import file_system_type
-from pyalluxio.wire.server import own_user
 
 DEMO = "demo"
 IS_JOINING = "is_joining"  # in the context: the options of `join` are only for its host
@@ -184,7 +183,7 @@ def up(
         given[fallback_rules.ENABLED] = str(fallback).lower()
     update = cache_settings.fetch(before)
     wanted = update.pending | environment.hadoop_files(installation.text(environment.HADOOP_FILES)) | given
-    wanted = _for_machine(before, cache_size) | _for_own_user(before) | wanted | {PROXY_PORT: str(port)}
+    wanted = _for_machine(before, cache_size) | wanted | {PROXY_PORT: str(port)}
     for_checks = installation.with_overrides(wanted)
 
     def prepare(storage: Storage, address: Mapping[str, str]) -> Storage:
@@ -310,19 +309,6 @@ def _for_machine(cache: HostCache, cache_size: str | None) -> dict[str, str]:
     size_bytes = sizes.cache_bytes(room, None if cache_size is None else bytes_of(cache_size), str(cache.folder))
     found = host_cache.PROPERTIES | sizes.properties(room)
     return {key: value for key, value in found.items() if key not in cache.properties} | {sizes.QUOTA: str(size_bytes)}
-
-
-def _for_own_user(cache: HostCache) -> dict[str, str]:
-    """Return the property that keeps other users out: they could mount any folder with this user's rights."""
-    if own_user.PROPERTY in cache.properties:
-        return {}
-    if own_user.is_available():
-        return {own_user.PROPERTY: "true"}
-    report(
-        "Warning: This kernel does not say who opens a connection, so every user of this host can read and change your "
-        "storages and your files through the cache."
-    )
-    return {}
 
 
 def _require_ready(cache: HostCache, port: int, mount_at: str | None, storage: Storage | None) -> None:

@@ -21,7 +21,16 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, masters_in
-from pyalluxio.errors import AlluxioError, NoLeader, NotLeader, Status, TlsRefused, Unavailable, Unreachable
+from pyalluxio.errors import (
+    AlluxioError,
+    NoLeader,
+    NotLeader,
+    PermissionDenied,
+    Status,
+    TlsRefused,
+    Unavailable,
+    Unreachable,
+)
 from pyalluxio.retry import JITTER
 from pyalluxio.shielding import cancel_and_wait, quiet_task, shield
 
@@ -155,6 +164,7 @@ class LeaderFinder:
         """Return the leader's address, asking the masters at most once; callers retry.
 
         Raises:   NoLeader: this round found none.  TlsRefused: all who answered want another certificate, or none.
+                  PermissionDenied: they do not admit this client.
         """
         if self._leader is not None:
             return self._leader
@@ -285,7 +295,7 @@ class LeaderFinder:
 
 
 def _no_leader(addresses: Sequence[str], answers: dict[str, AlluxioError]) -> AlluxioError:
-    refusals = [error for error in answers.values() if isinstance(error, TlsRefused)]
+    refusals = [error for error in answers.values() if isinstance(error, (TlsRefused, PermissionDenied))]
     if refusals and all(is_unreachable(error) for error in answers.values() if error not in refusals):
         return refusals[0]
 

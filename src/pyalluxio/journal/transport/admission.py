@@ -4,6 +4,8 @@ With TLS, a caller needs a certificate that is valid for the host of a member. W
 to which a member's name resolves. Members are those of the quorum, those that the properties list, and those that a
 superuser admits; a property adds further hosts. In secure mode a revoked certificate is refused, and loses its open
 streams and links. A member that shows one at its own port is sent nothing.
+
+A caller must also be admitted to the ports of this process at all (`wire/server/admission.py`).
 """
 
 from __future__ import annotations
@@ -33,6 +35,7 @@ from pyalluxio.wire.auth.callers import (
     names_of,
 )
 from pyalluxio.wire.auth.tls import Tls, client_context
+from pyalluxio.wire.server.admission import OF_THIS_PROCESS
 from pyalluxio.wire.server.http2.listening import peer_name
 
 log = logging.getLogger(__name__)
@@ -224,6 +227,8 @@ class _Guarded(grpc.GenericRpcHandler):  # type: ignore[misc]  # grpc has no typ
         former_s = math.inf if handler_call_details.method.endswith(VOTE_CALL) else LEAVING_S
 
         def checked(requests: Any, context: grpc.ServicerContext) -> Any:
+            if refusal := OF_THIS_PROCESS.refusal_of_peer(context.peer()):
+                context.abort(grpc.StatusCode.PERMISSION_DENIED, refusal)
             why = self._admission.refusal(context, former_s=former_s)
             if why is not None:
                 self._admission.has_refused = True

@@ -96,7 +96,7 @@ class Backups:
             raise FailedPrecondition(
                 f"Another backup is running: {under_way.uri or under_way.id}. Try again when it is complete."
             )
-        ufs, folder = self._place(directory or self._conf.text(DIRECTORY), on_this_host)
+        ufs, folder = self._place(directory, on_this_host)
         backup = Backup()
         self._backups[backup.id] = backup
         self._running = asyncio.create_task(self._take(backup, ufs, folder), name="backup")
@@ -136,17 +136,22 @@ class Backups:
         finally:
             await ufs.close()
 
-    def _place(self, directory: str, on_this_host: bool) -> tuple[Ufs, str]:
-        """Return the under storage for the file, and the URI of the folder in it."""
+    def folder_of(self, directory: str, *, on_this_host: bool) -> str:
+        """Return the URI of the folder for a backup; arguments as in `begin`. Raises InvalidArgument."""
+        directory = directory or self._conf.text(DIRECTORY)
         if "://" not in directory and not is_local(directory):
             raise InvalidArgument(f'Invalid folder for a backup: "{directory}". Write /folder, or a URI with a scheme.')
         root = root_mount(self._conf)
         if on_this_host or (is_local(root.ufs_uri) and is_local(directory)):
-            folder = f"file://{local_path(directory)}"
-        elif is_local(directory):
-            folder = join_uri(split_uri(root.ufs_uri)[0], directory.strip("/"))
-        else:
-            folder = directory.rstrip("/")
+            return f"file://{local_path(directory)}"
+        if is_local(directory):
+            return join_uri(split_uri(root.ufs_uri)[0], directory.strip("/"))
+        return directory.rstrip("/")
+
+    def _place(self, directory: str, on_this_host: bool) -> tuple[Ufs, str]:
+        """Return the under storage for the file, and the URI of the folder in it."""
+        folder = self.folder_of(directory, on_this_host=on_this_host)
+        root = root_mount(self._conf)
         # Opened at its root: a missing folder is created.
         return open_ufs(join_uri(split_uri(folder)[0], "/"), dict(root.properties), self._conf), folder
 

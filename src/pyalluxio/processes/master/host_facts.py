@@ -17,8 +17,8 @@ from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.obs import waits
 from pyalluxio.passwords import without_passwords
 from pyalluxio.processes.host_watch import HostWatch
+from pyalluxio.processes.local_guards import is_loopback
 from pyalluxio.processes.master.peer_ports import UNREACHED_AFTER_S, PeerPorts
-from pyalluxio.processes.security_warnings import is_loopback
 from pyalluxio.processes.share import settings as share
 from pyalluxio.retry import now_s
 from pyalluxio.wire.gen.problems_pb2 import HostReport, Wait

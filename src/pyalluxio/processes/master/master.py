@@ -60,6 +60,7 @@ from pyalluxio.master.metastore.snapshot_policy import purgeable, take_snapshots
 from pyalluxio.master.restarting_task import restarted
 from pyalluxio.master.rpc.journal_admin_service import JournalMasterClientService
 from pyalluxio.master.rpc.meta_service import MasterStatus
+from pyalluxio.master.rpc.security.host_paths import HostPaths
 from pyalluxio.master.rpc.security.node_admission import ALLOWED as WORKERS_ALLOWED
 from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
 from pyalluxio.master.rpc.snapshot_service import RaftJournalService
@@ -281,6 +282,9 @@ class MasterProcess:
             masters_allowed=self._admission,
         )
         served = [*handlers(parts), *handlers_of(process_service.SERVICE, process)]
+        if not is_secure:
+            host_paths = HostPaths(conf, master.file_system, backups, parts.members, self._options_to_masters(user))
+            served = host_paths.guarded(served)
         if self._recovery is not None:
             from pyalluxio.processes.master.recovery_service import SERVICE, RecoveryService
 

@@ -359,7 +359,7 @@ class HostCache:
             self.save()
         remembered = dict(self.properties)
         self.cluster = local_cluster.create_or_start(
-            self.folder, None, None, properties, wait_s=0.0, report=self._report_moved_port, warn=warn
+            self.folder, None, None, properties, wait_s=0.0, report=self._report_unusual, warn=warn
         )
         processes = self.processes()
         try:
@@ -380,8 +380,8 @@ class HostCache:
         if self.supervisor.running() is None:
             self.supervisor.start()
 
-    def _report_moved_port(self, text: str) -> None:
-        if ": port " in text:
+    def _report_unusual(self, text: str) -> None:
+        if ": port " in text or text.startswith("Warning: "):
             self.report(text)
 
     def stop(self, roles: tuple[str, ...] = ("master", "worker", "proxy")) -> None:

@@ -16,6 +16,7 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes import blocks_after_logout
 from pyalluxio.ufs.registry import load_libraries
 from pyalluxio.wire.auth.tls import SECURE
+from pyalluxio.wire.server import own_user
 from pyalluxio.worker.disk import index_file
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.disk.headroom import Headroom
@@ -84,7 +85,7 @@ def _open_blocks(conf: Configuration, saved: Saved) -> LocalBlocks:
         conf.integer("alluxio.worker.data.tmp.subdir.max"),
         permissions(conf),
         saved=saved,
-        is_private=conf.boolean(SECURE),
+        is_private=conf.boolean(SECURE) or conf.boolean(own_user.PROPERTY),
     )
     for directory in directories:
         spec = directory.spec

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import AsyncGenerator, Callable
 from typing import Any
@@ -21,6 +22,8 @@ from pyalluxio.proxy.rest.arguments import InvalidOptions
 from pyalluxio.proxy.rest.streams import Calls, Streams
 from pyalluxio.proxy.signatures import Chain
 from pyalluxio.proxy.users import Account, Users
+from pyalluxio.ufs.registry import host_path_of
+from pyalluxio.wire.server import own_user
 
 PATHS, STREAMS = "/api/v1/paths/", "/api/v1/streams/"
 OF_PATHS, OF_STREAMS = (*arguments.CALLS, "download-file"), ("read", "write", "close")
@@ -71,6 +74,8 @@ class FileCalls:
                 f"only {self._users.own.user}, who runs this proxy, may {call} through it; {user} may not."
             )
         options = arguments.of(call, await payload.whole(OPTIONS_BYTES_MAX))
+        if call == "mount" and not account.identity.method:
+            await self._check_host_path(exchange, options)
         if call == "create-file":
             await _answer(exchange, await self._own.open(account, lambda fs: fs.create_file(path, **options)))
         elif call == "open-file":
@@ -78,6 +83,15 @@ class FileCalls:
         else:
             async with self._users.client(account) as fs:
                 await _of_path(exchange, fs, path, call, options)
+
+    async def _check_host_path(self, exchange: Exchange, options: dict[str, Any]) -> None:
+        """Apply the rule of `master/rpc/security/host_paths.py`: the master would take this proxy for the caller."""
+        path = host_path_of(exchange.query.get("src", ""), options.get("properties") or {}, self._users.conf)
+        if path and not await asyncio.to_thread(own_user.is_caller, exchange.peer):
+            raise AccessDenied(
+                f"This mount uses {path} of the servers' hosts. Without secure mode, only the masters' own Unix user "
+                "may name such a path: use `alluxio fs mount` on the host of a running master, or turn on secure mode."
+            )
 
     async def _of_stream(self, exchange: Exchange, user: str, number: str, call: str, payload: Payload) -> None:
         if not (number.isascii() and number.isdigit() and len(number) < 19):

@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n pyalluxio/wire/gen/process.proto\x12\x11pyalluxio.process\"0\n\x0fLogLevelRequest\x12\x0e\n\x06logger\x18\x01 \x01(\t\x12\r\n\x05level\x18\x02 \x01(\t\"1\n\x10LogLevelResponse\x12\x0e\n\x06logger\x18\x01 \x01(\t\x12\r\n\x05level\x18\x02 \x01(\t\"\x81\x01\n\x0e\x43ollectRequest\x12\r\n\x05parts\x18\x01 \x03(\t\x12\r\n\x05since\x18\x02 \x01(\t\x12\r\n\x05until\x18\x03 \x01(\t\x12\x14\n\x0cincludedLogs\x18\x04 \x03(\t\x12\x14\n\x0c\x65xcludedLogs\x18\x05 \x03(\t\x12\x16\n\x0e\x61\x64\x64itionalLogs\x18\x06 \x03(\t\",\n\x0e\x43ollectedPiece\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04\x64\x61ta\x18\x02 \x01(\x0c\x32\xb8\x01\n\x0eProcessService\x12S\n\x08LogLevel\x12\".pyalluxio.process.LogLevelRequest\x1a#.pyalluxio.process.LogLevelResponse\x12Q\n\x07\x43ollect\x12!.pyalluxio.process.CollectRequest\x1a!.pyalluxio.process.CollectedPiece0\x01')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n pyalluxio/wire/gen/process.proto\x12\x11pyalluxio.process\"0\n\x0fLogLevelRequest\x12\x0e\n\x06logger\x18\x01 \x01(\t\x12\r\n\x05level\x18\x02 \x01(\t\"1\n\x10LogLevelResponse\x12\x0e\n\x06logger\x18\x01 \x01(\t\x12\r\n\x05level\x18\x02 \x01(\t\"\x81\x01\n\x0e\x43ollectRequest\x12\r\n\x05parts\x18\x01 \x03(\t\x12\r\n\x05since\x18\x02 \x01(\t\x12\r\n\x05until\x18\x03 \x01(\t\x12\x14\n\x0cincludedLogs\x18\x04 \x03(\t\x12\x14\n\x0c\x65xcludedLogs\x18\x05 \x03(\t\x12\x16\n\x0e\x61\x64\x64itionalLogs\x18\x06 \x03(\t\",\n\x0e\x43ollectedPiece\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04\x64\x61ta\x18\x02 \x01(\x0c\"\xa5\x01\n\x0b\x43onnections\x12>\n\x0b\x63onnections\x18\x01 \x03(\x0b\x32).pyalluxio.process.Connections.Connection\x1aV\n\nConnection\x12\x0e\n\x06\x63\x61ller\x18\x01 \x01(\t\x12\x13\n\x0b\x63\x61ller_port\x18\x02 \x01(\x05\x12\x0e\n\x06server\x18\x03 \x01(\t\x12\x13\n\x0bserver_port\x18\x04 \x01(\x05\"%\n\x0e\x43\x61llerIdentity\x12\x13\n\x0bis_own_user\x18\x01 \x01(\x08\x32\x8d\x02\n\x0eProcessService\x12S\n\x08LogLevel\x12\".pyalluxio.process.LogLevelRequest\x1a#.pyalluxio.process.LogLevelResponse\x12Q\n\x07\x43ollect\x12!.pyalluxio.process.CollectRequest\x1a!.pyalluxio.process.CollectedPiece0\x01\x12S\n\x0eIdentifyCaller\x12\x1e.pyalluxio.process.Connections\x1a!.pyalluxio.process.CallerIdentity')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -30,6 +30,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_COLLECTREQUEST']._serialized_end=286
   _globals['_COLLECTEDPIECE']._serialized_start=288
   _globals['_COLLECTEDPIECE']._serialized_end=332
-  _globals['_PROCESSSERVICE']._serialized_start=335
-  _globals['_PROCESSSERVICE']._serialized_end=519
+  _globals['_CONNECTIONS']._serialized_start=335
+  _globals['_CONNECTIONS']._serialized_end=500
+  _globals['_CONNECTIONS_CONNECTION']._serialized_start=414
+  _globals['_CONNECTIONS_CONNECTION']._serialized_end=500
+  _globals['_CALLERIDENTITY']._serialized_start=502
+  _globals['_CALLERIDENTITY']._serialized_end=539
+  _globals['_PROCESSSERVICE']._serialized_start=542
+  _globals['_PROCESSSERVICE']._serialized_end=811
 # @@protoc_insertion_point(module_scope)

@@ -1,8 +1,8 @@
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from collections.abc import Iterable as _Iterable
-from typing import ClassVar as _ClassVar, Optional as _Optional
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -45,3 +45,26 @@ class CollectedPiece(_message.Message):
     name: str
     data: bytes
     def __init__(self, name: _Optional[str] = ..., data: _Optional[bytes] = ...) -> None: ...
+
+class Connections(_message.Message):
+    __slots__ = ("connections",)
+    class Connection(_message.Message):
+        __slots__ = ("caller", "caller_port", "server", "server_port")
+        CALLER_FIELD_NUMBER: _ClassVar[int]
+        CALLER_PORT_FIELD_NUMBER: _ClassVar[int]
+        SERVER_FIELD_NUMBER: _ClassVar[int]
+        SERVER_PORT_FIELD_NUMBER: _ClassVar[int]
+        caller: str
+        caller_port: int
+        server: str
+        server_port: int
+        def __init__(self, caller: _Optional[str] = ..., caller_port: _Optional[int] = ..., server: _Optional[str] = ..., server_port: _Optional[int] = ...) -> None: ...
+    CONNECTIONS_FIELD_NUMBER: _ClassVar[int]
+    connections: _containers.RepeatedCompositeFieldContainer[Connections.Connection]
+    def __init__(self, connections: _Optional[_Iterable[_Union[Connections.Connection, _Mapping]]] = ...) -> None: ...
+
+class CallerIdentity(_message.Message):
+    __slots__ = ("is_own_user",)
+    IS_OWN_USER_FIELD_NUMBER: _ClassVar[int]
+    is_own_user: bool
+    def __init__(self, is_own_user: _Optional[bool] = ...) -> None: ...

@@ -40,7 +40,7 @@ OPEN, READER, WRITER, SUPERUSER, NODE = Rule
 RULES: Final[dict[str, dict[Rule, str]]] = {
     "alluxio.grpc.sasl.SaslAuthenticationService": {OPEN: "authenticate"},
     "alluxio.grpc.version.ServiceVersionClientService": {OPEN: "getServiceVersion"},
-    "pyalluxio.process.ProcessService": {SUPERUSER: "LogLevel Collect"},
+    "pyalluxio.process.ProcessService": {SUPERUSER: "LogLevel Collect", NODE: "IdentifyCaller"},
     # --- masters ---
     "alluxio.grpc.file.FileSystemMasterClientService": {
         READER: """CheckAccess CheckConsistency Exists GetFilePath GetMountTable GetSyncPathList GetStatus ListStatus

@@ -6,6 +6,7 @@ Rule 2: a new connection replaces the one that has been idle longest. It is refu
 Rule 3: a connection is idle from the start, including its TLS handshake, until its protocol reports it as busy. It is
         closed after `idle_s`.
 Rule 4: with fair queueing, a user leaves a quarter of the places that he finds free to other users.
+Rule 5: a connection that is not admitted (`admission.py`) never reaches the port's protocol.
 
 The event loop's own servers cannot do this: they accept without a limit, and report a TLS connection only after its
 handshake.
@@ -21,10 +22,11 @@ import ssl
 import weakref
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final
 
 from pyalluxio.background import BackgroundTasks
-from pyalluxio.wire.server import first_bytes, open_files, own_user
+from pyalluxio.wire.server import admission, first_bytes, open_files
 
 log = logging.getLogger(__name__)
 
@@ -106,11 +108,13 @@ class Listener:
         tls: ssl.SSLContext | None = None,
         is_optional: bool = False,
         take_link: first_bytes.TakeLink | None = None,
+        refusing: Callable[[Slot, str], asyncio.BaseProtocol] | None = None,
     ) -> None:
         """
         sockets      none if all connections come by `adopt`
         is_optional  refused clients use gRPC, so a refusal is not worth a warning
         take_link    gets the connections that turn out to be links; they keep no place here
+        refusing     returns the protocol that tells a caller why it is not admitted; without it, the port just closes
         """
         self.loop = asyncio.get_running_loop()
         self.port: int = sockets[0].getsockname()[1] if sockets else 0
@@ -125,6 +129,7 @@ class Listener:
         self._idle_s = idle_s
         self._tls = tls
         self._take_link = take_link
+        self._refusing = refusing
         self._silent: set[Slot] = set()  # that may still become links
         self._is_closed = False
         self._opening = BackgroundTasks()
@@ -176,7 +181,7 @@ class Listener:
             if is_full and self._make_room([self] if is_port_full else list(_listeners)):
                 return  # the descriptor is free in one of the next steps
             try:
-                connection, _ = listening.accept()
+                connection, address = listening.accept()
             except BlockingIOError:
                 return
             except ConnectionError:
@@ -189,11 +194,8 @@ class Listener:
             if is_full:
                 self._warn()
                 connection.close()
-            elif own_user.OF_THIS_PROCESS.admits(connection):
-                self._begin(connection)
             else:
-                log.debug("Port %d closes a connection that is not of this user (%s).", self.port, own_user.PROPERTY)
-                connection.close()
+                self._begin(connection, admission.OF_THIS_PROCESS.refusal(connection, address[0]))
 
     def _make_room(self, listeners: Sequence[Listener]) -> bool:
         """Dismiss the connection of these ports that has been idle longest; return whether there was one."""
@@ -219,20 +221,28 @@ class Listener:
             self._dismiss_oldest()
         self._timer = self.loop.call_later(max(left_s, self._idle_s / 100), self._dismiss_expired)
 
-    def _begin(self, connection: socket.socket) -> None:
+    def _begin(self, connection: socket.socket, refusal: str = "") -> None:
+        if refusal and self._refusing is None:
+            connection.close()
+            return
         slot = Slot(self)
         self.slots.add(slot)
         slot.idle()
-        if self._take_link is not None:
+        if self._take_link is not None and not refusal:
             self._silent.add(slot)
-        task = self._opening.start(self._open(connection, slot), "new-connection")
+        task = self._opening.start(self._open(connection, slot, refusal), "new-connection")
         # Not at once: a task that has not begun would end without closing its socket.
         slot.dismiss = lambda: self.loop.call_soon(task.cancel)
 
-    async def _open(self, connection: socket.socket, slot: Slot) -> None:
+    async def _open(self, connection: socket.socket, slot: Slot, refusal: str) -> None:
         """Hand a connection to its protocol, which attaches itself to the slot."""
         try:
-            if self._take_link is not None and await self._is_link(connection, slot):
+            if refusal:
+                assert self._refusing is not None, "`_begin` has checked it"
+                await self.loop.connect_accepted_socket(
+                    partial(self._refusing, slot, refusal), connection, ssl=self._tls
+                )
+            elif self._take_link is not None and await self._is_link(connection, slot):
                 slot.release()
                 self._take_link(connection)
             else:

@@ -13,13 +13,13 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from pyalluxio.background import BackgroundTasks
-from pyalluxio.errors import ConfigurationError
+from pyalluxio.errors import ConfigurationError, PermissionDenied
 from pyalluxio.fairness.turns import Turns
 from pyalluxio.wire.auth.callers import Caller
 from pyalluxio.wire.auth.sasl import ChannelRegistry
 from pyalluxio.wire.budget import Budget
 from pyalluxio.wire.links.call_frames import Offer
-from pyalluxio.wire.server import own_user, sasl_service
+from pyalluxio.wire.server import admission, sasl_service
 from pyalluxio.wire.server.access import NODE, Access, rule_of
 from pyalluxio.wire.server.call_shares import CallShares
 from pyalluxio.wire.server.call_times import CallTimes
@@ -27,7 +27,7 @@ from pyalluxio.wire.server.direct_port import DirectPort
 from pyalluxio.wire.server.dispatcher import Dispatcher, Fatal
 from pyalluxio.wire.server.engine import Engine, Gate, Grace, ServerOptions
 from pyalluxio.wire.server.first_bytes import TakeLink
-from pyalluxio.wire.server.handlers import Handler, handlers_of
+from pyalluxio.wire.server.handlers import Call, Handler, checked, handlers_of
 from pyalluxio.wire.server.read_port import Answer, ReadPort
 from pyalluxio.wire.server.sasl_service import STALE_AFTER_S, Authenticator, SaslService, SharedLogins
 
@@ -106,6 +106,12 @@ class Server:
         if self.authenticator.is_enabled:
             self._sasl = SaslService(self.authenticator, self.registry, self._shared_logins)
             self._handlers += handlers_of(sasl_service.SERVICE, self._sasl, authenticated=False)
+        if self._engine_name == GRPCIO:
+            # It has no `Listener`. A call that needs a login was admitted with that.
+            self._handlers = [
+                each if each.authenticated and self._sasl is not None else checked(each, _require_admitted)
+                for each in self._handlers
+            ]
         address = f"{self._host}:{self._requested_port}"
         dispatcher = self._dispatcher = Dispatcher(
             self._handlers,
@@ -210,6 +216,12 @@ class Server:
                 self.registry.forget(channel_id)
 
 
+async def _require_admitted(request: object, call: Call) -> None:
+    assert call.caller is not None, "each call of a port has one"
+    if refusal := admission.OF_THIS_PROCESS.refusal_of_peer(call.caller.peer()):
+        raise PermissionDenied(refusal)
+
+
 def build_engine(
     name: str,
     address: str,
@@ -225,8 +237,6 @@ def build_engine(
 
         return AsyncioEngine(address, dispatcher, options, budget, grace, take_link)
     if name == GRPCIO:
-        if own_user.OF_THIS_PROCESS.is_restricted:
-            raise ConfigurationError(f"The RPC engine {name!r} cannot enforce {own_user.PROPERTY}: use {ASYNCIO!r}.")
         from pyalluxio.wire.server.grpcio_engine import GrpcioEngine
 
         return GrpcioEngine(address, dispatcher, options)

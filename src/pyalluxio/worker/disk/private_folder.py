@@ -1,4 +1,4 @@
-"""Closes a storage directory to other local users when secure mode is turned on, and opens it when that is turned off.
+"""Closes a storage directory to other local users in secure mode and in a local cluster, and else opens it again.
 
 The directory's own mode would keep others out. Its files are changed too, because a reader who gets a descriptor could
 open the file again through /proc, for writing. That takes a pass over all files, so a mark records that it is done.
@@ -52,7 +52,7 @@ def _take(path: str, found: os.stat_result, mode: int) -> None:
         try:
             os.chown(path, os.geteuid(), -1)
         except PermissionError as error:
-            why = f"in secure mode {path} must belong to the worker's user, not to user {found.st_uid}"
+            why = f"to keep other users out, {path} must belong to the worker's user, not to user {found.st_uid}"
             raise PermissionError(error.errno, why) from None
     Path(path).chmod(mode)
 

@@ -29,6 +29,7 @@ from pyalluxio.journal.transport.direct.links import FRAMING, frame
 from pyalluxio.journal.transport.options import TransportOptions
 from pyalluxio.raft.messages import Peer, PeerId
 from pyalluxio.wire.auth.tls import Tls, client_context, server_context
+from pyalluxio.wire.server.admission import OF_THIS_PROCESS
 from pyalluxio.wire.server.free_port import must_choose_again
 from pyalluxio.wire.server.http2.listening import listening_socket
 
@@ -159,6 +160,8 @@ class Listener:
             self._places.release()
 
     def _refusal(self, connection: socket.socket, secret: bytes, sender: PeerId, to: PeerId) -> str:
+        if refusal := OF_THIS_PROCESS.refusal(connection, connection.getpeername()[0]):
+            return refusal
         if not hmac.compare_digest(secret, self._secret):
             return "Another process has announced this port."
         if to != self._own_id or sender in ("", self._own_id):

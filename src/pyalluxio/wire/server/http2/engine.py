@@ -6,6 +6,7 @@ Rule 2: calls wait while the socket is full. A client that causes further answer
 Rule 3: a TLS handshake is bounded like a silent connection and like a call without a login. It has a place at the port
         and memory of the budget, loses both to newer clients, and must end within the time for the first settings.
 Rule 4: with fair queueing, a connection is read in the turns of its latest call's user, or before that of its host.
+Rule 5: a connection that is not admitted gets the reason as the status of each call, and no handler runs.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ from pyalluxio.wire.links.encryption import RECORD_BYTES, TlsSession, accept
 from pyalluxio.wire.server.dispatcher import Dispatcher
 from pyalluxio.wire.server.engine import HANDSHAKE_TIMEOUT_MS, Grace, ServerOptions
 from pyalluxio.wire.server.first_bytes import TakeLink
+from pyalluxio.wire.server.http2 import headers
 from pyalluxio.wire.server.http2.calls import ServedCall, Services
 from pyalluxio.wire.server.http2.connection import Connection
 from pyalluxio.wire.server.http2.frames import Violation
@@ -83,12 +85,14 @@ class AsyncioEngine:
         self._listener: Listener | None = None
 
     async def start(self) -> int:
+        client = partial(_Client if self.contexts is None else _TlsClient, self, asyncio.get_running_loop())
         self._listener = Listener(
             listening_sockets(self._address, shares_port=self.options.shares_port),
-            partial(_Client if self.contexts is None else _TlsClient, self, asyncio.get_running_loop()),
+            client,
             connections_max=self.options.connections_max,
             idle_s=self.options.idle_ms / 1000,
             take_link=self._take_link,
+            refusing=client,
         )
         return self._listener.port
 
@@ -115,7 +119,7 @@ class _Client(asyncio.BufferedProtocol):
     _transport: asyncio.Transport
     _timer: asyncio.TimerHandle
 
-    def __init__(self, engine: AsyncioEngine, loop: asyncio.AbstractEventLoop, slot: Slot) -> None:
+    def __init__(self, engine: AsyncioEngine, loop: asyncio.AbstractEventLoop, slot: Slot, refusal: str = "") -> None:
         options, services = engine.options, engine.services
         self._calls: dict[int, ServedCall] = {}
         self.connection = Connection(
@@ -132,6 +136,7 @@ class _Client(asyncio.BufferedProtocol):
         self._engine = engine
         self._loop = loop
         self._slot = slot
+        self._refusal = refusal
         self._peer = ""
         self._gathered_bytes = 0
         self._flushing: asyncio.Handle | None = None
@@ -218,7 +223,9 @@ class _Client(asyncio.BufferedProtocol):
         for stream in streams:
             call = self._calls.get(stream.id)
             if call is None:
-                if stream.is_open:
+                if self._refusal:
+                    self.connection.end(stream, headers.failure(Status.PERMISSION_DENIED, self._refusal))
+                elif stream.is_open:
                     call = self._calls[stream.id] = ServedCall(self._engine.services, self, stream, self._loop)
                     self._slot.busy()
                     self._engine.tasks.add(call.task)
@@ -375,8 +382,8 @@ class _Client(asyncio.BufferedProtocol):
 class _TlsClient(_Client):
     """A connection whose bytes pass through a `TlsSession`."""
 
-    def __init__(self, engine: AsyncioEngine, loop: asyncio.AbstractEventLoop, slot: Slot) -> None:
-        super().__init__(engine, loop, slot)
+    def __init__(self, engine: AsyncioEngine, loop: asyncio.AbstractEventLoop, slot: Slot, refusal: str = "") -> None:
+        super().__init__(engine, loop, slot, refusal)
         self._session: TlsSession | None = None  # from the first byte on, so a silent connection has none
 
     def auth_context(self) -> Any:
