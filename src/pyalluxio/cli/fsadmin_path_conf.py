@@ -49,11 +49,8 @@ def show(invocation: Invocation, path: str, every: bool, form: str) -> None:
     """
     path = paths.parse_own(path)
     found = _paths(invocation)
-    if every:
-        # Only the defaults of the longest prefix apply, as for every client.
-        above = [each for each in found if path == each or path.startswith(each.rstrip("/") + "/")]
-        path = max(above, key=len, default=path)
-    properties = dict(sorted(found.get(path, {}).items()))
+    nearest_last = reversed(paths.upwards(path)) if every else [path]
+    properties = dict(sorted({key: text for at in nearest_last for key, text in found.get(at, {}).items()}.items()))
     forms.show(form, properties, lambda: [f"{name}={value}" for name, value in properties.items()])
 
 

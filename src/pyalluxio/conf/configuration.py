@@ -242,9 +242,13 @@ class Configuration:
         return self._derive([self._settings], path_defaults=found)
 
     def at_path(self, path: str) -> Configuration:
-        """Return the configuration for operations on a namespace path: the longest prefix with defaults counts."""
+        """Return the configuration for operations on a namespace path: for each property, the longest prefix counts."""
+        layers: list[Mapping[str, Setting]] = []
         at = self.path_with_defaults(path)
-        return self if at is None else self._derive([self._settings, self._path_defaults[at]])
+        while at is not None:
+            layers.insert(0, self._path_defaults[at])
+            at = None if at == "/" else self.path_with_defaults(at.rpartition("/")[0])
+        return self._derive([self._settings, *layers]) if layers else self
 
     def path_with_defaults(self, path: str) -> str | None:
         """Return the longest prefix of a path that has defaults, or None."""

@@ -86,8 +86,8 @@ async def test_defaults_of_paths() -> None:
         completed = [options.HasField("asyncPersistOptions") for options in cluster.names.completions]
         assert completed == [False, False, True, False, False]
         sizes = {path: file.blockSizeBytes for path, file in cluster.names.files.items()}
-        assert sizes["/ledger/f"] == 1 << 20
-        assert sizes["/ledgers"] == sizes["/ledger/scratch/f"] == 64 << 20
+        assert sizes["/ledger/f"] == sizes["/ledger/scratch/f"] == 1 << 20, "each property is inherited, as in 2.9.6"
+        assert sizes["/ledgers"] == 64 << 20
         deaf = conf_of({**properties, "alluxio.user.conf.cluster.default.enabled": "false"})
         async with await AsyncFileSystem.connect(target, configuration=deaf) as fs:
             await fs.write_bytes("/ledger/deaf", b"x", recursive=True)
