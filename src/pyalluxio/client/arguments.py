@@ -51,13 +51,14 @@ class InternalArguments(TypedDict, total=False):
     default_mode: int | None
     source_mode: int | None
     copy_of: CopyOf | None
+    weak: bool
 
 
 class _CommonArguments(InternalArguments, total=False):
     write_type: str | None
     block_size_bytes: int | None
     recursive: bool
-    overwrite: bool
+    overwrite: bool | None
     ttl_ms: int | None
     ttl_action: str | None
     replication_durable: int | None

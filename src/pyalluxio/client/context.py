@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import errno
 import logging
+import math
 import random
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Mapping
 from functools import partial
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
+SYNC_INTERVAL = "alluxio.user.conf.sync.interval"
 BACKGROUND_TASKS_MAX = 64
 BACKGROUND_GRACE_S = 2.0
 
@@ -118,6 +120,8 @@ class Context:
         # By the longest prefix that has defaults; None: the rest.
         self._settings_at: dict[str | None, Settings] = {None: settings} if settings else {}
         self._defaults_at: dict[str | None, Defaults] = {None: settings.defaults} if settings else {}
+        self._path_defaults: Mapping[str, Mapping[str, str]] = {}
+        self._path_defaults_end_s = math.inf
         self.clock = clock
         self.chance = chance or retry.JITTER
         self.no_short_circuit: set[WorkerAddress] = set()
@@ -201,6 +205,20 @@ class Context:
         """Change the settings of later calls, and of files that are opened later. Paths keep their own defaults."""
         self._configuration = self._configuration.with_options(properties)
         self._settings_at, self._defaults_at = {}, {}
+
+    def follow_path_defaults(self, paths: Mapping[str, Mapping[str, str]], asked_s: float) -> None:
+        """Use the defaults of paths that were requested at that time. They expire only if SYNC_INTERVAL is set."""
+        if paths != self._path_defaults:
+            self._path_defaults, self._configuration = paths, self._configuration.with_path_defaults(paths)
+            self._settings_at, self._defaults_at = {}, {}
+        if self._configuration.is_set_by_user(SYNC_INTERVAL):
+            self._path_defaults_end_s = asked_s + self._configuration.duration_ms(SYNC_INTERVAL) / 1000
+
+    async def defaults_for_write(self, path: str) -> Defaults:
+        """Like `defaults_at`, but renew expired defaults first: the write type of a folder may have changed."""
+        if (now_s := self.clock()) >= self._path_defaults_end_s:
+            self.follow_path_defaults((await self.master.advice(cluster=False, paths=True)).paths, now_s)
+        return self.defaults_at(path)
 
     def _configuration_at(self, prefix: str | None) -> Configuration:
         return self._configuration if prefix is None else self._configuration.at_path(prefix)

@@ -43,6 +43,7 @@ from pyalluxio.errors import (
     InvalidArgument,
 )
 from pyalluxio.forks import cached_property
+from pyalluxio.retry import now_s
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 
 if TYPE_CHECKING:
@@ -136,7 +137,7 @@ class AsyncFileSystem(PathCalls):
         )
         path_defaults = cluster_defaults if path_defaults is None else path_defaults
         wants_advice = cluster_defaults or path_defaults
-        fallback, advice = None, None
+        fallback, advice, asked_s = None, None, now_s()
         fall_back = partial(_fallback, master, rpc_options, gateway)
         try:
             fallback = fall_back(configuration, None) if may_fall_back else None
@@ -148,6 +149,8 @@ class AsyncFileSystem(PathCalls):
             # A cluster default must not change the user of a client that is already connected.
             streaming = channel_options(configuration, streaming=True, token=token)._replace(**login)
             context = Context(master, streaming, configuration, only_workers=only_workers, fallback=fallback)
+            if advice is not None and path_defaults:
+                context.follow_path_defaults(advice.paths, asked_s)
             if fallback is not None:
                 await fallback.serve(context, configuration, advice if cluster_defaults and path_defaults else None)
         except BaseException:
@@ -215,7 +218,7 @@ class AsyncFileSystem(PathCalls):
 
         data          bytes, or a seekable binary file from its position to its end
         create        create the file if it is missing
-        if_file_id    append only to this version
+        if_file_id    append only to this version; a condition, as for `create_file`
         if_origin_id  append only to this file, however it has grown; see `FileInfo.origin_id`
         mark          a random id of the writer, and a number that rises with each of its appends. A call whose mark the
                       file has reached appends nothing, so it can be repeated after a crash. A file remembers 64 writers
@@ -350,12 +353,13 @@ class AsyncFileSystem(PathCalls):
         target: StrPath,
         *,
         recursive: bool = False,
-        overwrite: bool = False,
+        overwrite: bool | None = None,
         parallel: int = 8,
         progress: Progress | None = None,
     ) -> None:
         """Copy a file inside the cluster, or with `recursive` a directory. An existing directory gets a copy inside.
 
+        overwrite  as for `create_file`
         parallel   files at a time
         progress   is called with the bytes copied so far, and those of all files
 
@@ -390,7 +394,7 @@ class AsyncFileSystem(PathCalls):
         target: StrPath,
         *,
         recursive: bool = False,
-        overwrite: bool = False,
+        overwrite: bool | None = None,
         parallel: int = 8,
         progress: Progress | None = None,
     ) -> None:

@@ -35,6 +35,14 @@ _HALVES = struct.Struct("qq")
 _GIVEN_ID: ContextVar[list[bytes] | None] = ContextVar("given_id", default=None)  # empty once it is used
 
 
+def with_condition(write_type: str) -> str:
+    """Return the type of a write with a condition. Only the storage knows its other writers, so it has to decide.
+
+    A file that is only cached never meets them.
+    """
+    return "CACHE_THROUGH" if write_type == "ASYNC_THROUGH" else write_type
+
+
 class Defaults(NamedTuple):
     """The options of calls that set none; `sync_interval_ms` is None unless the property is set."""
 
@@ -55,6 +63,7 @@ class Defaults(NamedTuple):
     delete_unchecked: bool = False
     persist_on_rename: bool = False
     with_operation_ids: bool = True
+    is_write_type_of_path: bool = False  # and not that of the whole client
 
     @classmethod
     def of(cls, configuration: Configuration) -> Defaults:
@@ -82,6 +91,7 @@ class Defaults(NamedTuple):
             delete_unchecked=conf.boolean("alluxio.user.file.delete.unchecked"),
             persist_on_rename=conf.boolean("alluxio.user.file.persist.on.rename"),
             with_operation_ids=conf.boolean("alluxio.user.file.include.operation.id"),
+            is_write_type_of_path=conf.source("alluxio.user.file.writetype.default") == "PATH_DEFAULT",
         )
 
 

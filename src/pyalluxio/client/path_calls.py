@@ -89,6 +89,7 @@ class _InternalOptions(NamedTuple):
     default_mode  without `mode`, that of the file to be replaced: masters before 0.4 do not keep it by themselves
     source_mode  as for `create_directory`
     copy_of   the stored file from which the content is read
+    weak      the master alone may decide the condition, since no program has asked for it
     """
 
     avoid: Collection[WorkerAddress] = ()
@@ -100,6 +101,7 @@ class _InternalOptions(NamedTuple):
     default_mode: int | None = None
     source_mode: int | None = None
     copy_of: CopyOf | None = None
+    weak: bool = False
 
     @classmethod
     def of(cls, keywords: Mapping[str, Any]) -> _InternalOptions:
@@ -445,7 +447,7 @@ class PathCalls:
         if allow_exists and path == paths.ROOT:
             return  # masters refuse it all the same
         wanted = options.create_directory(
-            self._defaults_at(path),
+            await self._context.defaults_for_write(path),
             write_type=write_type,
             mode=mode,
             recursive=recursive,
@@ -524,7 +526,10 @@ class PathCalls:
         return False
 
     async def rename(self, source: StrPath, target: StrPath) -> None:
-        """Rename a file or directory. An existing target is refused, even if it is a directory."""
+        """Rename a file or directory. An existing target is refused, even if it is a directory.
+
+        The storage decides that only for a file that it has, so a commit by a rename calls `persist` first.
+        """
         target = self._new_path(target)
         async with self._naming_files_on_the_way(target):
             await self._rename(self._path(source), target, options.rename(self._defaults_at(target)))
@@ -738,7 +743,7 @@ class PathCalls:
         block_size_bytes: int | None = None,
         mode: int | None = None,
         recursive: bool = False,
-        overwrite: bool = False,
+        overwrite: bool | None = None,
         ttl_ms: int | None = None,
         ttl_action: str | None = None,
         replication_durable: int | None = None,
@@ -757,7 +762,8 @@ class PathCalls:
         write_type:  MUST_CACHE, CACHE_THROUGH, THROUGH, ASYNC_THROUGH (default), TRY_CACHE.
         policy:      chooses the worker for each block, instead of the configured policy.
         overwrite:   an existing file stays readable until the new one is complete. Without `mode`, the new one keeps
-                     its owner, group, mode and ACL.
+                     its owner, group, mode and ACL. An explicit False is a condition, like `if_file_id`: the storage
+                     decides it, so an ASYNC_THROUGH file is written through.
         length_bytes:  exactly so many will be written; a file of one block then needs fewer commits.
         expected_bytes:  about so many will be written. With this or `length_bytes`, an ASYNC_THROUGH file that is
                      larger than the cache of all workers is written as THROUGH, and evicts nothing.
@@ -769,11 +775,10 @@ class PathCalls:
         from pyalluxio.client.write.attempt import WriteOptions
         from pyalluxio.client.write.file_writer import AsyncFileWriter
 
-        avoid, hidden, linked, deferred, renamed, umask, default_mode, source_mode, copy_of = _InternalOptions.of(
-            internal
-        )
+        given = _InternalOptions.of(internal)
+        avoid, hidden, linked, deferred, renamed, umask, default_mode, source_mode, copy_of, weak = given
         path = self._new_path(path)
-        defaults = self._defaults_at(path)
+        defaults = await self._context.defaults_for_write(path)
         kind = defaults.write_type if write_type is None else one_of(write_type, WRITE_TYPES, "Write type")
         if kind not in WRITE_TYPES:
             raise InvalidArgument(f"Write type {kind} writes nothing; choose one of {', '.join(WRITE_TYPES)}.")
@@ -781,6 +786,8 @@ class PathCalls:
         expected_bytes = expected_bytes if length_bytes is None else length_bytes
         if kind == "ASYNC_THROUGH" and wait_ms != -1 and not linked and await self._exceeds_cache(expected_bytes or 0):
             kind = "THROUGH"
+        if (overwrite is False or if_file_id is not None) and not weak:
+            kind = options.with_condition(kind)
         if deferred and overwrite and kind == "CACHE_THROUGH":
             hidden = False  # in a bucket the rename would be a copy, and at a free path it is not needed
         wanted = options.create_file(
@@ -789,7 +796,7 @@ class PathCalls:
             block_size_bytes=block_size_bytes,
             mode=mode,
             recursive=recursive and if_file_id is None,
-            overwrite=overwrite,
+            overwrite=bool(overwrite),
             if_file_id=if_file_id,
             ttl_ms=ttl_ms,
             ttl_action=ttl_action,

@@ -163,7 +163,7 @@ async def copy(fs: PathCalls, source: str, target: str, recursive: bool, **optio
     plan = Plan(fs, is_literal=True)
     if not recursive and (await fs.get_status(source)).is_directory:
         raise IsDirectory(_needs_recursive(source))
-    await plan.inside(source, target, recursive=recursive, overwrite=options.get("overwrite", False))
+    await plan.inside(source, target, recursive=recursive, overwrite=bool(options["overwrite"]))
     await plan.carry_out(_copier(fs, **options))
 
 
@@ -171,7 +171,7 @@ def _needs_recursive(source: StrPath) -> str:
     return f"{os.fspath(source)} is a directory; copy it with recursive=True."
 
 
-def _copier(fs: PathCalls, *, parallel: int, overwrite: bool = True, progress: Progress | None) -> Copier:
+def _copier(fs: PathCalls, *, parallel: int, overwrite: bool | None = True, progress: Progress | None) -> Copier:
     if progress is None:
         return Copier(fs, parallel, overwrite=overwrite)
     shown = progress

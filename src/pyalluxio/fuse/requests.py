@@ -248,7 +248,9 @@ class Requests:
             raise Refused(errno.EINVAL)
         old, new = names(body, 2)
         parent, new_parent = self._nodes[request.node_id], self._nodes[new_parent_id]
-        await self._names.rename(parent, existing_name(old), new_parent, new_name(new), may_replace=not flags)
+        await self._names.rename(
+            parent, existing_name(old), new_parent, new_name(new), request.pid, may_replace=not flags
+        )
         self.kernel_cache.missing.remove((new_parent_id, new))
         await self.locks.follow_names()
         return b""

@@ -66,7 +66,7 @@ def test_a_new_leader_does_not_fail_the_write(
     if old is not None:
         fs.write_bytes(f"{folder}/f", old)
     before(step, lambda: (served.master.kill(), served.master.start()))
-    fs.write_bytes(f"{folder}/f", b"new", overwrite=old is not None)
+    fs.write_bytes(f"{folder}/f", b"new", overwrite=old is not None or None)
     fs.persist(f"{folder}/f", wait_s=60)
     assert fs.read_bytes(f"{folder}/f") == b"new"
     assert {path.name: path.read_bytes() for path in (served.ufs / folder[1:]).iterdir()} == {"f": b"new"}

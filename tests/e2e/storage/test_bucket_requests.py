@@ -138,7 +138,7 @@ def test_a_new_file_costs_one_put(front: Front) -> None:
     fs, top = front.fs, f"/{front.name}"
     keys = [f"array/c/{number // 3}/{number % 3}" for number in range(9)]
     for number, key in enumerate(keys):
-        fs.write_bytes(f"{top}/{key}", b"x" * number, recursive=True, overwrite=bool(number % 2))
+        fs.write_bytes(f"{top}/{key}", b"x" * number, recursive=True, overwrite=bool(number % 2) or None)
     fs.write_bytes(f"{top}/array/cached", b"x", write_type="MUST_CACHE")
     fs.persist(f"{top}/array/cached", wait_s=30)
     for key in keys:
@@ -256,7 +256,7 @@ def test_both_versions_survive_a_conflict(front: Front, is_replacing: bool) -> N
     fs, path = front.fs, f"/{front.name}/table/log"
     if is_replacing:
         fs.write_bytes(path, b"old", recursive=True, write_type="CACHE_THROUGH")
-    fs.write_bytes(path, b"mine", overwrite=is_replacing, **LATER)
+    fs.write_bytes(path, b"mine", overwrite=is_replacing or None, **LATER)
     front.service.put(front.name, "table/log", b"them")
     file_id = fs.list_status(f"/{front.name}/table", sync_interval_ms=0)[0].file_id
     kept = f".alluxio_conflicts/root/{file_id}-table__log.conflict"

@@ -151,7 +151,7 @@ class SharingClient(Client):
         if rng.random() < 0.7:
             cluster.other.meet(key, is_commit=False)
         try:
-            await self._write(key, write.data, write_type="ASYNC_THROUGH", overwrite=write.overwrites)
+            await self._write(key, write.data, write_type="ASYNC_THROUGH", overwrite=write.overwrites or None)
         except StorageUnavailable as error:
             check(False, f"an asynchronous write needs the bucket: {error}")
         write.ended_s, write.is_acknowledged = cluster.now_s, True

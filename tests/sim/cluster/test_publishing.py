@@ -290,7 +290,7 @@ def test_the_level_rises_during_a_write(write_type: str, replaces: bool, monkeyp
         if replaces:
             await cluster.write(admin, "CACHE_THROUGH")
         cluster.bucket.upload = rise_first  # type: ignore[method-assign,assignment]
-        data = await cluster.write(admin, write_type, overwrite=replaces)
+        data = await cluster.write(admin, write_type, overwrite=replaces or None)
         await admin.fs.persist(PATH, wait_s=60)
         assert await admin.read_whole(PATH) == cluster.bucket.content(KEY) == data
 
@@ -472,7 +472,7 @@ def test_lost_requests_bring_back_no_file(write_type: str, overwrite: bool, fate
 
     async def script(cluster: Scripted, admin: Client) -> None:
         cluster.when_stored = cluster.kill_leader if fails_over == "before the report" else None
-        arrive = await write_repeated(cluster, admin, write_type, overwrite=overwrite)
+        arrive = await write_repeated(cluster, admin, write_type, overwrite=overwrite or None)
         if fails_over == "after the write":
             await fail_over(cluster, 0.1)
         if fate == "deleted":

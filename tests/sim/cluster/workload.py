@@ -113,6 +113,7 @@ class Client:
     def _options(self) -> dict[str, Any]:
         rng = self.rng
         options = {"write_type": rng.choices(WRITE_TYPES, [8, 5, 3, 3, 1])[0], "recursive": True}
+        options["weak"] = True  # as on a mount, a condition leaves the write type as it is
         if options["write_type"] == "ASYNC_THROUGH" and rng.random() < 0.2:
             options["replication_durable"] = 2
         return options | self._cluster.write_options

@@ -51,7 +51,7 @@ async def _write(place: Place, pause: int = 0, overwrite: bool = True) -> None:
     async def work() -> None:
         async with await fs.create_file(
             path,
-            overwrite=overwrite,
+            overwrite=overwrite or None,
             recursive=True,
             write_type=write_type,
             block_size_bytes=BLOCK_SIZE,
@@ -80,7 +80,7 @@ async def write_small(place: Place) -> None:
 
     async def work() -> None:
         options = {"recursive": True, "write_type": write_type, "block_size_bytes": LENGTH_MAX + 1}
-        await fs.write_bytes(path, data, overwrite=overwrite, **options)
+        await fs.write_bytes(path, data, overwrite=overwrite or None, **options)
 
     what = f"{'write' if overwrite else 'create'} small {path} {write_type} version {version} ({len(data)} bytes)"
     effect = model.put(path, version) if overwrite else model.create(path, version)

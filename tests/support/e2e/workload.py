@@ -175,7 +175,7 @@ class Writer:
                 mode=done.mode,
                 write_type=write_type,
                 block_size_bytes=BLOCK_SIZE,
-                overwrite=path in self.expected,
+                overwrite=path in self.expected or None,
             ),
         )
 

@@ -23,10 +23,11 @@ from pyalluxio.client.append.extension import Extension, NewBytes, SameWorkers
 from pyalluxio.client.append.failures import Failures
 from pyalluxio.client.append.marks import Mark
 from pyalluxio.client.object_attributes import with_attributes
-from pyalluxio.client.options import WRITE_TYPES, one_of
+from pyalluxio.client.options import WRITE_TYPES, one_of, with_condition
 from pyalluxio.client.write.attempt import WRITTEN_THROUGH, WriteOptions
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import (
+    Aborted,
     AlluxioError,
     AlreadyExists,
     FileIncomplete,
@@ -112,13 +113,15 @@ class Appender:
                 self._locks[path] = lock, count
 
     async def _until_done(self, target: Target, new: NewBytes, mark: Mark, options: dict[str, Any]) -> Appended:
-        failures = Failures(self._fs._master.retry())
+        failures, has_lost = Failures(self._fs._master.retry()), False
         while True:
             old = await self._status(target)
             if old is not None and self._has_taken_place(old, mark):
                 return Appended(old.file_id, old.origin_id, old.length)
             failures.require_certainty(old)
             target.check(old)
+            if has_lost and target.if_file_id is not None:  # against an object that an unstored file still hides
+                raise FileReplaced.at(target.path, target.if_file_id)
             if old is not None and mark.writer_id == self._last_mark.writer_id:
                 await self._check_opening(old, new)
             if old is None:
@@ -133,11 +136,12 @@ class Appender:
                 await hard_links.require_single_name(self._fs, old.path, hard_links.marks_in(old.xattr, old.origin_id))
                 if old.origin_id == old.stable_id:  # later appends get them from the first
                     old = await with_attributes(self._fs, old)
-                extension = Extension(self._fs, old, new, *await self._plan(old, new, options, failures))
+                extension = Extension(self._fs, old, new, *await self._plan(target, old, new, options, failures))
                 try:
                     return Appended(await extension.run(mark), old.origin_id, old.length + new.length)
                 except AlluxioError as error:
                     log.debug("An append to %s has failed, and may be repeated: %s", target.path, error)
+                    has_lost = isinstance(error, Aborted | AlreadyExists) and not old.is_persisted
                     if not await failures.may_repeat_after(extension, error):
                         raise
 
@@ -194,12 +198,12 @@ class Appender:
         return Appended(file_ids[-1], file_ids[-1], new.length)
 
     async def _plan(
-        self, old: FileInfo, new: NewBytes, options: dict[str, Any], failures: Failures
+        self, target: Target, old: FileInfo, new: NewBytes, options: dict[str, Any], failures: Failures
     ) -> tuple[WriteOptions, list[WorkerAddress]]:
         """Return how the next version is written, and the workers that extend their blocks for it."""
         context = self._fs._context
+        defaults = await context.defaults_for_write(old.path)
         settings = context.settings_at(old.path)
-        defaults = settings.defaults
         kind = one_of(options.get("write_type") or defaults.write_type, WRITE_TYPES, "Write type")
         wait_ms = defaults.persistence_wait_ms if (given := options.get("persistence_wait_ms")) is None else given
         if kind not in WRITTEN_THROUGH and old.persistence_state in ("PERSISTED", "TO_BE_PERSISTED"):
@@ -209,6 +213,8 @@ class Appender:
         is_too_long = bool(workers) and all(each.capacity_bytes < 2 * old.length + new.length for each in workers)
         if kind == "ASYNC_THROUGH" and wait_ms != -1 and (failures.is_cache_full or is_too_long):
             kind = "THROUGH"
+        if target.if_file_id is not None:
+            kind = with_condition(kind)
         durable = options.get("replication_durable") or defaults.replication_durable
         replicas = max(1, old.replication_min, durable if kind == "ASYNC_THROUGH" else 1)
         serving, failed = {each.address for each in workers}, failures.workers_without(old)

@@ -394,8 +394,7 @@ class FileSystem:
         if action == "a":
             log = self._open_to_append(path, wanted)
             return AppendedText(log, encoding, errors, newline) if is_text else log
-        if action == "w":
-            wanted.setdefault("overwrite", True)
+        wanted.setdefault("overwrite", action == "w")
         writable = WritableFile(self.create_file(path, **wanted))
         return TextFile(writable, encoding, errors, newline) if is_text else writable
 

@@ -52,7 +52,7 @@ class Copier:
     parallel      files at a time; None: two large ones per processor, and more small ones
     buffer_bytes  read at once
     preserve      inside the cluster, give copies the owner, group, mode and ACL of their sources
-    overwrite     replace existing files of the cluster; local ones are always replaced
+    overwrite     as for `create_file`; local files are always replaced
     report        gets a line for each copied file
     progress      gets the files, and provides the function that counts bytes
     """
@@ -62,7 +62,7 @@ class Copier:
     buffer_bytes: int = BUFFER_BYTES
     preserve: bool = False
     policy: Policy | None = None
-    overwrite: bool = False
+    overwrite: bool | None = None
     report: Callable[[str], object] = str
     progress: Callable[[Items], AbstractContextManager[Advance]] = unwatched
 

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 DESCRIPTORS_MAX = 4096
+COMMAND_BYTES_MAX = 4096  # `cp *` can have megabytes of arguments, and is asked about for each of them
 _AT_FDCWD, _AT_STATX_DONT_SYNC = -100, 0x4000
 _STAT_FLAGS, _PF_SIGNALED = 6, 0x400  # the column of /proc/PID/stat, counted from the state, and its bit
 _STATX_DEVICE = struct.Struct("=136xII112x")  # major, minor
@@ -73,6 +74,16 @@ def is_in_group(pid: int, uid: int, gid: int) -> bool | None:
         return status["Uid"].split()[-1] == str(uid) and str(gid) in status["Groups"].split()
 
     return _ask(pid, has_group)
+
+
+def runs(pid: int, test: Callable[[Sequence[str]], bool]) -> bool | None:
+    """Return whether the command line of a thread passes a test. May block while a process is in exec(2)."""
+
+    def passes(shown: int) -> bool:
+        with Path(f"/proc/{shown}/cmdline").open("rb") as file:
+            return test(os.fsdecode(file.read(COMMAND_BYTES_MAX)).split("\0"))
+
+    return _ask(pid, passes)
 
 
 def is_being_killed(pid: int) -> bool | None:

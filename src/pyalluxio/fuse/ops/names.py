@@ -29,6 +29,8 @@ from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.protocol import NAME_BYTES_MAX, Request
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.ops.files import Files
+from pyalluxio.fuse.ops.metadata import PERSIST_WAIT_S
+from pyalluxio.fuse.rules import conditions
 from pyalluxio.fuse.write import changes, linked_files, rotation
 from pyalluxio.fuse.write.stale_reads import StaleReads
 from pyalluxio.obs.log import once
@@ -112,10 +114,17 @@ class Names:
             return True
         return monotonic() > self._created_s + CREATING_S if is_opening is None else is_opening
 
+    async def _means_condition(self, pid: int) -> bool:
+        """Return whether an exclusive call of a thread is a condition, which the storage has to decide."""
+        try:
+            return not await wait_for(asyncio.to_thread(callers.runs, pid, conditions.only_copies), PROC_WAIT_S)
+        except TimeoutError:
+            return True
+
     async def create(
         self, parent: Node, name: str, flags: int, mode: int, caller: Request, umask: int = 0
     ) -> tuple[Node, int]:
-        """Create and open a file; return its node and handle. The master decides between clients that use O_EXCL."""
+        """Create and open a file; return its node and handle. Of several clients that use O_EXCL, one succeeds."""
         is_last = self._files.is_restarted(parent, name, caller.pid)
         for _ in range(CREATIONS_MAX):
             try:
@@ -134,6 +143,8 @@ class Names:
         self, parent: Node, name: str, flags: int, mode: int, caller: Request, umask: int
     ) -> tuple[Node, int]:
         tree = self._tree
+        is_exclusive = bool(flags & os.O_EXCL) and not conditions.is_temporary_file(flags, mode)
+        is_conditional = is_exclusive and await self._means_condition(caller.pid)
         async with tree.gate.using(parent):
             path = tree.path_in(parent, name)
             is_log = self._files.is_log_name(parent, name, flags) and not tree.options.whole_appends
@@ -146,11 +157,15 @@ class Names:
                 handle_id = self._files.open_created(node, None, caller.pid)
                 await self._files.begin(handle_id, flags & ~os.O_TRUNC)
                 return node, handle_id
-            writer = await tree.fs.create_file(path, mode=mode & 0o777, umask=umask)
+            writer = await tree.fs.create_file(
+                path, mode=mode & 0o777, umask=umask, overwrite=False, weak=not is_conditional
+            )
             is_stored = writer.status.is_completed  # a log, by the mount's last process
             node = self._added(parent, name, Attributes.of(writer.status))
             node.attributes.is_complete = True
             handle_id = self._files.open_created(node, None if is_stored else writer, caller.pid)
+            if (draft := self._files.handle(handle_id).draft) is not None:
+                draft.state.is_conditional = is_conditional
             if self._is_for_another_user(caller):  # the commit applies it
                 node.attributes.owner, node.attributes.group = self._names_of(caller)
             await self._files.begin(handle_id, flags, is_created=True)
@@ -227,6 +242,7 @@ class Names:
                     # Only the same content has the same checksums.
                     xattr |= of_copy(for_new_content(kept, is_append=True) if source.is_dirty else kept, original.path)
                 wanted: dict[str, Any] = {"mode": facts.mode_without_acl & 0o777, "xattr": xattr, "hidden": True}
+                wanted |= {"overwrite": False, "weak": not await self._means_condition(caller.pid)}
                 writer = await tree.fs.create_file(path, **wanted, length_bytes=facts.size_bytes)
                 file_id = await changes.write_new(tree, writer, fill, **wanted)
             if facts.group_bits is not None and original is not None and rotation.is_file_of(source, original):
@@ -265,7 +281,7 @@ class Names:
         async with self._tree.gate.moving((parent, name)):
             await self._remove_directory(parent, name)
 
-    async def rename(self, parent: Node, name: str, new_parent: Node, new: str, *, may_replace: bool) -> None:
+    async def rename(self, parent: Node, name: str, new_parent: Node, new: str, pid: int, *, may_replace: bool) -> None:
         """Rename a file or directory. A file replaces another one in one step, a directory an empty one in two."""
         tree = self._tree
         async with tree.gate.moving((parent, name), (parent, name + FOLLOWED), (new_parent, new)):
@@ -279,6 +295,8 @@ class Names:
                 await self._files.commit_below(each)
             try:
                 if not may_replace:
+                    if node.attributes.kind == stat.S_IFREG and await self._means_condition(pid):
+                        await self._store(source)
                     await tree.fs.rename(source, target)
                 elif new in new_parent.children:
                     await self._replace(node, new_parent, new)
@@ -295,6 +313,11 @@ class Names:
             node.known_s = monotonic()  # an answer about the target that is still on its way must not detach the node
             if is_link(node.attributes):
                 await self._retarget(node, parent.children.get(name + FOLLOWED), new_parent, new)
+
+    async def _store(self, path: str) -> None:
+        """Wait for the upload of a file: only then is its rename one in the storage, which refuses a taken name."""
+        if (await self._tree.fs.get_status(path)).persistence_state == "TO_BE_PERSISTED":
+            await self._tree.fs.persist(path, wait_s=PERSIST_WAIT_S)
 
     async def _retarget(self, link: Node, behind_link: Node | None, new_parent: Node, new: str) -> None:
         """Have the kernel look a renamed link of the storage up again, since its target depends on its place."""

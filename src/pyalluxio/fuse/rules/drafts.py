@@ -110,6 +110,7 @@ class DraftState:
     is_blank: bool = False
     is_copy: bool = False  # it began with the bytes of a stored version
     may_replace: bool = False  # it is new, and rule 6 applies
+    is_conditional: bool = False  # if it is new, its program relies on being the only creator; see `conditions`
     has_committed: bool = False
     is_sequential: bool = True  # each write has continued the one before
     is_sized_ahead: bool = False  # it was extended without bytes, as for a memory map, and no map has written yet
@@ -121,6 +122,11 @@ class DraftState:
     def may_stream_along(self) -> bool:
         """Whether bytes that are sent to the workers now will probably be those of the commit."""
         return self.is_sequential and not self.is_copy
+
+    @property
+    def needs_free_name(self) -> bool:
+        """Whether the storage has to decide that the next version is the first one."""
+        return self.is_new and self.is_conditional
 
     def note_lost_name(self, number: int) -> bool:
         """Return whether an upload has lost its path to another client, and rule 6 lets it begin again."""

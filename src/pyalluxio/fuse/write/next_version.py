@@ -169,7 +169,7 @@ class NextVersion:
         condition = await admission.condition(self._tree, self._node, original.attributes) if is_emptied else {}
         wanted, created, self._created = original.next_options(), self._created, None
         if created is not None:
-            yield created, {**wanted, "overwrite": not admission.restricted(self._tree, self._node)}
+            yield created, {**wanted, "overwrite": False} if admission.restricted(self._tree, self._node) else wanted
             return
         if is_emptied:
             yield await admission.create(self._tree, self._node, wanted, condition, **more)

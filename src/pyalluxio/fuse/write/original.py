@@ -92,7 +92,7 @@ class Original:
             raise replaced(self._node.name)
 
     def next_options(self) -> dict[str, Any]:
-        """Return the options of `create_file` that give the next version its attributes."""
+        """Return the options of `create_file` that give the next version its attributes and its condition."""
         facts = self._node.attributes
         if self._replacement is not None:  # not earlier: an upload that has begun cannot get other metadata
             for each in (facts, self.attributes):
@@ -103,10 +103,12 @@ class Original:
         if not self._state.is_new:
             facts.set_lineage(facts.lineage)
         self._gives_mode = self._state.is_new or (facts.mode != self.attributes.mode and facts.group_bits is None)
+        is_own = not self._state.needs_free_name  # any condition is the mount's, and not the program's
+        options = {"overwrite": is_own, "weak": is_own, "xattr": facts.xattr}
         if self._gives_mode:
-            return {"overwrite": True, "mode": facts.mode, "xattr": facts.xattr}
+            return options | {"mode": facts.mode}
         # The master passes on the owner and the ACL, too.
-        return {"overwrite": True, "default_mode": facts.mode_without_acl & 0o777, "xattr": facts.xattr}
+        return options | {"default_mode": facts.mode_without_acl & 0o777}
 
     async def touch(self) -> None:
         """Give the stored version the attributes of a blank draft, which were just merged."""

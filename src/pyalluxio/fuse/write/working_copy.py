@@ -196,6 +196,7 @@ class WorkingCopy:
         tree, node, state, original = self._tree, self._node, self._state, self.original
         state.is_new, state.is_blank, state.is_copy = kept.is_new, kept.is_blank, kept.is_copy
         state.is_sequential, state.is_sized_ahead = False, kept.is_sized_ahead
+        state.is_conditional = True  # the flags of its creation are not kept
         state.closed_in_doubt_s = time.monotonic() if kept.is_closed_in_doubt else None
         if node.is_dirty and not node.is_deleted:
             path = tree.nodes.path(node)

@@ -66,7 +66,7 @@ async def create(request: Request) -> None:
     if request.settings.limits_bucket_names:
         names.require_amazon_bucket(name)
     try:
-        await request.fs.create_directory(path, write_type=request.settings.write_type)
+        await request.fs.create_directory(path, write_type=await request.write_type())
     except AlreadyExists:
         found = await request.fs.get_status(path)
         if found.is_mount_point:  # programs create their bucket before they write; its owner is the storage's

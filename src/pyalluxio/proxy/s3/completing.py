@@ -306,7 +306,6 @@ async def _link(
             raise _NotLinked(str(error)) from None
         writer.set_xattr(xattr)
 
-    options = _linked_options(
-        upload, "CACHE_THROUGH" if request.settings.writes_through else request.settings.write_type, size
-    )
+    write_type = await request.write_type()
+    options = _linked_options(upload, "CACHE_THROUGH" if write_type == "THROUGH" else write_type, size)
     await writing.write_object(request, fill, length, xattr, is_repeatable=True, outlives_client=True, **options)

@@ -54,7 +54,7 @@ async def _create_parents(request: Request, path: str) -> None:
         missing.append(path)
     above = above or await request.bucket()
     is_in_bucket = is_bucket(above.ufs_path)
-    options: dict[str, Any] = {"write_type": request.settings.write_type}
+    options: dict[str, Any] = {"write_type": await request.write_type()}
     if is_in_bucket:
         options = {"write_type": "MUST_CACHE", "sync_interval_ms": -1}
         if above.mode & stat.S_IWOTH:  # whoever writes the first key with a prefix must not lock out the other users

@@ -54,7 +54,7 @@ async def begin(request: Request) -> None:
     async with request.users.client() as own:
         store, now_ms = Uploads(own), time.time_ns() // 1_000_000
         upload_id = await store.begin(address, request.user, attributes.filled(xattr), settings.upload_ttl_ms, now_ms)
-        if above is not None and settings.passes_parts and is_bucket(above.ufs_path):
+        if above is not None and is_bucket(above.ufs_path) and settings.passes_parts(await request.write_type()):
             await _begin_in_bucket(request, store, await store.get(upload_id, address, request.user), above)
     await request.answer(
         "InitiateMultipartUploadResult",

@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.options import with_condition
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.proxy.exchange import Exchange, header_lines
 from pyalluxio.proxy.payload import Payload
@@ -63,6 +64,12 @@ class Request(Struct):
         if not (text.isascii() and text.isdigit() and len(text) < 19 and int(text) <= NUMBER_MAX):
             raise Refusal("InvalidArgument", f"Invalid {name}: {text[:40]!r}. Use a number from 0 to {NUMBER_MAX}.")
         return int(text)
+
+    async def write_type(self) -> str:
+        """Return the write type of the key's folder, else the endpoint's; with a condition, the storage decides."""
+        defaults = await self.fs.context.defaults_for_write(self.address.text)
+        kind = defaults.write_type if defaults.is_write_type_of_path else self.settings.write_type
+        return with_condition(kind) if self.exchange.headers.keys() & {"if-none-match", "if-match"} else kind
 
     # --- finding ----------------------------------------------------------------------------------------------------
 

@@ -51,12 +51,6 @@ class Settings(NamedTuple):
             creates_buckets=not conf.boolean("alluxio.master.mount.table.root.readonly"),
         )
 
-    @property
-    def writes_through(self) -> bool:
-        """Whether an object must be in the under storage before its request is answered."""
-        return self.write_type in ("CACHE_THROUGH", "THROUGH")
-
-    @property
-    def passes_parts(self) -> bool:
-        """Whether buckets should get parts as they arrive. They would refuse shorter ones, and never return them."""
-        return self.writes_through and self.part_bytes_min >= BUCKET_PART_BYTES_MIN
+    def passes_parts(self, write_type: str) -> bool:
+        """Return whether buckets get parts as they arrive. They would refuse shorter ones, and never return them."""
+        return write_type in ("CACHE_THROUGH", "THROUGH") and self.part_bytes_min >= BUCKET_PART_BYTES_MIN

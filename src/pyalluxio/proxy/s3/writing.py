@@ -149,8 +149,8 @@ async def is_for_hidden_key(request: Request, refusal: Refusal | AlluxioError) -
 async def write_hidden(request: Request, fill: Fill, new: NewObject, refusal: Exception) -> str:
     """Store an object under a hidden key, and return its ETag. Raises `refusal` if the storage cannot have it."""
     try:
-        if request.settings.write_type == "MUST_CACHE":
-            raise hidden_objects.NotTaken("this endpoint does not write to storages")
+        if await request.write_type() == "MUST_CACHE":
+            raise hidden_objects.NotTaken("its write type is MUST_CACHE")
         return await hidden_objects.write(request.fs, request.address, request.exchange.headers, new, fill)
     except hidden_objects.NotTaken as reason:
         log.info("%r cannot be passed on to its storage: %s", request.address.text, reason)
@@ -178,7 +178,7 @@ async def write_object(
     Raises:  Refusal: also if another writer has taken the path meanwhile, and `fill` cannot be repeated.  ClientGone.
     """
     path, (only_new, if_match) = request.address.new_path, conditions.of_write(request.exchange.headers)
-    options = {"write_type": request.settings.write_type, "hidden": only_new, **options}
+    options = {"write_type": await request.write_type(), "hidden": only_new, **options}
     options |= {"overwrite": not only_new, "length_bytes": length, "xattr": of_object(xattr)}
     master, was_filled = request.fs.context.master, False
 
@@ -312,10 +312,11 @@ async def _write_folder(request: Request, xattr: Mapping[str, bytes]) -> None:
         await matching_object(request, if_match)
     await check_options(request, path, xattr)
     xattr = {**xattr, FOLDER: WRITTEN}
+    write_type = await request.write_type()
 
     async def create() -> None:
         try:
-            await fs.create_directory(path, write_type=request.settings.write_type, xattr=attributes.filled(xattr))
+            await fs.create_directory(path, write_type=write_type, xattr=attributes.filled(xattr))
         except AlreadyExists:
             found = await fs.get_status(path)
             if not found.is_directory:
@@ -324,7 +325,6 @@ async def _write_folder(request: Request, xattr: Mapping[str, bytes]) -> None:
                 raise conditions.failure(attributes.ETAG_OF_NOTHING) from None
             # A bucket may only have keys below it, also because another program has deleted the marker.
             if found.xattr.get(FOLDER) != WRITTEN or is_bucket(found.ufs_path):
-                write_type = request.settings.write_type
                 await fs.create_directory(
                     path, write_type=write_type, xattr=attributes.filled(xattr), allow_exists=True
                 )

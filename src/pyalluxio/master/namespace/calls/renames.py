@@ -2,22 +2,32 @@
 
 from __future__ import annotations
 
+import asyncio
+import re
 from contextlib import suppress
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FailedPrecondition, FileReplaced, NotLeader
+from pyalluxio.journal.entries import TO_BE_PERSISTED
 from pyalluxio.master.namespace.calls import replaced_permissions
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync import hidden_marks
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
-from pyalluxio.master.ops import checks, older_version, renamed_paths, ttl_rights
+from pyalluxio.master.ops import checks, older_version, renamed_paths, schedule_persist, ttl_rights
+from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.create_file import already_exists
-from pyalluxio.master.ops.rename import RenameRequest, may_walk_trees
+from pyalluxio.master.ops.rename import RenameRequest, may_walk_trees, plan
 from pyalluxio.master.ops.ufs_steps import PathVanished
-from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ConditionFailed
+
+# Through Hadoop, Delta Lake and Iceberg commit by a rename to such a name. The protocol has no flag that would tell it
+# from the renames of all other output, which must not wait for the storage.
+_COMMIT = re.compile(r".*/(_delta_log/\d+\.json|metadata/v\d+(\.gz)?\.metadata\.json)")
+STORE_WAIT_S, STORE_POLL_S = 120.0, 0.05
 
 
 async def rename(
@@ -28,6 +38,8 @@ async def rename(
     Raises:   what the operation raises.
     """
     wanted = wanted or Wanted()
+    if _COMMIT.fullmatch(request.new_path) and not (request.replaces_file or request.completes_file):
+        await _store_commit(master, user, request)
     await master.published.until_looked_up(request.path)
     await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
     await metadata.take_over(request.path, wanted, Descendants.ALL)  # or its objects would not stay cached
@@ -78,6 +90,32 @@ async def rename(
     with suppress(NotLeader), master.view() as context:
         if is_bucket(context.mounts.mount_of(request.new_path).ufs_uri):
             master.costly_writes.renamed(request.path, request.new_path, master.clock.monotonic_s())
+
+
+async def _store_commit(master: FileSystemMaster, user: str, request: RenameRequest) -> None:
+    """Wait for the upload of a table's commit, so that the storage decides whether its new name is free."""
+
+    def hurry(context: OpContext) -> None:
+        if (inode := inode_at(context.tx, request.path)) is not None and _awaits_upload(inode):
+            schedule_persist.queue(context, inode, request.path, 0)
+
+    if not _awaits_upload(master.inode_at(request.path)):
+        return
+    with master.view(user) as context:
+        plan(context, request)  # refuses what the namespace can, such as a caller without the permission
+    await master.write(None, hurry, (request.path,))
+    ends_s = master.clock.monotonic_s() + STORE_WAIT_S
+    while _awaits_upload(master.inode_at(request.path)):
+        if master.clock.monotonic_s() >= ends_s:
+            raise FailedPrecondition(
+                f'"{request.new_path}" was not committed: its under storage has not got "{request.path}" within '
+                f"{STORE_WAIT_S:.0f} s. `alluxio status` names the reason."
+            )
+        await asyncio.sleep(STORE_POLL_S)
+
+
+def _awaits_upload(inode: Inode | None) -> bool:
+    return inode is not None and inode.completed and inode.persistence_state == TO_BE_PERSISTED
 
 
 async def prepare_completion(

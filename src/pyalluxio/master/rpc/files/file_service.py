@@ -18,10 +18,11 @@ from pyalluxio.errors import (
     FailedPrecondition,
     FileAlreadyExists,
     FileDoesNotExist,
+    FileReplaced,
     InvalidArgument,
     InvalidPath,
 )
-from pyalluxio.journal.entries import NOT_PERSISTED, PERSISTED
+from pyalluxio.journal.entries import NOT_PERSISTED, PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.commit.batch import preparing_room
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
@@ -176,7 +177,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await self._sync(request, creation.path, creation.write_type)
         if creation.write_type.is_async and not creation.overwrite:
             await self._unlisted.check_free(call.user, creation)
-        is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
+        is_only_here = creation.overwrite and await self._is_only_here(call.user, creation, writer.if_file_id)
         may_replace = creation.overwrite and not creation.write_type.is_through and not self._is_free(creation.path)
         with self._metadata.absences.creating(creation.path, is_directory=False):
             reply = await self._create(call.user, creation, writer)
@@ -315,10 +316,11 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         except StorageFailed as error:
             raise StorageFailed(f'File "{path}" cannot be written through: {error}') from error
 
-    async def _is_only_here(self, user: str, request: CreateFileRequest) -> bool:
+    async def _is_only_here(self, user: str, request: CreateFileRequest, if_file_id: int | None) -> bool:
         """Return whether the file to overwrite was never stored: another program's file may appear at its path.
 
-        Raises:   FileAlreadyExists: there is one already.  StorageFailed: the storage does not answer.
+        Raises:   FileAlreadyExists: there is one already.  FileReplaced: the same, if it will take the place of the
+                  file `if_file_id` as a conflict.  StorageFailed: the storage does not answer.
         """
         with self._master.view(user) as context:
             if not create_file.may_hide_another(context, request):
@@ -338,9 +340,12 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             found = await self._before_writing_through(
                 request.path, partial(self._metadata.loader.status_of, request.path)
             )
-        if found is not None:
-            raise hidden_files.refusal(request.path, ufs_path)
-        return True
+        if found is None:
+            return True
+        hiding = self._master.inode_at(request.path)
+        if if_file_id is not None and hiding is not None and hiding.persistence_state == TO_BE_PERSISTED:
+            raise FileReplaced.at(request.path, if_file_id)
+        raise hidden_files.refusal(request.path, ufs_path)
 
     async def create_directory(self, request: Any, call: Call) -> Any:
         wanted = requests.create_directory_request(request, is_secure=self._master.settings.is_secure)
