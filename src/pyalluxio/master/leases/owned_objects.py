@@ -12,6 +12,7 @@ object proves that the folders above it exist.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import AsyncIterator, Callable, Container, Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
@@ -253,7 +254,10 @@ class OwnedObjects:
                 add_rows(message, page, numbers[holder])
             message.folders.extend(folders)
             calls.append(self._calls.call(holder, "ComparePage", message))
-        return sum(reply.confirmedCount for reply in await asyncio.gather(*calls) if reply is not None)
+        replies = [reply for reply in await asyncio.gather(*calls) if reply is not None]
+        for differing in (each for reply in replies for each in reply.objects):
+            self._metadata.replaced[differing.path] = _asked_s(differing, self._master.freshness.now_s())
+        return sum(reply.confirmedCount for reply in replies)
 
     def _start(self, path: str, work: Coroutine[Any, Any, bool]) -> asyncio.Task[bool]:
         task = self._master.syncs.start(work, "hand-over")
@@ -279,6 +283,8 @@ class OwnedObjects:
         for path in [request.path] if request.path else [each.path for each in reply.objects]:
             loans.claimed(path, claim, is_tree=False)
         for each in reply.objects:
+            if each.voidAgeS < math.inf:  # no page has contradicted it
+                self._metadata.replaced.note_shown(each.path)
             other = self._void.pop(each.path, None)
             if not each.HasField("ageS"):  # several workers may have had the path, and the youngest record counts
                 is_older = other is not None and _asked_s(*other) > _asked_s(each, sent_s)

@@ -32,6 +32,7 @@ from pyalluxio.master.state.inode_tree import children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.tx import EDGES, View
 from pyalluxio.ufs.attributes import AS_OF
+from pyalluxio.ufs.fingerprint import is_same_content
 from pyalluxio.ufs.key_order import END, LAST, before_by_name
 
 # Of one step, which may take 10 ms. An inode takes about 15 us to read, and 80 us to write.
@@ -81,10 +82,15 @@ class Difference(Struct, frozen=True, gc=False):
 
 
 class Differences(Struct):
-    """What `compare` has found; `unclear`: positions that must be checked one by one."""
+    """What `compare` has found.
+
+    unclear   positions that must be checked one by one
+    replaced  the files of which the storage has other content, by position
+    """
 
     to_apply: list[Difference] = field(default_factory=list)
     unclear: list[str] = field(default_factory=list)
+    replaced: dict[str, Inode] = field(default_factory=dict)
 
 
 class Applied(Struct):
@@ -253,8 +259,11 @@ class _Comparison(Generic[F]):
         is_same = is_same and not sync_metadata.is_rewritten(inode, found)
         if (self._area.only_new and not turns_out_stored(inode, found)) or (is_same and found.fingerprint):
             return
-        if decide(inode, found).change is not Change.NOTHING:
+        change = decide(inode, found).change
+        if change is not Change.NOTHING:
             self.differences.to_apply.append(Difference(at, found))
+        if change is Change.RELOAD and not is_same_content(inode.ufs_fingerprint, found.fingerprint):
+            self.differences.replaced[at] = inode
 
     def _missing(self, at: str, inode: Inode) -> None:
         """Decide how to handle a path that is missing in the listing."""

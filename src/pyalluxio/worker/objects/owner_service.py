@@ -109,7 +109,7 @@ class OwnerService:
         return pb.FolderSums(mounts=sums.mount_bytes, folders=folders)
 
     async def compare_page(self, request: Any, call: Call) -> Any:
-        """A row that differs becomes void. Its next reader finds out which of the two is right."""
+        """A row that differs becomes void, and the reply names it. Its next reader finds out which version is right."""
         self._check_holder(request.holder)
         catalog, listing, reply = self._catalog, request.listing, pb.OwnerResponse()
         columns = request.lengths, request.modifiedMs, request.hashes, request.areHashesOpaque
@@ -133,6 +133,8 @@ class OwnerService:
                     row.confirmed_s, row.is_listed = max(row.confirmed_s, confirmed_s), True
                     row.xattr = versions.attributes_after(row, version)
                 elif page.has_slot_of(path):
+                    if version is not None and row.confirmed_s > -math.inf:
+                        reply.objects.add(path=path, voidAgeS=catalog.now_s() - row.confirmed_s)
                     row.stamp, row.confirmed_s = 0, -math.inf
             catalog.update(rows)
             await asyncio.sleep(0)

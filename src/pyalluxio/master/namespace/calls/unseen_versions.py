@@ -8,7 +8,8 @@ the cluster learns that version, and the next deletion removes it.
 A deletion also compares its path with the storage first, if that is due, and a recursive one always does. That must
 not turn a hidden version into a known one. `Shown` records the state before that comparison. An object that it then
 finds counts as hidden if it was written while the earlier answer was still in use. One that was written later was
-never hidden, and is deleted like one that the cluster has never shown.
+never hidden, and is deleted like one that the cluster has never shown. The same holds for an object that an earlier
+listing has found (`sync/replaced_copies.py`).
 """
 
 from __future__ import annotations
@@ -72,7 +73,7 @@ class UnseenVersions:
         # After a fail-over, the objects that workers have shown get no inodes until the bucket is asked again.
         records = self._metadata.owners().void_versions(request.path)
         records = {path: each for path, each in records.items() if (path, each[0]) not in self._reported}
-        shown.record_objects(records)
+        shown.record_objects(records, self._metadata.replaced.at(request.path, recursive=request.recursive))
         yield
         if not shown.is_empty:
             await master.read_in_parts(None, lambda context: _visit(context, request, shown.compare))
@@ -81,6 +82,7 @@ class UnseenVersions:
                 delete.check(context, replace(request, file_id=None))
             for path, (content_hash, _) in records.items():
                 self._reported[path, content_hash] = None
+            self._forget_replaced(request)
             error = OtherVersionKept.at(shown.hidden if master.may_know(user, shown.hidden) else request.path)
             with suppress(AlluxioError):
                 await self._remember(request, error)
@@ -98,7 +100,14 @@ class UnseenVersions:
                 await self._metadata.path_sync.resync(request.path, descendants)
             except AlluxioError as failure:  # as the call's error, it could make the client repeat the call
                 log.info("%s was not deleted, and its new version cannot be loaded yet: %s", request.path, failure)
+            self._forget_replaced(request)
             raise
+        self._forget_replaced(request)
+
+    def _forget_replaced(self, request: DeleteRequest) -> None:
+        replaced = self._metadata.replaced
+        for path in replaced.at(request.path, recursive=request.recursive):
+            replaced.note_shown(path)
 
     async def _remember(self, request: DeleteRequest, error: OtherVersionKept) -> None:
         """Keep a repetition of the call from deleting anything. A later leader knows only that the call has ended."""
@@ -123,12 +132,13 @@ class Shown:
         self._epoch_ms = master.clock.now_ms() - master.clock.monotonic_s() * 1000
         self._files: dict[str, tuple[str, float]] = {}  # with their fingerprints
         self._objects: dict[str, tuple[str, float]] = {}  # with their hashes, and when they were last confirmed
+        self._replaced: dict[str, float] = {}
         self._listings: dict[str, float] = {}
         self.hidden: str | None = None
 
     @property
     def is_empty(self) -> bool:
-        return not (self._files or self._objects or self._listings)
+        return not (self._files or self._objects or self._replaced or self._listings)
 
     def record(self, context: ReadContext, path: str, inode: Inode) -> None:
         """Note a path before the comparison."""
@@ -141,9 +151,10 @@ class Shown:
                 confirmed_s = self._freshness.now_s()
             self._files[path] = inode.ufs_fingerprint, self._until_ms(confirmed_s, ages.known_s)
 
-    def record_objects(self, records: dict[str, tuple[str, float]]) -> None:
-        """Note what workers have shown without inodes; see `Owners.void_versions`."""
+    def record_objects(self, records: dict[str, tuple[str, float]], replaced: dict[str, float]) -> None:
+        """Note what has been shown, and has no inode; see `Owners.void_versions` and `ReplacedCopies`."""
         self._objects = records
+        self._replaced = replaced
 
     def compare(self, context: ReadContext, path: str, inode: Inode) -> None:
         """Examine a path after the comparison."""
@@ -153,6 +164,9 @@ class Shown:
         until_ms = max(self._other_file_until_ms(path, inode), self._other_object_until_ms(context, path, inode))
         if path not in self._files and path not in self._objects:
             until_ms = self._missing_until_ms(path)
+        if path in self._replaced:
+            age_s = self._freshness.ages_at(context, path, self._wanted)[0].known_s
+            until_ms = max(until_ms, self._until_ms(self._replaced[path], age_s))
         if inode.last_modified_ms <= until_ms:
             self.hidden = path
 

@@ -32,6 +32,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted, found_status
 from pyalluxio.master.namespace.sync import hidden_marks
 from pyalluxio.master.namespace.sync.owners import GetOwners
+from pyalluxio.master.namespace.sync.replaced_copies import ReplacedCopies
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of, place_of
 from pyalluxio.master.ops import load_metadata, sync_tree
 from pyalluxio.master.ops.context import OpContext
@@ -91,6 +92,7 @@ class TreeSync:
         self.options_of = options_of
         self._compare_path = compare_path
         self.in_use = PathsInUse()
+        self.replaced = ReplacedCopies()
         self._applying_count = 0
         self._listings: set[Listing] = set()
         self._loading: dict[int, Mapping[str, FoundStatus]] = {}  # see `begin_loading`
@@ -478,6 +480,8 @@ class TreeSync:
     ) -> tuple[Differences, set[str]]:
         """Return the differences of a part; if it `has_page`, also the positions that have no inode."""
         differences = await self._master.read_in_parts(None, lambda context: sync_tree.compare(context, area, part))
+        for at, inode in differences.replaced.items():
+            self._note_replaced(path_of(area, at), inode)
         new: set[str] = set()
         if has_page and differences.to_apply:
             options, is_changing = self.options_of(wanted), functools.partial(self._is_changing, area, listing.touched)
@@ -487,6 +491,13 @@ class TreeSync:
             )
             differences.to_apply = differences.to_apply if area.loads else needed
         return differences, new
+
+    def _note_replaced(self, path: str, old: Inode) -> None:
+        """Only cached bytes can have been read after the storage had got others."""
+        with self._master.view() as context:
+            if any(context.locations(block) or context.partly_cached(block)[0] for block in old.block_ids[:1]):
+                top = context.mounts.mount_of(path).path
+                self.replaced[path] = self._master.freshness.confirmed_s(path, top, NEVER_S)
 
     async def _apply_part(
         self,

@@ -185,6 +185,7 @@ class Openings:
     ) -> None:
         """Fill in what every Status has, leased or not."""
         path, inode, now_s = found.path, found.deepest, self._now_s()
+        self._metadata.replaced.note_shown(path)
         due_ms = self._master.access_times.due_ms(inode.last_accessed_ms)
         status.accessDueS = now_s - arrived_s + (due_ms - context.now_ms) / 1000
         status.acls = statuses.acls_of(context, found.inodes)

@@ -142,6 +142,8 @@ class ReadCalls:
             else:
                 ages = young
             data: bytes = get_status.run(context, path, opens=opens)
+        if self._metadata.replaced and (opens or options.loadMetadataType != Loading.NEVER.value):
+            self._metadata.replaced.note_shown(path)
         if ages.may_reuse:
             return data
         reply = messages.GetStatusPResponse.FromString(data)  # the reply cache keeps only serialized replies
