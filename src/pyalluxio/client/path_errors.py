@@ -30,14 +30,18 @@ class TranslateNotDirectory(NamedTuple):
         return None
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
-        if kind is InvalidArgument and await self._leads_through_file():
+        if kind is not InvalidArgument:
+            return
+        # First as the master has just seen it: its next look at the storage may find a folder in the file's place.
+        if await self._leads_through_file(sync_interval_ms=-1) or await self._leads_through_file():
             raise NotDirectory(str(error)) from None
 
-    async def _leads_through_file(self) -> bool:
+    async def _leads_through_file(self, sync_interval_ms: int | None = None) -> bool:
         context, path = self
         while (path := paths.parent(path)) != paths.ROOT:
             try:
-                status = await context.master.get_status(path, options.get_status(context.defaults_at(path)))
+                wanted = options.get_status(context.defaults_at(path), sync_interval_ms=sync_interval_ms)
+                status = await context.master.get_status(path, wanted)
                 return not status.is_directory
             except (InvalidArgument, NotFound):
                 continue

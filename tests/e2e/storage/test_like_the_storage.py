@@ -45,11 +45,19 @@ def batches() -> Iterator[Sequence[int]]:
 
 
 def test_programs_that_few_seeds_have(cache: site.Site) -> None:
-    """They lost new tags, hid a storage class, called a refused key missing, and replaced a file by its link."""
+    """They refused a key, lost new tags, hid a storage class, called a refused key missing, and destroyed a file."""
     written, tagged = Step("cache_s3", "write", "a", size=9), Step(OTHER, "tag", "a", number=1)
     listed = Step(OTHER, "write", "a", size=9, options=("class",))
     linked = [Step(OTHER, "write", "a", size=9), Step(OTHER, "symlink", "link", "a", number=1)]
+    below = Step("endpoint", "write", "a/below", size=9, number=2)
+    beside_empty = [
+        Step(OTHER, "write", "a"),
+        Step("endpoint", "stat", "a", number=1),
+        below,
+        Step(OTHER, "write", "b"),
+    ]
     programs = [
+        Program("bucket", [*beside_empty, below._replace(number=3)]),
         Program("bucket", [written, tagged, Step("mount", "link", "a", "b", number=2)]),
         Program("bucket", [written, tagged, Step("mount", "edit", "a", size=9, number=2)]),
         Program("bucket", [listed, Step("endpoint", "tag", "a", number=1), Step("endpoint", "stat", "a", number=2)]),

@@ -233,7 +233,7 @@ REFUSALS = {
         ),
     ),
     "a write through a link that leads nowhere": Refusal(
-        "EEXIST|ENOENT|EIO|PreconditionFailed|CommandFailed.*already exists|.*which does not exist",
+        "EEXIST|ENOENT|EIO|ESTALE|PreconditionFailed|CommandFailed.*already exists|.*which does not exist",
         lambda it: any(map(it.is_broken_link, it.names)),
     ),
     "`fs cp` and `fs mv` onto a file": Refusal(

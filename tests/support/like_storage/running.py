@@ -210,6 +210,8 @@ class _Run:
             self._uploads.add(step.number)
         elif step.call == "rename":
             self._moved.add(step.other)
+            if step.name in self._unseen:
+                self._unseen.add(step.other)
             if step.name in self._linked:
                 self._linked.add(step.other)
         elif step.call == "link":
