@@ -40,7 +40,8 @@ def local_cluster(site: Site, masters: int = 1) -> Installation:
     folder = site.new_folder(in_memory=site.in_memory) / "cluster"
     process = partial(output_of, sys.executable, "-m", "pyalluxio", "process", env=environment({}))
     sizes = f"--masters={masters}", "-Dalluxio.worker.ramdisk.size=4GB"
-    started = json.loads(process("start", "local", "--dir", folder, "--json", *sizes))
+    as_official = f"-D{WRITE_TYPE}=ASYNC_THROUGH", "-Dalluxio.underfs.metadata.max.age=immutable"
+    started = json.loads(process("start", "local", "--dir", folder, "--json", *sizes, *as_official))
     site.callback(process, "stop", "local", "--dir", folder)
     return Installation(folder, [master["rpc"] for master in started["masters"]])
 

@@ -12,6 +12,7 @@ done
 journal=${journal#,} rpc=${rpc#,}
 common="-Dalluxio.master.journal.type=EMBEDDED -Dalluxio.master.embedded.journal.addresses=$journal
  -Dalluxio.master.rpc.addresses=$rpc -Dalluxio.master.hostname=127.0.0.1 -Dalluxio.master.mount.table.root.ufs=$home/ufs
+ -Dalluxio.user.file.writetype.default=ASYNC_THROUGH
  -Dalluxio.security.login.username=root -Dalluxio.worker.tieredstore.level0.dirs.path=$home/tier
  -Dalluxio.worker.tieredstore.level0.dirs.quota=4GB -Dalluxio.worker.ramdisk.size=4GB $PROPS"
 mkdir -p "$home/ufs" "$home/tier"

@@ -108,6 +108,8 @@ def official_master(
         "alluxio.master.embedded.journal.port": str(journal),
         "alluxio.master.embedded.journal.addresses": f"127.0.0.1:{journal}",
         "alluxio.master.mount.table.root.ufs": str(ufs),
+        # Its default. Python clients follow only a type that is set, and tests compare them with official ones.
+        "alluxio.user.file.writetype.default": "ASYNC_THROUGH",
         **(properties or {}),
     }
     home = folder / "master"

@@ -6,6 +6,21 @@ from collections.abc import Mapping
 
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.host import Machine
+from pyalluxio.schemes import is_bucket
+
+ROOT_UFS = "alluxio.master.mount.table.root.ufs"
+MAX_AGE = "alluxio.underfs.metadata.max.age"
+ASYNCHRONOUS = {"alluxio.user.file.writetype.default": "ASYNC_THROUGH"}
+
+
+def unsynced_root(master: Mapping[str, str]) -> dict[str, str]:
+    """Return the option with which a root folder is only compared on command, unless these properties set an age.
+
+    Many tests change that folder behind the cluster's back, to see where bytes come from or what a command finds.
+    """
+    if MAX_AGE in master or is_bucket(master.get(ROOT_UFS, "")):
+        return {}
+    return {f"alluxio.master.mount.table.root.option.{MAX_AGE}": "immutable"}
 
 
 class ImaginedMachine(Machine):

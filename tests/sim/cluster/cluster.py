@@ -58,6 +58,7 @@ JOURNAL = JournalOptions(
 PROPERTIES = {
     "alluxio.security.login.username": servers.USER,
     "alluxio.master.mount.table.root.ufs": f"{SCHEME}://bucket/main",
+    "alluxio.user.file.writetype.default": "ASYNC_THROUGH",
     "alluxio.master.session.timeout": "6s",
     "alluxio.master.worker.timeout": "30s",
     "alluxio.master.lost.worker.file.detection.interval": "2s",

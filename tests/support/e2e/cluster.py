@@ -17,6 +17,7 @@ from pyalluxio.cli.bench.trial import REMOTE_CLIENT
 from pyalluxio.client import FileSystem
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.processes.local import handover, ready
+from tests.support.configuration import ASYNCHRONOUS, unsynced_root
 from tests.support.e2e.launching import LAUNCHER, Forked
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
@@ -205,7 +206,10 @@ def worker_info(worker: ServerProcess) -> Any:
 
 
 def master_process(folder: Path, overrides: Mapping[str, str]) -> tuple[dict[str, str], ServerProcess]:
-    """Return the client properties and the process of a master under `folder`; nothing is made or started yet."""
+    """Return the client properties and the process of a master under `folder`; nothing is made or started yet.
+
+    Unless `overrides` say otherwise, its clients write asynchronously, and its root folder has no maximum age.
+    """
     client = {
         "alluxio.master.hostname": HOST,
         "alluxio.master.rpc.port": str(free_port()),
@@ -225,6 +229,8 @@ def master_process(folder: Path, overrides: Mapping[str, str]) -> tuple[dict[str
         "alluxio.master.embedded.journal.port": str(journal_port),
         "alluxio.master.embedded.journal.addresses": f"{HOST}:{journal_port}",
         "alluxio.master.mount.table.root.ufs": str(folder / "ufs"),
+        **ASYNCHRONOUS,
+        **unsynced_root(overrides),
         **overrides,
     }
     return client, ServerProcess("master", home, properties)

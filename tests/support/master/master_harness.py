@@ -39,7 +39,7 @@ from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import block_master_pb2 as block_messages
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
-from tests.support.configuration import conf_of
+from tests.support.configuration import MAX_AGE, ROOT_UFS, conf_of, unsynced_root
 from tests.support.master.block_master_fakes import FakeMetrics, first_message, net_address, stream_of
 from tests.support.master.dict_store import DictStore
 from tests.support.master.state_digest import differences, digest
@@ -285,7 +285,7 @@ class AutoJournal:
 
 
 class Disk:
-    """What outlives a master: its store, its journal, the storages, and the clock."""
+    """What outlives a master: its store, its journal, the storages, and the clock. A root in memory has no age."""
 
     def __init__(self, store: Store | None = None, **properties: str) -> None:
         self.store = store or DictStore()
@@ -301,6 +301,8 @@ class Disk:
             "alluxio.master.ufs.outage.wait": "0",
             **{name.replace("__", "."): value for name, value in properties.items()},
         }
+        if self.properties[ROOT_UFS].startswith("mem://"):
+            self.properties |= unsynced_root(self.properties)
 
     @asynccontextmanager
     async def master(self, *, leads: bool = True) -> AsyncIterator[Harness]:
@@ -529,7 +531,9 @@ class Harness:
         await self.call("mount", request, user)
 
     async def new_mount(self, path: str, **options: Any) -> MemoryStorage:
-        """Mount a fresh storage and return it."""
+        """Mount a fresh storage and return it. Without properties or an age of the master, it has no maximum age."""
+        if not (options.get("properties") or MAX_AGE in self.disk.properties):
+            options["properties"] = {MAX_AGE: "immutable"}
         name, storage = new_storage()
         await storage.make_directory("/top")
         await self.mount(path, f"mem://{name}/top", **options)
