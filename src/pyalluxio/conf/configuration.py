@@ -219,8 +219,8 @@ class Configuration:
                 continue
             if (source == ["DEFAULT"] and value == prop.default) or source == [_FOR_OTHER_CLIENTS]:
                 continue
-            # A class that a user has named is a choice, even if it is the default of 2.9 or the one for its clients.
-            is_chosen = prop.kind == "CLASS" and bool(source)
+            # A class or a write type that a user has named is a choice, even if it is the default of 2.9 or ours.
+            is_chosen = prop.kind in ("CLASS", "ENUM") and bool(source)
             is_builtin = source == ["DEFAULT"] or (value in (prop.default, prop.official) and not is_chosen)
             if is_builtin and (prop.is_computed or prop.official is not None):
                 continue
