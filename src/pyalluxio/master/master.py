@@ -29,6 +29,7 @@ from pyalluxio.master.cluster.masters import Masters
 from pyalluxio.master.cluster.owned_bytes import owned_bytes
 from pyalluxio.master.cluster.shares import Shares, pin_ledger_of
 from pyalluxio.master.cluster.takeovers import Takeovers
+from pyalluxio.master.cluster.unshared_root import UnsharedRoot
 from pyalluxio.master.commit.path_locks import PathLocks
 from pyalluxio.master.commit.pipeline import Pipeline
 from pyalluxio.master.forgetting.forgetting import Forgetting
@@ -287,6 +288,7 @@ class Master:
             on_listed=lambda folder, span, recursive: self.leases.listed(folder, span, recursive),
             had_calls=under_way.had_calls,
         )
+        self.unshared_root = UnsharedRoot(conf, self.file_system, store.read)
         self.calls = LeaderCalls(self.file_system.check_serving, self.pipeline.confirmation, under_way)
         options = ChannelOptions(user=user, tls=Tls.of(conf))
         self.metadata = Metadata(self.file_system, conf, lambda: self.owned)

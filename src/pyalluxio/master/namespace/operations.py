@@ -182,7 +182,7 @@ class FileSystemMaster:
         self._choose_container = choose_container
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
         times = LeaderTimes(conf, self.inode_at, on_listed, recalls.send)
-        self.freshness = Freshness(conf, times, clock.monotonic_s, self.is_bucket)
+        self.freshness = Freshness(conf, times, clock.monotonic_s)
         self.under_storages = UnderStorages(
             conf,
             self.mount_by_id,

@@ -31,6 +31,7 @@ from pyalluxio.master.ops.stored_permissions import shared_mode
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup, path_of
+from pyalluxio.master.state.mount_table import is_local
 from pyalluxio.ufs import fingerprint as fingerprints
 from pyalluxio.ufs.attributes import AS_OF
 
@@ -127,6 +128,17 @@ def turns_out_stored(inode: Inode, found: FoundStatus) -> bool:
 def holds_mount_point(context: ReadContext, path: str) -> bool:
     """Return whether a path is a mount point or has one below it."""
     return path in context.mounts.mounts or bool(context.mounts.below(path))
+
+
+def is_unseen_in_folder(context: ReadContext, path: str) -> bool:
+    """Return whether a file of a folder has no fingerprint, so that its absence on this host proves nothing.
+
+    Official masters complete a file that they cannot find. Its worker has then stored it on its own host.
+    """
+    inode = lookup(context.tx, path).inode
+    if inode is None or inode.is_directory or inode.ufs_fingerprint:
+        return False
+    return is_local(context.mounts.mount_of(path).ufs_uri)
 
 
 def decide_path(context: ReadContext, path: str, found: FoundStatus | None) -> Decision:

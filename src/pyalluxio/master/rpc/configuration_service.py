@@ -16,7 +16,7 @@ has no open file and no call in progress. From then on it has the current hashes
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Protocol
 
 from pyalluxio.conf import TABLE, Configuration
@@ -88,13 +88,18 @@ class MetaMasterConfigurationService:
         paths: PathConfiguration,
         is_revoked: Callable[[str], bool] = lambda serial: True,
         has_read_only_buckets: Callable[[], bool] = bool,
+        other_defaults: Callable[[], Sequence[ConfigProperty]] = tuple,
     ) -> None:
-        """is_revoked  judges the serial number of a certificate, in secure mode"""
+        """
+        is_revoked      judges the serial number of a certificate, in secure mode
+        other_defaults  returns the properties that replace built-in defaults for now
+        """
+        self._other_defaults = other_defaults
         self._current = current
         self._is_revoked = is_revoked
         self._has_read_only_buckets = has_read_only_buckets
         self._paths = paths
-        self._kept_for: Configuration | None = None
+        self._kept_for: tuple[Configuration, Sequence[ConfigProperty]] | None = None
         self._kept_hash = ""
         self._kept_answers: dict[tuple[bool, bool], pb.GetConfigurationPResponse] = {}
 
@@ -109,7 +114,7 @@ class MetaMasterConfigurationService:
             response.pathConfigHash = WITHHELD
             return response
         if request.asInForce:
-            response.clusterConfigs.extend(properties_of(self._current.conf))
+            response.clusterConfigs.extend(self._with_other_defaults(properties_of(self._current.conf)))
         elif not request.ignoreClusterConf:
             response.MergeFrom(self._cluster_answer(request.rawValue, is_masked=is_secure and not caller.is_node))
             response.clusterConfigLastUpdateTime = self._current.changed_ms
@@ -189,14 +194,19 @@ class MetaMasterConfigurationService:
             missing = [name for name in REQUIRED if name not in valued]
             assert not missing, f"the configuration for clients has no {missing}"
             self._kept_answers[raw, is_masked] = pb.GetConfigurationPResponse(
-                clusterConfigs=properties, clusterConfigHash=cluster_hash
+                clusterConfigs=self._with_other_defaults(properties), clusterConfigHash=cluster_hash
             )
         return self._kept_answers[raw, is_masked]
 
+    def _with_other_defaults(self, properties: Iterable[ConfigProperty]) -> list[ConfigProperty]:
+        others = {each.name: each for each in self._other_defaults()}
+        return [others.get(each.name, each) if each.source == "DEFAULT" else each for each in properties]
+
     def _cluster_hash(self) -> str:
-        if self._kept_for is not self._current.conf:
-            self._kept_for = self._current.conf
-            self._kept_hash = self._current.conf.hash()
+        conf, others = self._current.conf, self._other_defaults()
+        if self._kept_for != (conf, others):
+            self._kept_for = conf, others
+            self._kept_hash = conf.hash() + "".join(f"-{each.source}-{each.value}" for each in others)
             self._kept_answers.clear()
         return self._kept_hash
 

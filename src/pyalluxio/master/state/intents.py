@@ -33,6 +33,10 @@ LENT_TREES, REMOVED_TREES = f"{FOLDER}.lent-trees", f"{FOLDER}.removed-trees"
 HIDDEN_KEYS = f"{FOLDER}.hidden-keys"
 # Set on the root: where buckets were asked while a worker may have been away (`leases/history.py`).
 BYPASSED_TREES = f"{FOLDER}.bypassed-trees"
+# Set on the root: its folder, if the masters have different ones (`cluster/unshared_root.py`).
+UNSHARED_ROOT = f"{FOLDER}.unshared-root"
+# Set on the root while it is the default folder: the first worker on the leader's host, and the first on another one.
+LOCAL_WORKER, REMOTE_WORKER = f"{FOLDER}.local-worker", f"{FOLDER}.remote-worker"
 # Set on the root of a shared cache: the properties of all its hosts (`ops/cache_settings.py`).
 CACHE_SETTINGS = f"{FOLDER}.cache-settings"
 # Set on folders in buckets: the default ACL under which unread objects were loaded (`inherited_acls.py`).
@@ -66,6 +70,11 @@ NUMBER_BITS = 63
 def key_of(number: int) -> str:
     """Return the name of an intent's attribute."""
     return f"{PREFIX}{number:016x}"
+
+
+def text_at(inode: Inode | None, name: str) -> str:
+    """Return an attribute as text; "" if it is not set."""
+    return inode.xattr.get(name, b"").decode("utf-8", "replace") if inode is not None and inode.xattr else ""
 
 
 def has_own(xattr: dict[str, bytes]) -> bool:

@@ -18,8 +18,8 @@ from pyalluxio.path import is_below
 from pyalluxio.ufs.local.host_mounts import is_mount_point, mount_of
 from pyalluxio.ufs.local.shared_folder import OWN_DISKS
 
-# What may be below a mount point: the disks of a host, and the file system of a container.
-_BELOW = OWN_DISKS | {"overlay"}
+# The disks of a host, and the file system of a container. They may be below a mount point.
+HOST_DISKS = OWN_DISKS | {"overlay"}
 
 
 class KnownFolder(Struct, frozen=True):
@@ -98,7 +98,7 @@ def is_unmounted(known: KnownFolder, now: KnownFolder) -> bool:
     return (
         known.path == now.path
         and known.inode != now.inode
-        and now.kind in _BELOW
+        and now.kind in HOST_DISKS
         and is_below(known.mount_point, now.mount_point)
         and not is_mount_point(known.mount_point)
     )

@@ -31,6 +31,7 @@ from pyalluxio.ufs.local.thread_pool import in_thread
 from pyalluxio.ufs.local.writing import write_file
 
 ASK_AGAIN_S = 60.0
+IF_ROOT = "If it is the root, and no hosts share it, set alluxio.master.mount.table.root.ufs to a shared storage."
 
 
 class MastersFolder(Struct, frozen=True):
@@ -142,8 +143,7 @@ class SharedFolder(LocalUfs):
         if not await in_thread(os.path.isdir, self.root):
             # Do not report that the file does not exist: its reader would believe that.
             raise Unavailable(
-                f"The under storage {self.root} does not exist on {socket.gethostname()}: mount its disk, or create "
-                "the folder."
+                f"The under storage {self.root} does not exist on {socket.gethostname()}: mount its disk. {IF_ROOT}"
             )
         if self._inode is None and time.monotonic() - self._asked_at > ASK_AGAIN_S:
             await self._ask()  # the master's own mount may have been missing
@@ -154,7 +154,7 @@ class SharedFolder(LocalUfs):
         if await self._is_own(path):
             raise Unavailable(
                 f"The under storage {self.root} on {socket.gethostname()} is not the master's folder: mount that one "
-                "there, as on the other hosts."
+                f"there, as on the other hosts. {IF_ROOT}"
             )
 
     async def _is_own(self, path: str) -> bool:

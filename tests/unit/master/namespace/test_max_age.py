@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 import re
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -363,13 +364,21 @@ async def test_opens_in_many_missing_folders_cost_no_more_requests(opens: dict[s
         assert len(bucket.taken()) == revalidation.PROBES_MAX
 
 
-async def test_other_storages_have_no_maximum_age_unless_one_is_set() -> None:
-    for properties, expected in (({}, []), ({MAX_AGE: "10s"}, ["/f"])):
-        async with Disk(**properties).master() as master:
-            assert await master.names("/") == []
-            await master.ufs.put("/data/f")
-            master.clock.ms += 3_600_000
-            assert await master.names("/") == expected
+async def test_folders_have_the_default_age_too(tmp_path: Path) -> None:
+    """Otherwise the changes of other programs in NFS or HDFS would never appear."""
+    for name in ("root", "mounted"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "table").write_text("old")
+        (tmp_path / name / "erased").touch()
+    async with Disk(alluxio__master__mount__table__root__ufs=str(tmp_path / "root")).master() as master:
+        await master.mount("/m", str(tmp_path / "mounted"))
+        assert await master.names("/", recursive=True) == ["/erased", "/m", "/m/erased", "/m/table", "/table"]
+        for name in ("root", "mounted"):
+            (tmp_path / name / "table").write_text("a new version")
+            (tmp_path / name / "erased").rename(tmp_path / name / "added")
+        master.clock.ms += 60_000
+        assert [await length(master, path) for path in ("/table", "/m/table")] == [13, 13]
+        assert await master.names("/", recursive=True) == ["/added", "/m", "/m/added", "/m/table", "/table"]
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import InvalidPath
-from pyalluxio.ids import SEQUENCE_MAX, sequence_number
+from pyalluxio.ids import ROOT_INODE_ID, SEQUENCE_MAX, sequence_number
 from pyalluxio.journal.entries import AddMountPointEntry, DeleteFileEntry, Entry, LeaseEntry, RenameEntry
 from pyalluxio.master.namespace.freshness.inheritance import LeaderTimes
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, UNSET_INTERVAL_MS, Ages, MaxAges
@@ -25,8 +25,9 @@ from pyalluxio.master.namespace.storage.storage_findings import Loading, Wanted
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.mount_table import MountInfo, MountTable
-from pyalluxio.master.state.tx import PATH_PROPERTIES
+from pyalluxio.master.state.intents import UNSHARED_ROOT, text_at
+from pyalluxio.master.state.mount_table import MountTable
+from pyalluxio.master.state.tx import INODES, PATH_PROPERTIES
 from pyalluxio.ufs.interface import PAGE_ENTRIES
 
 
@@ -44,17 +45,10 @@ class Subject(Struct, frozen=True):
 class Freshness:
     """The ages of one master's answers; `rules` is None until they are read again."""
 
-    def __init__(
-        self,
-        conf: Configuration,
-        times: LeaderTimes,
-        monotonic_s: Callable[[], float],
-        is_bucket: Callable[[MountInfo], bool],
-    ) -> None:
+    def __init__(self, conf: Configuration, times: LeaderTimes, monotonic_s: Callable[[], float]) -> None:
         self._conf = conf
         self.times, self.inheritance = times, times.inheritance
         self._monotonic_s = monotonic_s
-        self._is_bucket = is_bucket
         self._mounts = MountTable()
         self.rules: MaxAges | None = None
 
@@ -70,7 +64,8 @@ class Freshness:
             for path in before.keys() | mounts.mounts.keys() if before else ():
                 if before.get(path) != mounts.mounts.get(path):
                     self.times.remounted(path, self._monotonic_s())
-            self.rules = MaxAges(self._conf, mounts, dict(context.tx.scan(PATH_PROPERTIES)), self._is_bucket)
+            unshared_root = text_at(context.tx.get(INODES, ROOT_INODE_ID), UNSHARED_ROOT)
+            self.rules = MaxAges(self._conf, mounts, dict(context.tx.scan(PATH_PROPERTIES)), unshared_root)
         return self.rules
 
     def is_uniform(self, directory: str) -> bool:

@@ -1,8 +1,8 @@
 """How old an answer about a path may be: the properties of the cluster, of mounts and of paths, resolved. Pure.
 
 A sync interval that is set anywhere wins, in the order call, path, master. Without one, the maximum age applies that is
-set nearest to the path: for the path or a directory above it, for its mount, or for the cluster. If none is set,
-buckets get the default, and answers about other storages never expire.
+set nearest to the path: for the path or a directory above it, for its mount, or for the cluster. If none is set, the
+default applies, except in a root folder that each master has for itself: a new leader would miss the files there.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.values import parse_age_s, parse_duration_ms
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.master.state.mount_table import MountInfo, MountTable
+from pyalluxio.master.state.mount_table import MountTable
 
 MAX_AGE = "alluxio.underfs.metadata.max.age"
 LISTING_AGE = "alluxio.underfs.listing.max.age"
@@ -26,7 +26,7 @@ SYNC_INTERVAL = "alluxio.user.file.metadata.sync.interval"
 # can be told from those whose user has chosen -1.
 UNSET_INTERVAL_MS = -2
 
-BUCKET_AGE_S = 60.0
+DEFAULT_AGE_S = 60.0
 LISTING_AGE_S = 5.0
 # A slow listing is used for this many times as long as it took.
 STRETCH_FACTOR = 5
@@ -91,7 +91,7 @@ IMMUTABLE = Ages(math.inf, math.inf, math.inf, is_interval=True, may_reuse=True)
 class MaxAges:
     """The rules for one mount table and one set of path properties.
 
-    is_bucket  whether a mount is a bucket; called once for each mount that is used
+    unshared_root  the address of a root that each master has for itself, or ""
     """
 
     def __init__(
@@ -99,10 +99,10 @@ class MaxAges:
         conf: Configuration,
         mounts: MountTable,
         path_properties: Mapping[str, Mapping[str, str]],
-        is_bucket: Callable[[MountInfo], bool],
+        unshared_root: str,
     ) -> None:
         self.mounts = mounts
-        self._is_bucket = is_bucket
+        self._unshared_root = unshared_root
         names = (MAX_AGE, LISTING_AGE, SYNC_INTERVAL)
         self._of_cluster = {name: text for name in names if (text := conf.text_or_none(name)) is not None}
         self._of_paths = {
@@ -156,7 +156,7 @@ class MaxAges:
             return Ages.of_interval(interval_ms), mount.path
         age_s = _last(layers, MAX_AGE, parse_age_s, -1)
         if age_s < 0:
-            age_s = BUCKET_AGE_S if self._is_bucket(mount) else math.inf
+            age_s = math.inf if mount.ufs_uri == self._unshared_root else DEFAULT_AGE_S
         return _ages(age_s, _last(layers, LISTING_AGE, parse_age_s, -1)), mount.path
 
 
@@ -168,7 +168,7 @@ def _ages(age_s: float, listing_s: float) -> Ages:
     known_s = age_s - REUSE_S if may_reuse else age_s
     if listing_s >= 0:
         return Ages(known_s, min(listing_s, known_s), min(listing_s, known_s), may_reuse=may_reuse)
-    return Ages(known_s, min(LISTING_AGE_S, known_s), min(BUCKET_AGE_S, known_s), may_reuse=may_reuse, opens_ask=True)
+    return Ages(known_s, min(LISTING_AGE_S, known_s), min(DEFAULT_AGE_S, known_s), may_reuse=may_reuse, opens_ask=True)
 
 
 def _last(layers: Sequence[Mapping[str, str]], name: str, parse: Callable[[str], float], default: float) -> float:

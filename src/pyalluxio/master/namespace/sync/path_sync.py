@@ -172,10 +172,13 @@ class PathSync:
             found = await self._master.published.settled(path, await self._loader.status_of(path), lock)
             with self._master.view() as context:
                 decision = sync_metadata.decide_path(context, path, found)
+                is_unseen = sync_metadata.is_unseen_in_folder(context, path)
             has_vanished = decision.change is Change.DELETE and wanted.is_revalidation
             if has_vanished and self._master.reserved.has_any_in(path, recursive=True):
                 # The file that a client is writing there will bring it back, but not its other files.
                 return PathResult(compares_children=True)
+            if has_vanished and is_unseen:
+                decision = sync_metadata.NOTHING
             deleted = await self._carry_out(path, decision, found, wanted, lock)
         if decision.change in (Change.DELETE, Change.RELOAD):
             self._loader.note_changed(path, asked_s)

@@ -23,6 +23,7 @@ from pyalluxio.master.leases.supply import Outbox, Supply
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.max_ages import CHECKED_FROM_S, LISTING_AGE, MAX_AGE, SYNC_INTERVAL
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.persist_done import cluster_id
@@ -91,7 +92,8 @@ class LeaseService:
         )
         self._cluster_id = 0, ""  # with the leadership that has read it
         own = master.settings
-        ages = [conf.text_or_none(name) for name in (MAX_AGE, LISTING_AGE, SYNC_INTERVAL)]
+        # A start without the check gives a root folder its default age again; see `unshared_root.py`.
+        ages = [conf.text_or_none(name) for name in (MAX_AGE, LISTING_AGE, SYNC_INTERVAL, CHECK_KEY)]
         root = [(name, text) for name, text in sorted(own.root_mount.properties) if name in (MAX_AGE, LISTING_AGE)]
         access = own.permission_enabled, own.is_secure, own.supergroup, master.access_times.due_ms(0)
         # Each master of a shared cache has an empty root of its own.
