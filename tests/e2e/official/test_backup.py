@@ -25,6 +25,8 @@ NO_SAFE_MODE = {"alluxio.master.worker.connect.wait.time": "0"}  # there are no 
 # At its first comparison with the storage 2.9.6 removes the permissions that a shared mount point gives to all, also
 # after a backup of its own. Here the backup is compared.
 AS_IT_IS = {**NO_SAFE_MODE, "alluxio.master.journal.sync.root.after.init.from.backup": "false"}
+MOUNT_OPTIONS = ("--readonly", "--shared", "--option", "alluxio.underfs.s3.region=its value")
+MOUNT_OPTIONS += ("--option", "s3a.secretKey=Zq7xKw")
 
 
 def furnish(shells: OfficialShells, properties: Mapping[str, str], ufs: Path, other: Path) -> None:
@@ -40,7 +42,7 @@ def furnish(shells: OfficialShells, properties: Mapping[str, str], ufs: Path, ot
         done = shells.fs(properties, *words)
         assert done.code == 0, done.text
 
-    run("mount", "--readonly", "--shared", "--option", "alluxio.underfs.s3.region=its value", "/mounted", str(other))
+    run("mount", *MOUNT_OPTIONS, "/mounted", str(other))
     asyncio.run(load(properties))
     with pyalluxio.FileSystem(properties=dict(properties)) as fs:
         for number in range(FILES // 10):
@@ -118,6 +120,8 @@ def test_a_namespace_moves_by_backups_in_both_directions(shells: OfficialShells,
     with cluster.running(tmp_path / "ours", workers=0, master=properties) as ours:
         assert told(shells, ours.client) == before
         file = backup(shells, ours.client, tmp_path / "from_ours")
-        assert "is intact" in ours.alluxio("journal", "verify", file).stdout
+        verified = ours.alluxio("journal", "verify", file).stdout
+        assert "is intact" in verified and "/mounted lacks s3a.secretKey" in verified
     with official.official_master(tmp_path / "second", first.ufs, {**AS_IT_IS, SOURCE: str(file)}) as second:
         assert told(shells, second.properties) == before
+        assert shells.fs(second.properties, "updateMount", *MOUNT_OPTIONS, "/mounted").code == 0
