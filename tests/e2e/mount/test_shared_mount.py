@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import shlex
 import signal
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
@@ -70,6 +72,22 @@ def test_what_one_user_has_cached_stays_private(shared: Shared) -> None:
     assert "not permitted" in shared.run(BOB, "chmod 666 own", code=1)
     shared.root.set_attribute("/all/own", mode=0o644)
     assert shared.run(BOB, "cat own") == "secret\n"
+
+
+def test_extended_attributes_need_read_permission(shared: Shared) -> None:
+    """The mount keeps one status for all users. One who only writes cannot copy them to the next version."""
+    shared.root.write_bytes("/all/box", b"first", mode=0o622, write_type="MUST_CACHE")
+    shared.root.set_attribute("/all/box", owner=ANN, xattr={"user.patient": b"Jane"})
+    writer = shared.host.start(shared.script(ANN, "exec 3<> box; echo second >&3; echo open; read"))
+    assert writer.stdout is not None and writer.stdin is not None and writer.stdout.readline() == "open\n"
+    script = "import os; os.chdir({!r}); os.setuid({}); print(os.getxattr('box', 'user.patient'))".format
+    ask = {user: shlex.join([sys.executable, "-c", script(str(shared.folder), user)]) for user in (ANN, BOB)}
+    assert "Permission denied" in shared.host.run(ask[BOB], code=1)
+    writer.stdin.write("\n")
+    finish(writer)
+    shared.run(BOB, "echo third > box")
+    assert "Permission denied" in shared.host.run(ask[BOB], code=1)
+    assert (shared.host.run(ask[ANN]), shared.run(ANN, "cat box")) == ("b'Jane'\n", "third\n")
 
 
 @needs("flock")

@@ -111,11 +111,14 @@ class Metadata:
         name = raw_name.decode(errors="replace")
         if not name.startswith(USER_PREFIX):
             raise Refused(errno.EOPNOTSUPP)
-        facts = await self.current(node)
+        tree, facts = self._tree, await self.current(node)
         value = facts.xattr.get(name)
+        # The master leaves it out for those who may not read the file, but another user may have fetched this status.
+        may_be_closed = tree.options.impersonate or (value is None and not facts.mode & stat.S_IROTH)
+        if may_be_closed and facts.owner != tree.acting.name:
+            async with tree.gate.using(node):
+                await tree.fs.check_access(tree.nodes.path(node), "r--")
         if value is None:
-            if not facts.mode & stat.S_IROTH:  # the master may have left it out
-                await self.check_access(node, os.R_OK)
             raise Refused(errno.ENODATA)
         return value
 

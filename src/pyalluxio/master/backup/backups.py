@@ -39,7 +39,7 @@ PART_BYTES = 256 << 10
 # A process without output for this long has failed: it only reads a local file.
 SILENCE_MAX_S = 300.0
 REMEMBERED = 100
-# A backup contains the credentials of all mounts.
+# A backup has the names and attributes of all files.
 FILE_MODE = 0o600
 _NAME = re.compile(r"alluxio-backup-\d{4}-\d\d-\d\d-(\d+)\.gz\Z")
 
