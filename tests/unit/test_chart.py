@@ -167,6 +167,13 @@ def test_named_callers_reach_only_their_ports(everything: dict[str, Manifest]) -
     assert open_ports(everything, "other") == open_ports(everything, "10.1.0.7") == {"proxy:web"}
 
 
+def test_the_servers_admit_the_named_networks_too(everything: dict[str, Manifest], tmp_path: Path) -> None:
+    """They would refuse a caller with a public address whom the values name."""
+    key = "alluxio.security.allowed.networks"
+    found = [configuration(everything, f"cache-{role}", tmp_path).text(key) for role in ("master", "worker", "proxy")]
+    assert found == ["10.0.0.0/16", "10.0.0.0/16", "10.0.0.0/16,*"]
+
+
 def test_hooks_and_the_driver_call_from_the_own_namespace() -> None:
     """On the node's network, or in another namespace, the policy would shut them out."""
     objects = helm.render(WITH_CSI)

@@ -15,6 +15,15 @@
 {{- if and (hasKey $ports $name) (not (hasKey $given $key)) }}{{ $_ := set $fixed $key (get $ports $name) }}{{ end -}}
 {{- end -}}
 {{- if ($.Values.secure).enabled }}{{ $fixed = merge $fixed (include "alluxio.secureProperties" . | fromJson) }}{{ end -}}
+{{- /* The servers refuse public addresses by themselves, so they get the networks that the policies admit. */ -}}
+{{- $named := $.Values.networkPolicy | default dict -}}
+{{- $networks := list -}}
+{{- range concat ($named.clients | default list) (ternary $named.s3 $named.monitoring (eq $role "proxy") | default list) -}}
+{{- if and $ports (regexMatch "[/*]" .) }}{{ $networks = append $networks . }}{{ end -}}
+{{- end -}}
+{{- if and $networks (not (hasKey $given "alluxio.security.allowed.networks")) -}}
+{{- $_ := set $fixed "alluxio.security.allowed.networks" (join "," $networks) -}}
+{{- end -}}
 {{- if eq $role "master" -}}
 {{- $_ := set $fixed "alluxio.master.rpc.port" $ports.rpc -}}
 {{- $_ = set $fixed "alluxio.master.embedded.journal.port" $ports.embedded -}}
