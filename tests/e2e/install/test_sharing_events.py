@@ -187,7 +187,9 @@ def cache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cache]:
 def setting_is_given_once(cache: Cache) -> None:
     """With another write type on each host, the same job would be durable on some of them only."""
     cache.run("h3", "alluxio down --force --wait 0")
-    assert "The whole cache now has" in cache.run("h1", "alluxio up --write-type THROUGH")
+    assert "The whole cache now has" in cache.run(
+        "h1", f"alluxio up -D{WRITE_TYPE}=THROUGH -Dalluxio.proxy.s3.writetype=THROUGH"
+    )
     since_s = time.monotonic()
     wait_until(lambda: cache.run("g1", f"alluxio conf get {WRITE_TYPE}") == "THROUGH\n", 30, "new programs", 1.0)
 
@@ -201,10 +203,16 @@ def setting_is_given_once(cache: Cache) -> None:
     cache.names("h1", "settings-pending", cache.address("g1"), cache.address("h2"), since_s=since_s)
     for name in ("h3", "h2", "g1", "c1"):  # also while a file is open in the folder
         assert "(THROUGH)" in cache.run(name, f"alluxio up {'< lake/images/1' * (name == 'g1')}")
-    assert "Only this host has" in cache.run("g1", "alluxio up --write-type ASYNC_THROUGH")
+    assert "Only this host has" in cache.run("g1", f"alluxio up -D{WRITE_TYPE}=ASYNC_THROUGH")
     assert "Restarting" not in cache.run("g1", "alluxio up")
     cache.run("h1", "! alluxio up -Dalluxio.user.block.size.bytes.default=large")
-    assert "large" not in cache.run("g1", f"alluxio up --write-type THROUGH; cat {FOLDER}/conf/cache-settings")
+    assert "large" not in cache.run("g1", f"alluxio up -D{WRITE_TYPE}=THROUGH; cat {FOLDER}/conf/cache-settings")
+
+    assert "master" in cache.run("g1", "! alluxio up --write-type CACHE_THROUGH")
+    cache.run("h1", "alluxio up --write-type CACHE_THROUGH")  # of its only storage, and at once on all hosts
+    assert not is_through("echo folder > lake/{}")
+    assert "(CACHE_THROUGH)" in cache.run("c1", "alluxio up")
+    cache.run("h1", "alluxio fsadmin pathConf remove /lake")
 
 
 def majority_is_lost(cache: Cache) -> None:

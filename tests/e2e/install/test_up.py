@@ -28,9 +28,11 @@ from pyalluxio.cli.status import text as status_text
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.local.local_process import LocalProcess
 from pyalluxio.processes.up.host_cache import HostCache
+from pyalluxio.processes.up.write_types import WRITE_TYPE
 from tests.peer.hdfs import HdfsServer
 from tests.support import strangers
 from tests.support.e2e import mounted
+from tests.support.e2e.older_program import source_of
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in
 from tests.support.hosts import pages
 from tests.support.storage import azure_server
@@ -198,8 +200,9 @@ def test_settings_follow_their_storage(user: User) -> None:
     up = shlex.join(["alluxio", *user.up_words])
     with mounted.host(user.home, {}) as host:
         host.environment = user.variables
-        host.run(f"{up} all/part --readonly --max-age 1h --mount data; {up} all/part/in --max-age 2h; {up} all")
-        assert host.run("alluxio fsadmin pathConf show /all/part").endswith("max.age=1h\n")
+        host.run(f"{up} all/part --readonly --max-age 1h --mount data --write-type THROUGH")
+        host.run(f"{up} all/part/in --max-age 2h; {up} all")
+        assert host.run("alluxio fsadmin pathConf show /all/part").endswith(f"max.age=1h\n{WRITE_TYPE}=THROUGH\n")
         assert host.run("alluxio fsadmin pathConf show /all/part/in").endswith("max.age=2h\n")
         assert (host.run("ls data"), put(user, "all/part/new"), put(user, "all/new")) == ("in\n", 403, 200)
         host.run(f"alluxio fs updateMount --readonly /all; {up} all")
@@ -247,6 +250,7 @@ def test_again_and_with_more(user: User, s3: S3Server, bucket: str, tmp_path: Pa
     assert "choose another name with --name" in user.up(tmp_path / "b/My Data", code=1)
     printed = user.up(tmp_path / "b/My Data", "--name", "second", "--readonly")
     assert "are refused; to writable storages they are in the storage" in printed
+    assert "need their STORAGE" in user.up("--write-type", "ASYNC_THROUGH", code=2)
     assert (get(user, "second/x.bin"), put(user, "second/y")) == (b"b", 403)
     assert user.paste(user.up(f"s3://{s3.new_bucket()}"))["boto3"] == "[]\n"
     user.alluxio("fs", "unmount", "/second")
@@ -426,6 +430,15 @@ def test_checkpoints(user: User, s3: S3Server, service: OddService, bucket: str)
         assert host.run("stat -c %a runs/step-200/rank-0.safetensors") == "700\n"
         assert user.cache().storages[f"/{bucket}"].options["alluxio.underfs.metadata.max.age"] == "10min"
 
+        # The type is that of a folder, and reaches the running mount and endpoint before `up` returns.
+        printed = host.run(up.replace(f"{bucket} --mount runs", f"{bucket}/shop --write-type CACHE_THROUGH"))
+        assert f"in /{bucket} they return once" in printed and "Restarting" not in printed
+        for top in ("shop/", ""):
+            host.run(f"mkdir runs/{top}a.tmp; echo > runs/{top}a.tmp/file")
+            assert put(user, f"{bucket}/{top}a.tmp/object") == 200
+        assert [key for key in s3.keys(bucket) if re.search("a.tmp/.", key)] == ["shop/a.tmp/file", "shop/a.tmp/object"]
+        assert f"=CACHE_THROUGH in /{bucket}/shop" in host.run("alluxio status")
+
         host.run("mkdir runs/next.tmp; echo x > runs/next.tmp/shard; alluxio down --wait 60")
         assert "next.tmp/shard" in s3.keys(bucket), "it does not wait for its rename"
 
@@ -442,11 +455,28 @@ def test_new_settings_reach_a_mounted_folder(user: User, s3: S3Server, bucket: s
         for content in (b"old", b"new"):
             s3.put(bucket, "changing", content)
             assert get(user, f"{bucket}/changing") == content
-        refusal = host.run("cd runs; alluxio up --write-type CACHE_THROUGH", code=1)
-        assert "keeps its options and ASYNC_THROUGH" in refusal
-        assert host.run("alluxio up; mkdir runs/b.tmp; echo > runs/b.tmp/f; stat -c %a runs/b.tmp/f").endswith("700\n")
+        in_use = "cd runs; alluxio up --write-type CACHE_THROUGH; mkdir b.tmp; echo > b.tmp/f; stat -c %a b.tmp/f"
+        assert host.run(in_use).endswith("700\n")
         assert "b.tmp/f" in s3.keys(bucket)
+        assert "keeps its options" in host.run(f"cd runs; {up} -o ro", code=1)
         assert "Read-only" in host.run(f"{up} -o ro; touch runs/refused", code=1)
+
+
+@pytest.mark.full
+@mounted.needs_fuse
+def test_the_write_type_of_an_older_cache(user: User, s3: S3Server, bucket: str, tmp_path: Path) -> None:
+    """Version 0.6 has made all storages asynchronous for the sake of one, and has fixed that in its mounts."""
+    up = shlex.join([*user.up_words, f"s3://{bucket}", "--mount", "runs"])
+    older = f"PYTHONPATH={source_of('0014dcfe', tmp_path)} {shlex.join(PROGRAM)}"
+    with mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        host.run(f"{older} {up} --write-type ASYNC_THROUGH; mkdir runs/a.tmp; echo > runs/a.tmp/waiting")
+        printed = host.run("alluxio up; mkdir runs/b.tmp; echo > runs/b.tmp/file")
+        assert "now returns to CACHE_THROUGH" in printed and "(CACHE_THROUGH)" in printed
+        assert put(user, f"{bucket}/c.tmp/object") == 200
+        assert {"b.tmp/file", "c.tmp/object"} <= set(s3.keys(bucket))
+        assert "Warning" not in host.run(f"alluxio {up} --write-type ASYNC_THROUGH; alluxio down")
+        assert "a.tmp/waiting" in s3.keys(bucket)
 
 
 @pytest.mark.full
@@ -461,7 +491,7 @@ def test_the_doctor_names_the_write_type(user: User, bucket: str) -> None:
         report = host.run(job.format(1), timeout_s=TIMEOUT_S)
         assert f"in /{bucket}/job were written through and then renamed" in report
         assert f"A growing file in /{bucket}/job was written through 100 times" in report
-        host.run(report.split("`")[1], timeout_s=TIMEOUT_S)
+        host.run(report.split("`")[1].replace("STORAGE", f"s3://{bucket}/job"), timeout_s=TIMEOUT_S)
         assert "no problems" in host.run(job.format(2), timeout_s=TIMEOUT_S)
 
 

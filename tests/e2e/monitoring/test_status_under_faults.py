@@ -310,7 +310,7 @@ def test_a_mounted_folder_that_uses_all_of_its_core(cache: Cache) -> None:
 
 
 def test_a_setting_that_a_host_has_not_applied(cache: Cache) -> None:
-    cache.site.run("h1", "alluxio up --write-type ASYNC_THROUGH")
+    cache.site.run("h1", "alluxio up -Dalluxio.user.file.writetype.default=ASYNC_THROUGH")
     try:
         [problem] = cache.until_named("settings-pending", *MASTERS[1:], GUEST, on="h1")["problems"]
         assert "writetype" in problem["text"]

@@ -16,7 +16,7 @@ from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.fuse.kernel import device
-from pyalluxio.processes.up import environment, settings, sizes, storage
+from pyalluxio.processes.up import environment, settings, sizes, storage, write_types
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.sizes import GB, MB, Room
 from pyalluxio.ufs.s3 import connection
@@ -74,6 +74,18 @@ def refusal(alluxio: Run, *words: str) -> str:
 def test_wrong_words(alluxio: Run, service: OddService, words: list[str], sentence: str) -> None:
     """A cluster that starts with a mistyped name fails at the first read, far from the cause."""
     assert sentence in refusal(alluxio, *words)
+
+
+def test_only_the_write_type_of_an_older_cache_is_reset() -> None:
+    """Its tables would stay asynchronous; or a user who sets the properties today would lose them at the next `up`."""
+    older = dict.fromkeys((write_types.WRITE_TYPE, "alluxio.proxy.s3.writetype"), "ASYNC_THROUGH")
+    assert write_types.reset_of_whole_cache(older) == dict.fromkeys(older, "CACHE_THROUGH")
+    for kept in (
+        older | write_types.FOLLOWING,
+        dict.fromkeys(older, "THROUGH"),
+        {write_types.WRITE_TYPE: "ASYNC_THROUGH"},
+    ):
+        assert not write_types.reset_of_whole_cache(kept)
 
 
 @pytest.mark.parametrize("place", ["a file", "a closed folder"])

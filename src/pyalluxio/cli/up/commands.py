@@ -14,6 +14,7 @@ from pathlib import Path
 import click
 
 from pyalluxio import __version__, conf
+from pyalluxio import path as paths
 from pyalluxio.cli import interruptions
 from pyalluxio.cli.cluster import slow_storage
 from pyalluxio.cli.cluster.process import report
@@ -43,6 +44,7 @@ from pyalluxio.processes.up import (
     shared_cluster,
     sizes,
     systemd,
+    write_types,
 )
 from pyalluxio.processes.up import storage as storages
 from pyalluxio.processes.up.host_cache import HostCache
@@ -76,7 +78,7 @@ folder_option = click.option(
 @click.option(
     "--write-type",
     type=click.Choice(list(WRITE_TYPES)),
-    help="With ASYNC_THROUGH, writes return before the storage has them.  [default: CACHE_THROUGH]",
+    help="For STORAGE. With ASYNC_THROUGH, writes return before it has them.  [default: CACHE_THROUGH]",
 )
 @click.option(
     "--max-age",
@@ -171,19 +173,21 @@ def up(
             name
             or is_read_only is not None
             or properties
+            or (write_type and len(before.storages) > 1)
             or (mount_at and len(before.storages) > 1 and not before.share)
         ):
             raise click.UsageError(
-                "--mount, --name, --readonly, --anonymous, --max-age and --option need their STORAGE."
+                "--mount, --name, --readonly, --anonymous, --write-type, --max-age and --option need their STORAGE."
             )
     local_cluster.split_ports(invocation.overrides)  # refuses invalid ones
     port = port or (installation.integer(PROXY_PORT) if PROXY_PORT in invocation.overrides else before.port)
-    given = _for_write_type(before, write_type, installation) | invocation.overrides
+    update = cache_settings.fetch(before)
+    given = _for_older_cache(before.properties | update.pending, write_type, installation) | invocation.overrides
     if fallback is not None:
         given[fallback_rules.ENABLED] = str(fallback).lower()
-    update = cache_settings.fetch(before)
     wanted = update.pending | environment.hadoop_files(installation.text(environment.HADOOP_FILES)) | given
     wanted = _for_machine(before, cache_size) | wanted | {PROXY_PORT: str(port)}
+    wanted = {key: value for key, value in write_types.FOLLOWING.items() if key not in before.properties} | wanted
     for_checks = installation.with_overrides(wanted)
 
     def prepare(storage: Storage, address: Mapping[str, str]) -> Storage:
@@ -227,6 +231,8 @@ def up(
         cache.save()
         if storage is None:
             raise InvalidArgument(f"All storages were unmounted: name one, as in `{_program()} up s3://my-bucket`.")
+        if write_type is not None:
+            cache.set_write_type(storage.path, write_type)
         shown = storage.path if plan or len(cache.storages) == 1 else cache.folders.get(mount_at or "", "/")
         for each, path in (cache.folders | ({mount_at: shown} if mount_at else {})).items():
             cache.mount_folder(each, path, mount_options if each == mount_at else ())
@@ -286,14 +292,18 @@ def _age_option(max_age: str) -> str:
     return f"{storages.AGE}={max_age}"
 
 
-def _for_write_type(cache: HostCache, write_type: str | None, installation: conf.Configuration) -> dict[str, str]:
-    """Return the properties that give all interfaces a write type."""
-    if write_type is None:
-        return {}
-    wanted = dict.fromkeys((host_cache.WRITE_TYPE, "alluxio.proxy.s3.writetype"), write_type)
+def _for_older_cache(
+    kept: Mapping[str, str], write_type: str | None, installation: conf.Configuration
+) -> dict[str, str]:
+    """Return the properties that correct how a cache of an earlier version writes."""
+    if wanted := write_types.reset_of_whole_cache(kept):
+        report(
+            "Warning: An earlier version gave ASYNC_THROUGH to the whole cache, which now returns to CACHE_THROUGH. "
+            f"Choose it again for each storage or folder: `{_program()} up STORAGE --write-type ASYNC_THROUGH`."
+        )
     # Caches of version 0.3 upload temporary folders at once, so the rename of a checkpoint would copy it.
     wait = "alluxio.master.persistence.temporary.folder.wait.time"
-    return wanted | ({wait: installation.text(wait)} if cache.properties.get(wait) == "0" else {})
+    return wanted | ({wait: installation.text(wait)} if write_type and kept.get(wait) == "0" else {})
 
 
 def _for_machine(cache: HostCache, cache_size: str | None) -> dict[str, str]:
@@ -417,16 +427,13 @@ def _summary(cache: HostCache, storage: Storage, *, is_found: bool) -> str:
         what = f"A sample table in a slow storage ({slow_storage.RATE_MB} MB/s)"
     size = sizes.shown(parse_size_bytes(cache.properties[sizes.QUOTA]))
     others = [each for each in cache.storages.values() if each.path != storage.path]
-    writes = f"{WRITE_TYPES.get(cache.write_type, 'are never stored')} ({cache.write_type})"
-    if storage.is_read_only:
-        writes = "are refused" + f"; to writable storages they {writes}" * any(not each.is_read_only for each in others)
     rows = [
         *lines.to_paste(storage, endpoint, shell).items(),
         ("", ""),
         ("endpoint", f"{endpoint}, as s3:/{storage.path}{', read-only' * storage.is_read_only}"),
         ("client", f"{named}{'' if is_found else '    (the configuration of this shell names another cluster)'}"),
         *(("also", f"{each} as s3:/{each.path}{', read-only' * each.is_read_only}") for each in others),
-        ("writes", writes),
+        *_rows_of_writes(cache, storage),
         ("cache", f"up to {size} in {cache.folder}"),
         ("status", cache.existing.web_page),
         ("stop", _command("down", cache)),
@@ -436,6 +443,22 @@ def _summary(cache: HostCache, storage: Storage, *, is_found: bool) -> str:
     where = "by the shared cache" if cache.share else "on this host"
     table = (printable(f"{label:<10}{text}".rstrip()) for label, text in rows)
     return "\n".join([f"{what} is cached {where}. Paste one of these lines:", "", *table])
+
+
+def _rows_of_writes(cache: HostCache, storage: Storage) -> list[tuple[str, str]]:
+    """Return the row of the named storage or folder, and one for each other with a write type that differs."""
+
+    def effect(write_type: str) -> str:
+        return f"{WRITE_TYPES.get(write_type, 'are never stored')} ({write_type})"
+
+    own = cache.call(write_types.of_paths)
+    writable = [path for path, each in cache.storages.items() if not each.is_read_only]
+    shown = cache.write_type if storage.is_read_only else write_types.at(own, storage.path, cache.write_type)
+    first = effect(shown)
+    if storage.is_read_only:
+        first = "are refused" + f"; to writable storages they {first}" * any(path != storage.path for path in writable)
+    further = [path for path in own if own[path] != shown and any(paths.has_prefix(path, top) for top in writable)]
+    return [("writes", first), *(("", f"in {path} they {effect(own[path])}") for path in further)]
 
 
 def _program() -> str:

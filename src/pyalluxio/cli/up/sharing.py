@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 OWN_TOKEN_MS = 600_000
 DOWN_WAIT_S = 3.0  # for an election, or for uploads that are about to end
 # The arguments of `up` that concern only this host.
-_OF_THE_HOST = ("mount_at", "mount_options", "write_type", "fallback", "cache_size", "port", "folder")
+_OF_THE_HOST = ("mount_at", "mount_options", "fallback", "cache_size", "port", "folder")
 _LINES = """
 The cache is shared. Run one of these lines on each further host, and keep them secret:
 
@@ -119,7 +119,8 @@ def _up(
         up(**given, folder=folder)
     except Leaderless as error:
         text = f"This host is up, and waits for a majority of the masters: run `alluxio up` on them. {error}"
-        if share or given["url"] or given["mount_at"] or any(not mount_table.at(each) for each in cache.folders):
+        is_asked = share or given["url"] or given["mount_at"] or given["write_type"]
+        if is_asked or any(not mount_table.at(each) for each in cache.folders):
             raise Leaderless(f"{text} Then repeat this command, which has not added or mounted anything.") from None
         click.echo(text)
     except LoginRefused as error:

@@ -59,7 +59,7 @@ from pyalluxio.processes.local.local_process import (
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import HOST, PROXY_HOST, PROXY_PORT, UP_FILE, LocalCluster
 from pyalluxio.processes.share.settings import MASTER, TLS_FOLDER, WORKER, Share
-from pyalluxio.processes.up import orphans, shared_cluster, spare_space, supervisor
+from pyalluxio.processes.up import orphans, shared_cluster, spare_space, supervisor, write_types
 from pyalluxio.processes.up.settings import Plan, mount_options
 from pyalluxio.processes.up.storage import AGES, Storage
 from pyalluxio.shielding import wait_for
@@ -72,7 +72,8 @@ if TYPE_CHECKING:
 
 FORMAT_VERSION = 1
 STANDARD_PORT = 39999
-WRITE_TYPE = "alluxio.user.file.writetype.default"
+WRITE_TYPE = write_types.WRITE_TYPE
+_OF_PATHS = (*AGES, WRITE_TYPE)  # what `up` sets for a folder
 PROPERTIES = {
     "alluxio.master.mount.table.root.readonly": "true",
     "alluxio.master.mount.in.readonly.enabled": "true",
@@ -147,7 +148,7 @@ def used_by(client: conf.Configuration) -> HostCache | None:
 
 
 class MountSettings(NamedTuple):
-    """The cache's write type when a folder was mounted ("": it follows), and the user's options for that folder."""
+    """The write type that a version before 0.7 has fixed for a mounted folder, if any, and the user's options."""
 
     write_type: str
     options: str = ""
@@ -518,12 +519,17 @@ class HostCache:
         elif not before.has_options_of(storage):
             await fs.update_mount(storage.path, read_only=storage.is_read_only, properties=storage.options)
         self.storages[storage.path] = storage
-        await _set_ages(fs, plan.ages)
+        await _set_defaults(fs, plan.ages)
         if plan.named.is_empty and not await fs.exists(plan.named.path):  # it is stored with its first file
             await fs.create_directory(plan.named.path, recursive=True, write_type="MUST_CACHE")
 
+    def set_write_type(self, path: str, write_type: str) -> None:
+        """Give a storage or folder a write type, and wait until running clients use it."""
+        self.call(partial(_set_defaults, of_paths={path: {WRITE_TYPE: write_type}}))
+        time.sleep(write_types.RENEWED_S)
+
     async def _mount(self, fs: AsyncFileSystem, storage: Storage) -> None:
-        """Mount a storage in the place of those that it contains. Their folders' ages and mounted folders follow."""
+        """Mount a storage in the place of those that it contains. Their settings and mounted folders follow."""
         parts = [each for each in self.storages.values() if uri_is_below(each.uri, storage.uri)]
         for each in self.storages.values():
             if each not in parts and _overlap(each.path, storage.path):
@@ -534,14 +540,16 @@ class HostCache:
             return None if part is None else storage.path_of(part.uri) + path.removeprefix(part.path)
 
         of_paths = (await fs.context.master.advice(cluster=False, paths=True)).paths
-        # An unmounted storage of the same name may have left ages behind.
-        ages = {path: dict.fromkeys(AGES, "") for path in of_paths if paths.has_prefix(path, storage.path)}
-        ages |= {new: {key: own.get(key, "") for key in AGES} for path, own in of_paths.items() if (new := moved(path))}
+        # An unmounted storage of the same name may have left settings behind.
+        defaults = {path: dict.fromkeys(_OF_PATHS, "") for path in of_paths if paths.has_prefix(path, storage.path)}
+        for path, own in of_paths.items():
+            if new := moved(path):
+                defaults[new] = {key: own.get(key, "") for key in _OF_PATHS}
         for each in parts:
             await fs.unmount(each.path)
             del self.storages[each.path]
             self.report(f"{storage} takes the place of {each} at {each.path}, whose cached data is dropped.")
-        await _set_ages(fs, ages)
+        await _set_defaults(fs, defaults)
         await self._prepare_parents(fs, storage.path)
         await fs.mount(storage.path, storage.uri, read_only=storage.is_read_only, properties=storage.options)
         self.folders = {folder: moved(path) or path for folder, path in self.folders.items()}
@@ -605,36 +613,40 @@ class HostCache:
                 self.call(partial(end, folder=folder))
 
     def mount_folder(self, folder: str, path: str, options: Sequence[str]) -> None:
-        """Mount a path at a local folder, unless it is there with these options and the cache's write type.
+        """Mount a path at a local folder, unless it is there with these options and the right write type.
 
         options  are added to those that the folder has had
         """
-        before = self.settings.get(folder, MountSettings(self.write_type))
-        # In a shared cache, a mount follows the write type by itself, unless an older version has fixed it.
-        wanted = MountSettings("" if self.share else self.write_type, mount_options(before.options, options))
+        before = self.settings.get(folder, MountSettings(""))
+        wanted = MountSettings("", mount_options(before.options, options))
         is_same = parse_mount_options([wanted.options]) == parse_mount_options([before.options])
         found = mount_table.at(folder)
         if found is None:
             Path(folder).mkdir(parents=True, exist_ok=True)
         elif (state := mount_table.state_of(found)[0]) != mount_table.CRASHED:
             has_moved = state == mount_table.RUNNING and mount_table.path_of(found, state) != path
-            if is_same and before.write_type in (wanted.write_type, self.write_type) and not has_moved:
+            if is_same and not has_moved and (not before.write_type or self._types_in(path) == {before.write_type}):
                 return
             self.report(f"Mounting {folder} again with the new settings ...")
             if self._fuse("unmount", folder) is not None and mount_table.at(folder):
+                kept = f"its options and {before.write_type}" if before.write_type else "its options"
                 raise FailedPrecondition(
-                    f"{folder} cannot be unmounted, so it keeps its options and "
-                    f"{before.write_type or self.write_type}. End the programs that use it, and repeat this command."
+                    f"{folder} cannot be unmounted, so it keeps {kept}. End the programs that use it, and repeat this "
+                    "command."
                 )
         self.folders[folder], self.settings[folder] = path, wanted
         self.save()  # first, so that `down` also unmounts what an interrupted command has mounted
         own = "" if self._shows_owners(path, wanted.options) else f"uid={os.geteuid()},gid={os.getegid()}"
-        own += wanted.write_type and f",write_type={wanted.write_type}"
         if (failure := self._fuse("mount", "-o", f"{own},{wanted.options}", path, folder)) is not None:
             del self.folders[folder]
             self.settings[folder] = before
             self.save()
             raise FailedPrecondition(failure or f"Mounting {folder} has failed.")
+
+    def _types_in(self, top: str) -> set[str]:
+        """Return the write types of a path and of the folders below it."""
+        own = self.call(write_types.of_paths)
+        return {write_types.at(own, path, self.write_type) for path in (top, *own) if paths.has_prefix(path, top)}
 
     def _shows_owners(self, path: str, options: str) -> bool:
         """Return whether a mount shows the owners that files have in their storage, and lets root change them there.
@@ -670,15 +682,15 @@ class HostCache:
         return done.stderr.strip() if done.returncode else None
 
 
-async def _set_ages(fs: AsyncFileSystem, ages: Mapping[str, Mapping[str, str]]) -> None:
-    """Set the maximum ages of paths, and remove those with an empty value."""
+async def _set_defaults(fs: AsyncFileSystem, of_paths: Mapping[str, Mapping[str, str]]) -> None:
+    """Set defaults of paths, and remove those with an empty value."""
     from pyalluxio.client.masters.master_client import CONFIGURATION
     from pyalluxio.wire.gen.meta_master_pb2 import RemovePathConfigurationPRequest, SetPathConfigurationPRequest
     from pyalluxio.wire.methods import method
 
     call = fs.context.master.call
-    for path, own in ages.items():
-        if filled := {key: age for key, age in own.items() if age}:
+    for path, own in of_paths.items():
+        if filled := {key: value for key, value in own.items() if value}:
             await call(
                 method(CONFIGURATION, "SetPathConfiguration"),
                 SetPathConfigurationPRequest(path=path, properties=filled),
