@@ -53,6 +53,11 @@ def refused(stranger: Status = DENIED, /, **fields: Any) -> list[Case]:
     return [Case(fields, stranger)]
 
 
+def loads(**fields: Any) -> list[Case]:
+    """Alice may load her file. An option of the request is invalid, so that no job begins."""
+    return [Case(fields, DENIED, Status.INVALID_ARGUMENT)]
+
+
 def cases(it: Private) -> dict[str, list[Case]]:
     """Return the cases by the last word of the service and the name of the RPC."""
     by_service = {**_of_files(it), **_of_masters(it), **_of_workers(it)}
@@ -104,17 +109,22 @@ def _of_files(it: Private) -> dict[str, dict[str, list[Case]]]:
             "SyncMetadata": refused(path=FILE),
             "SyncMetadataAsync": refused(path=FILE),
             "CancelSyncMetadata": refused(HIDDEN, taskGroupId=it.sync),
-            "submitJob": refused(request_body=load_request.write(load_request.LoadRequest(FILE, LoadJobPOptions()))),
-            "StopJob": refused(OK, jobDescription=load),
+            "submitJob": loads(
+                request_body=load_request.write(load_request.LoadRequest(FILE, LoadJobPOptions(bandwidth=-1)))
+            ),
+            "StopJob": reads(OK, jobDescription=load),
         },
         "FileSystemMasterWorkerService": of_workers | {"FileSystemHeartbeat": refused(), "GetPinnedFileIds": refused()},
         "FileSystemMasterJobService": of_workers,
         "JobMasterClientService": {
             "Submit": refused(job={"kind": "copy", "path": FILE, "destination": "/all/mine"})
             + refused(job={"kind": "free", "path": FILE})
-            + refused(job={"kind": "persist", "path": FILE}),
-            "Run": refused(jobConfig=job_configs.write(job_configs.LoadConfig(path=FILE))),
-            "Cancel": refused(HIDDEN, jobId=it.job),
+            + refused(job={"kind": "persist", "path": FILE})
+            + refused(job={"kind": "sync", "path": FILE})
+            + loads(job={"kind": "load", "path": FILE, "copies": 0}),
+            "Run": loads(jobConfig=job_configs.write(job_configs.LoadConfig(path=FILE, replication=0)))
+            + refused(jobConfig=job_configs.write(job_configs.MigrateConfig(source=FILE, destination="/all/mine"))),
+            "Cancel": reads(HIDDEN, jobId=it.job),
             "GetJobStatus": reads(HIDDEN, jobId=it.job),
             "GetJobStatusDetailed": reads(HIDDEN, jobId=it.job),
             "GetCmdStatus": reads(HIDDEN, jobControlId=it.job),

@@ -197,6 +197,8 @@ class Jobs:
         kind = self._kinds.get(request.kind)
         if kind is None:
             raise FailedPrecondition(f"Jobs of the kind {request.kind.value} are not supported yet.")
+        if request.kind is not JobKind.LOAD:
+            _check_writer(user, f"start a job of the kind {request.kind.value}")
         workers = (*request.hosts, *request.localities, *request.excluded_hosts, *request.excluded_localities)
         length = sum(map(len, workers)) + len(workers) + len(request.name_pattern)
         if length > CHOICE_LENGTH_MAX:
@@ -351,8 +353,10 @@ class Jobs:
             return _may_change(context, known)
 
     def _check_owner(self, user: str, known: Job) -> None:
+        record = known.record
+        if record.kind != JobKind.LOAD.value or known.user != user:
+            _check_writer(user, f"change the {record.kind} of {record.path}")
         if not self.may_change(user, known):
-            record = known.record
             raise AccessDenied(
                 f"User {user} may not change the {record.kind} of {record.path}, which {known.user} started. "
                 f"`alluxio job stat {record.number}` shows when it ends."
@@ -698,6 +702,12 @@ def _split(failures: list[Failure], room: int) -> tuple[list[Failure], list[Fail
 
 def _failed(failures: Sequence[Failure]) -> tuple[FailedFile, ...]:
     return tuple(FailedFile(failure.path, failure.refusal.reason) for failure in failures)
+
+
+def _check_writer(user: str, action: str) -> None:
+    """Refuse a read-only credential. It may only start, change and stop its user's loads, which just read files."""
+    if users.terms_of(user).is_read_only:
+        raise AccessDenied(f"user={user} may not {action}: the credential is read-only.")
 
 
 def _may_change(context: ReadContext, known: Job) -> bool:

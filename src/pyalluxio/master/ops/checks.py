@@ -273,10 +273,16 @@ def shown(context: ReadContext, path: str) -> str:
 
 
 def may_see_work(context: ReadContext, user: str | None, *used: str) -> bool:
-    """Return whether the caller may see a job that `user` began on the paths `used`; in secure mode, only its own."""
+    """Return whether the caller may see a job that `user` began on the paths `used`.
+
+    In secure mode, only a superuser who is not limited to paths sees the jobs of others. Invited colleagues are in the
+    supergroup, so that modes do not bind them, but always have paths.
+    """
     if not context.settings.is_secure:
         return True
-    return (user == context.user or is_superuser(context)) and all(map(context.terms.covers, filter(None, used)))
+    if user != context.user:
+        return is_superuser(context) and not context.terms.paths
+    return all(map(context.terms.covers, filter(None, used)))
 
 
 @contextmanager

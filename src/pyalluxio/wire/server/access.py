@@ -44,9 +44,10 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     # --- masters ---
     "alluxio.grpc.file.FileSystemMasterClientService": {
         READER: """CheckAccess CheckConsistency Exists GetFilePath GetMountTable GetSyncPathList GetStatus ListStatus
-            ListStatusPartial ReverseResolve GetStateLockHolders NeedsSync GetJobProgress GetSyncProgress""",
+            ListStatusPartial ReverseResolve GetStateLockHolders NeedsSync GetJobProgress GetSyncProgress submitJob
+            StopJob""",
         WRITER: """CompleteFile CreateDirectory CreateFile Free GetNewBlockIdForFile Mount Remove Rename
-            ScheduleAsyncPersistence SetAcl SetAttribute StartSync StopSync Unmount UpdateMount submitJob StopJob
+            ScheduleAsyncPersistence SetAcl SetAttribute StartSync StopSync Unmount UpdateMount
             SyncMetadata SyncMetadataAsync CancelSyncMetadata""",
         SUPERUSER: "UpdateUfsMode",
     },
@@ -85,9 +86,9 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
         SUPERUSER: "RemoveQuorumServer TransferLeadership ResetPriorities",
     },
     "alluxio.grpc.job.JobMasterClientService": {
+        # A read-only credential may start and stop its user's loads; `master/jobs/jobs.py` refuses it all other jobs.
         READER: """GetJobStatus GetJobStatusDetailed GetJobServiceSummary ListAll GetAllWorkerHealth GetAllMasterStatus
-            GetCmdStatus GetCmdStatusDetailed""",
-        WRITER: "Cancel Run Submit",
+            GetCmdStatus GetCmdStatusDetailed Cancel Run Submit""",
     },
     "pyalluxio.auth.AuthService": {
         # A read-only token may create tokens that are limited further, and revoke itself.

@@ -31,7 +31,7 @@ from pyalluxio.wire.auth.users import Terms, from_text, terms_of, text_of, with_
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import TtlAction
 from pyalluxio.wire.server.handlers import Call
-from tests.support.master.loading_workers import Workers, stored_files, workers
+from tests.support.master.loading_workers import Workers, stop, stored_files, submit, workers
 from tests.support.master.master_harness import OWNER, THROUGH, Disk, Harness, eventually, new_storage
 
 __all__ = ["workers"]
@@ -358,6 +358,51 @@ async def test_jobs_are_private_and_keep_their_groups_with_a_new_leader(
         for user, number in (("eve", hers), ("bob", his)):
             info = await workers.cluster.master.jobs.job_ended(user, number, timeout_s=30)
             assert (info.state, info.file_count, info.failures) == (JobState.SUCCEEDED, 3, ())
+
+
+@pytest.mark.parametrize("is_read_only", [True, False])
+async def test_a_colleague_loads_her_paths_and_reaches_only_her_own_loads(workers: Workers, is_read_only: bool) -> None:
+    """She is in the supergroup, so she could otherwise read the list of the owner's jobs, and cancel them."""
+    disk, ann = secure_disk(), with_terms("ann", Terms(("supergroup",), is_read_only, ("/a",)))
+    async with disk.master() as workers.cluster:
+        site, jobs = workers.cluster, workers.cluster.master.jobs
+        for folder in ("a", "b"):
+            await stored_files(disk, folder, 3)
+        load = JobRequest(kind=JobKind.LOAD, path="/a")  # which waits, as there is no worker
+        his = await jobs.submit_job(OWNER, load)
+        assert not await stop(site, "/a", ann)
+        for call in (jobs.job, jobs.cancel_job):
+            with pytest.raises(NotFound):
+                await call(ann, his)
+        for path in ("/", "/b", "/b/missing"):
+            with pytest.raises(AccessDenied, match="limited to /a"):
+                await submit(site, path, ann)
+        hers = await jobs.submit_job(ann, load)
+        assert [each.number for each in await jobs.jobs(ann)] == [hers]
+        assert await stop(site, "/a", ann)
+        assert [each.is_running for each in await jobs.jobs(OWNER)] == [True, False]
+        await jobs.cancel_job(OWNER, his)
+        assert await jobs.submit_job(ann, load) == hers
+        await site.worker()
+        info = await jobs.job_ended(ann, hers, timeout_s=30)
+        assert (info.state, info.file_count) == (JobState.SUCCEEDED, 3)
+
+
+async def test_a_read_only_credential_starts_and_stops_nothing_but_its_users_loads(workers: Workers) -> None:
+    """A superuser's token for monitoring sees all jobs."""
+    disk, reader = secure_disk(), with_terms(OWNER, Terms(is_read_only=True))
+    async with disk.master() as workers.cluster:
+        jobs = workers.cluster.master.jobs
+        await stored_files(disk, "a", 1)
+        copy = JobRequest(kind=JobKind.COPY, path="/a", destination="/copy")
+        load = JobRequest(kind=JobKind.LOAD, path="/a")
+        for number in (await jobs.submit_job(OWNER, copy), await jobs.submit_job("bob", load)):
+            with pytest.raises(AccessDenied, match="read-only"):
+                await jobs.cancel_job(reader, number)
+        for kind in set(JobKind) - {JobKind.LOAD}:
+            with pytest.raises(AccessDenied, match="read-only"):
+                await jobs.submit_job(reader, JobRequest(kind=kind, path="/a"))
+        assert [each.is_running for each in await jobs.jobs(reader)] == [True, True]
 
 
 async def test_a_revocation_cancels_the_jobs_of_a_credential_and_an_expiry_does_not(
