@@ -6,8 +6,10 @@ may global flags, and scripts written for 2.9 use other words for the same comma
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from pyalluxio.cli.ignored_options import last_values
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local import handover
 
@@ -50,6 +52,8 @@ NAMES_OF_2_9: dict[tuple[str, ...], list[str]] = {
     ("job", "ls"): ["job", "list"],
     ("job", "stat"): ["job", "job-status"],
 }
+# An option at the end of such an equivalent is only a default: it gives way to these options of the user.
+_GIVES_WAY = {"--format": ("--format", "--json", "--yaml"), "--all": ("--writeType",)}
 
 
 @dataclass(slots=True)
@@ -67,11 +71,12 @@ def parse(argv: list[str]) -> Arguments:
     """Separate properties and global flags from `argv`, and replace the command names of 2.9 by the new ones.
 
     `-Dk=v`, `-D k=v`, `--java-opts k=v` and `--java-opts "-Dk=v -Dl=w"` are read anywhere before `--`; the last one
-    wins.
+    wins, with a warning.
 
     Raises:  ConfigurationError: a property without its value.
     """
     arguments = Arguments()
+    properties: list[tuple[str, str]] = []
     rest = iter(argv)
     for word in rest:
         if word == "--":
@@ -86,18 +91,19 @@ def parse(argv: list[str]) -> Arguments:
             value = next(rest, None)
             if value is None:
                 raise ConfigurationError(f"{word} needs a property after it: {word} key=value.")
-            _add(arguments.overrides, value)
+            properties += _properties(value)
         elif word.startswith("--java-opts="):
-            _add(arguments.overrides, word.removeprefix("--java-opts="))
+            properties += _properties(word.removeprefix("--java-opts="))
         elif word.startswith("-D"):
-            _add(arguments.overrides, word)
+            properties += _properties(word)
         else:
             arguments.words.append(word)
+    arguments.overrides = last_values(properties)
     arguments.words = _renamed(arguments.words)
     return arguments
 
 
-def _add(overrides: dict[str, str], text: str) -> None:
+def _properties(text: str) -> Iterator[tuple[str, str]]:
     # Several properties in one word all begin with -D, so a space inside a value is not a separator.
     first, *more = text.split(" -D")
     for part in [first.strip().removeprefix("-D"), *more]:
@@ -107,12 +113,14 @@ def _add(overrides: dict[str, str], text: str) -> None:
             raise ConfigurationError(
                 f'"-D{key.strip()[:60]}" is not a property: write -Dkey=value, without spaces around "=".'
             )
-        overrides[key.strip()] = value.strip()
+        yield key.strip(), value.strip()
 
 
 def _renamed(words: list[str]) -> list[str]:
     for length in (2, 1):
         new = NAMES_OF_2_9.get(tuple(words[:length]))
         if new is not None:
-            return [*new, *words[length:]]
+            given = {word.partition("=")[0] for word in words}
+            yielding = [at for at, word in enumerate(new) if given.intersection(_GIVES_WAY.get(word, ()))]
+            return [*new[: min(yielding, default=None)], *words[length:]]
     return words

@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from pyalluxio.cli.cluster.formatting import check_option, format_here, yes_option
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 
@@ -67,6 +68,7 @@ def ttl(invocation: Invocation, set_path: str | None, unset_path: str | None, du
     if (set_path is None) == (unset_path is None):
         raise click.UsageError("Give either --set PATH or --unset PATH.")
     if unset_path is not None:
+        warn_if_given("--duration", "--action", because="it belongs to --set")
         return _run(invocation, "unsetTtl", unset_path)
     if set_path is None or duration is None:
         raise click.UsageError("--set needs --duration.")

@@ -9,7 +9,8 @@ import click
 
 from pyalluxio.cli import conf_elsewhere
 from pyalluxio.cli.conf_elsewhere import Shown
-from pyalluxio.cli.forms import form_options, show
+from pyalluxio.cli.forms import TEXT, form_options, show
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import InvalidArgument, NotFound
@@ -67,6 +68,10 @@ def get(
     """
     if of_master + all_nodes + (node is not None) > 1:
         raise click.UsageError("--master, --node and --all-nodes cannot be combined: give one of them.")
+    if key is None:
+        warn_if_given("--unit", because="it needs the name of a property")
+    elif with_source and not all_nodes and form == TEXT:
+        warn_if_given("--unit", because="--source prints no value")
     conf = invocation.configuration()
     if key is not None:
         invocation.warn_of(conf, key)

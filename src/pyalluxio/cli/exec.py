@@ -7,6 +7,7 @@ import asyncio
 import click
 
 from pyalluxio.cli import basic_io_test as test
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import AlluxioError
@@ -65,6 +66,8 @@ def basic_io_test(
       alluxio exec basicIOTest --operation BASIC --readType CACHE --writeType THROUGH
       alluxio exec basicIOTest --workers w1:29999,w2:29999
     """
+    if write_type:
+        warn_if_given("--all", because="--writeType chooses one write type")
     write_types = test.WRITE_TYPES_OF_2_9 if every else test.WRITE_TYPES
     chosen = list(
         test.runs(

@@ -17,6 +17,7 @@ from typing import Any
 
 import click
 
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.errors import AlluxioError
 from pyalluxio.path import printable as printable
 
@@ -32,6 +33,8 @@ def form_options(default: str = TEXT, *, has_format: bool = True) -> Callable[[C
             if as_json and as_yaml:
                 raise click.UsageError("--json and --yaml cannot be combined: give one of them.")
             form = JSON if as_json else YAML if as_yaml else named_form or default
+            if named_form not in (None, form):
+                warn_if_given("--format", because=f"--{form} takes precedence")
             return function(*args, form=form, **more)
 
         options = [

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pyalluxio.cli.forms import form_options, show
+from pyalluxio.cli.ignored_options import accepted, last_values
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.cli.master_calls import ask
@@ -128,7 +129,7 @@ def properties_of(settings: Sequence[str]) -> dict[str, str]:
     for setting in settings:
         if not setting.partition("=")[0] or "=" not in setting:
             raise InvalidArgument(f'"{setting.partition("=")[0]}" is not a setting: write key=value.')
-    return {key: value for key, _, value in (setting.partition("=") for setting in settings)}
+    return last_values((key, value) for key, _, value in (setting.partition("=") for setting in settings))
 
 
 MODES = {"noAccess": "NO_ACCESS", "readOnly": "READ_ONLY", "readWrite": "READ_WRITE"}
@@ -164,9 +165,9 @@ group.add_command(metrics)
 @metrics.command(context_settings=HELP_NAMES)
 @click.option("--master", "-master", "only_master", is_flag=True, help="The leading master only.")
 @click.option("--workers", "-workers", metavar="HOST,...", help="These workers only.")
-@click.option("--parallelism", "-parallelism", hidden=True, help="Accepted for scripts: all at once.")
+@accepted("--parallelism", "-parallelism", hidden=True, because="all are cleared at once")
 @click.pass_obj
-def clear(invocation: Invocation, only_master: bool, workers: str | None, parallelism: str | None) -> int:
+def clear(invocation: Invocation, only_master: bool, workers: str | None) -> int:
     """Reset the counters of the leading master and of all workers to 0.
 
     \b

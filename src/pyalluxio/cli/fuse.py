@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli.forms import form_options, show
+from pyalluxio.cli.ignored_options import last_values, warn
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, InvalidArgument, NotDirectory, NotFound
@@ -105,8 +106,10 @@ def start(invocation: Invocation, path: str, folder: str, words: Sequence[str], 
         raise InvalidArgument(f'"{path}" is not a path of the cluster; write /path or alluxio://host:port/path.')
     if wanted.conf is not None:
         os.environ["ALLUXIO_CONF_DIR"] = wanted.conf
-    invocation.overrides |= wanted.properties
+    properties = last_values([*invocation.given.items(), *wanted.properties.items()])
+    invocation.overrides |= properties
     conf = invocation.configuration("fuse")
+    invocation.warn_of_useless(conf, properties, is_for_client=True)
     device.require_fuse()
     folder = _free_folder(folder)
     logs = _log_folder(wanted.log or _configured_logs(conf), may_choose=wanted.log is None)
@@ -114,18 +117,22 @@ def start(invocation: Invocation, path: str, folder: str, words: Sequence[str], 
     name = "fuse" + re.sub(r"[^\w.]+", "-", folder, flags=re.ASCII)[-200:]
     log_file = logs / f"{name}.log"
     launch = Launch(path, folder, [*words], invocation.overrides, str(log_file))
-    done = f"Mounted {path} at {folder}. Log: {log_file}"
-
     serve = _server(invocation, launch, wanted)
+
+    def announce() -> None:
+        # Only now, since `up` and the CSI driver add options of their own, and show the output of a failure.
+        for sentence in options.without_effect(words):
+            warn(sentence)
+        click.echo(f"Mounted {path} at {folder}. Log: {log_file}")
 
     def supervise(mounted: Callable[[], None]) -> None:
         serve(mount_launch.fork_supervised(launch, wanted.connect_timeout + START_TIMEOUT_S), mounted)
 
     if foreground:
-        supervise(lambda: click.echo(done))
+        supervise(announce)
     else:
         background.start(supervise, log_file, wanted.connect_timeout + START_TIMEOUT_S)
-        click.echo(done)
+        announce()
 
 
 def _server(

@@ -8,6 +8,7 @@ import io
 import click
 
 from pyalluxio.cli import fuse
+from pyalluxio.cli.ignored_options import accepted, warn, warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.fuse.kernel import options
@@ -40,6 +41,7 @@ def mount_of_2_9(
       alluxio-fuse mount -o allow_other /mnt/data /data
     """
     if mount_point is None:
+        warn_if_given("-o", "-n", because="without MOUNT_POINT, the mounts are only listed")
         context.invoke(fuse.list_mounts)
     else:
         fuse.start(context.obj, path or "/", mount_point, words, foreground=foreground)
@@ -51,8 +53,9 @@ def mount_of_2_9(
 @click.option("-o", "words", multiple=True, metavar="OPTION,...", help="See `alluxio fuse mount --help`.")
 @click.option("-f", "is_fake", is_flag=True, help="Only check the options.")
 @click.option("-v", "is_verbose", is_flag=True, help="Print what was mounted.")
-@click.option("-n", "-s", "ignored", is_flag=True, expose_value=False, help="No effect.")
-@click.option("-t", "kind", expose_value=False, help="No effect.")
+@accepted("-n", is_flag=True, because="/etc/mtab is never written")
+@accepted("-s", is_flag=True, because="unknown mount options are always refused")
+@accepted("-t", because="the type is always fuse.alluxio")
 @click.pass_obj
 def for_mount(
     invocation: Invocation, path: str, folder: str, words: tuple[str, ...], is_fake: bool, is_verbose: bool
@@ -65,6 +68,8 @@ def for_mount(
     """
     if is_fake:
         options.parse(words)
+        for sentence in options.without_effect(words):
+            warn(sentence)
         return
     with contextlib.nullcontext() if is_verbose else contextlib.redirect_stdout(io.StringIO()):
         fuse.start(invocation, path, folder, words, foreground=False)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 import click
+
+from pyalluxio.cli import ignored_options
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration, Problem
@@ -17,16 +19,46 @@ if TYPE_CHECKING:
 WARNINGS_MAX = 100
 # Their values are applied already, and a process started from here needs its own.
 OF_THE_PROGRAM = ("ALLUXIO_", "PYALLUXIO_", "PYTHON")
+# Keys of other systems, which are not in the table of properties, but reach the under storages.
+OF_OTHER_SYSTEMS = ("fs.", "dfs.", "hadoop.", "s3a.", "aws.")
+# Properties of masters and workers that clients read, too.
+ALSO_OF_CLIENTS = (
+    "alluxio.master.file.access.time.update.precision",
+    "alluxio.master.metadata.sync.ufs.rate.limit",
+    "alluxio.master.mount.table.root.readonly",
+    "alluxio.s3.rest.authentication.enabled",
+    "alluxio.worker.hostname",
+)
 
 
 @dataclass(slots=True)
 class Invocation:
-    """The object that every command gets as `ctx.obj`."""
+    """The object that every command gets as `ctx.obj`.
+
+    given  those of the `overrides` that are on the command line; a starting process may have handed over others
+    """
 
     overrides: dict[str, str] = field(default_factory=dict)
     debug: bool = False
+    given: dict[str, str] = field(default_factory=dict)
     _printed: set[str] = field(default_factory=set)
+    _warned_of: set[str] = field(default_factory=set)
     _configurations: dict[str, Configuration] = field(default_factory=dict)
+
+    def watching_properties(self, command: Callable[[], int]) -> int:
+        """Return the exit code of a command. If it has succeeded without reading a `-D`, warn of that."""
+        if not self.given:
+            return command()
+        from pyalluxio.conf.configuration import UNREAD
+        from pyalluxio.conf.table import TABLE
+
+        watched = {name: (TABLE.successor(name) or name, value) for name, value in self.given.items()}
+        UNREAD.update(watched.values())
+        code = command()
+        for name, value in self.given.items():
+            if code == 0 and value and watched[name] in UNREAD and f"-D{name}" not in self._warned_of:
+                ignored_options.warn(f"-D{name} has no effect on this command.")
+        return code
 
     def configuration(self, role: str = "client") -> Configuration:
         """Return the configuration of `role` ("master", "worker", "client"), read once.
@@ -62,12 +94,42 @@ class Invocation:
         from pyalluxio.conf import validate
 
         self._print(problem for problem in validate.problems(configuration) if not problem.is_error)
+        self.warn_of_useless(configuration, self.given)
+
+    def warn_of_useless(
+        self, configuration: Configuration, names: Iterable[str], *, is_for_client: bool = False
+    ) -> None:
+        """Warn of properties that a process which this command starts will never read; only the table can tell that."""
+        from pyalluxio.conf.configuration import UNREAD
+        from pyalluxio.conf.table import TABLE
+
+        UNREAD.clear()  # it is that process which reads them
+        values = " ".join(setting.value for setting in configuration.settings().values())
+        for name in names:
+            if f"-D{name}" in self._warned_of or f"${{{name}}}" in values:  # the second is a variable of the user
+                continue
+            known = TABLE.find(TABLE.successor(name) or name)
+            if known is None:
+                why = "" if name.startswith(OF_OTHER_SYSTEMS) else "it is not a known property"
+            elif not known.has_effect:
+                why = "only Alluxio 2.9 uses it"
+            elif is_for_client and "java-only" in known.flags:
+                why = "only Java clients use it"
+            elif is_for_client and known.scope in ("MASTER", "WORKER") and known.name not in ALSO_OF_CLIENTS:
+                why = f"only {known.scope.lower()}s use it"
+            else:
+                why = ""
+            if why:
+                self._warned_of.add(f"-D{name}")
+                ignored_options.warn(f"{name} has no effect: {why}.")
 
     def warn_of(self, configuration: Configuration, key: str) -> None:
         """Print the mistakes in the settings of one property, including those under a similar name."""
         self._print(each for each in configuration.warnings if each.key == key or key in str(each))
 
     def _print(self, warnings: Iterable[Problem]) -> None:
+        warnings = list(warnings)
+        self._warned_of.update(problem.where for problem in warnings)
         new = [text for text in dict.fromkeys(map(str, warnings)) if text not in self._printed]
         self._printed.update(new)
         for text in new[:WARNINGS_MAX]:

@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from pyalluxio.cli.forms import form_options, show
+from pyalluxio.cli.ignored_options import accepted
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import FailedPrecondition, InvalidArgument, Unavailable
@@ -30,8 +31,8 @@ SERVICE = "alluxio.grpc.meta.MetaMasterClientService"
     type=click.Path(dir_okay=False, path_type=Path),
     help="On a master of a shared cache: also save its authority in this local file, for `journal restore`.",
 )
-@click.option("--allow-leader", is_flag=True, hidden=True, help="Accepted for scripts: the leader keeps serving.")
-@click.option("--bypass-delegation", is_flag=True, hidden=True, help="Accepted for scripts.")
+@accepted("--allow-leader", is_flag=True, hidden=True, because="the leader keeps serving during a backup")
+@accepted("--bypass-delegation", is_flag=True, hidden=True, because="backups are never delegated")
 @form_options()
 @click.pass_obj
 def backup(
@@ -41,8 +42,6 @@ def backup(
     local: bool,
     address: str | None,
     authority_file: Path | None,
-    allow_leader: bool,
-    bypass_delegation: bool,
     form: str,
 ) -> None:
     """Write the whole namespace to one file, without blocking clients.
@@ -57,6 +56,8 @@ def backup(
       alluxio journal backup s3://bucket/backups --authority ~/lake.authority
       alluxio journal backup --local /var/backups --address master2:19998
     """
+    if directory and path not in (None, directory):
+        raise click.UsageError("DIRECTORY and --path cannot be combined: give one of them.")
     if authority_file is not None:
         _save_authority(invocation, authority_file)
     status = asyncio.run(_backup(invocation, path or directory, local, address))

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import click
 
+from pyalluxio.cli import ignored_options
 from pyalluxio.errors import Unimplemented
 
 HELP_NAMES = {"help_option_names": ["-h", "--help"]}
@@ -65,7 +66,10 @@ class LazyGroup(click.Group):
             if sentence is not None:
                 raise Unimplemented(sentence)
             raise click.UsageError(f'Unknown command "{args[0]}".{nearest(args[0], self.list_commands(ctx))}', ctx)
-        return super().resolve_command(ctx, args)
+        name, command, words = super().resolve_command(ctx, args)
+        if name and command and not isinstance(command, click.Group) and not ctx.resilient_parsing:
+            ignored_options.check_line(command, name, words, ctx)
+        return name, command, words
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         left = {name: summary for name in self.list_commands(ctx) if (summary := self._summary(ctx, name))}

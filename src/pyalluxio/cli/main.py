@@ -145,7 +145,8 @@ def _run(argv: list[str]) -> int:
             log.to_standard_error()
         handed_over = handover.read_line(sys.stdin.buffer) if parsed.reads_properties else {}
         overrides = {**handover.inherited(), **handed_over, **parsed.overrides}
-        return run_words(parsed.words, Invocation(overrides, debug))
+        invocation = Invocation(overrides, debug, given=parsed.overrides)
+        return invocation.watching_properties(lambda: run_words(parsed.words, invocation))
     except AlluxioError as error:
         if debug and not error.hidden_frames:
             raise

@@ -69,6 +69,8 @@ _REFERENCE = re.compile(r"\$\{([^{}]*)\}")
 SUBSTITUTED_CHARACTERS_MAX = 128 << 10
 REFERENCE_DEPTH_MAX = 100
 _T = TypeVar("_T")
+# The command line puts the name and the value of each `-D` here, and in the end warns of those that nothing has read.
+UNREAD: set[tuple[str, str]] = set()
 
 
 class Entry(NamedTuple):
@@ -92,7 +94,10 @@ class Configuration:
         machine: Machine | None = None,
         warnings: Iterable[Problem] = (),
         path_defaults: Mapping[str, Mapping[str, Setting]] | None = None,
+        unread: set[tuple[str, str]] = UNREAD,
     ) -> None:
+        """unread  loses each setting that is read"""
+        self._unread = unread
         self.role = role
         self.machine = machine if machine is not None else Machine()
         self.warnings = tuple(warnings)
@@ -162,7 +167,7 @@ class Configuration:
 
     def is_set_by_user(self, key: str) -> bool:
         """Return whether the value is not just a default of the table."""
-        return _canonical(key) in self._settings
+        return self._setting(_canonical(key)) is not None
 
     def source(self, key: str) -> str:
         """Return where the value in force comes from: `DEFAULT`, `SITE_PROPERTY (<file>)`, `SYSTEM_PROPERTY`, …"""
@@ -375,8 +380,14 @@ class Configuration:
         return self._raw(_canonical(key))
 
     def _raw(self, name: str) -> str | None:
-        setting = self._settings.get(name)
+        setting = self._setting(name)
         return setting.value if setting is not None else self._default(name)
+
+    def _setting(self, name: str) -> Setting | None:
+        setting = self._settings.get(name)
+        if setting is not None and self._unread:
+            self._unread.discard((name, setting.value))
+        return setting
 
     # --- resolution ------------------------------------------------------------------------------------------------
 

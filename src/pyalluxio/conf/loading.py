@@ -76,7 +76,8 @@ def load(
         layers.insert(0, up_cluster.settings(variables, machine.user_home))
     conf = Configuration(layers, role=role, machine=machine, warnings=warnings)
     if check and conf.boolean("alluxio.conf.validation.enabled"):
-        _refuse_bad_values(conf)
+        # Checking a value is not a use of it.
+        _refuse_bad_values(Configuration(layers, role=role, machine=machine, unread=set()))
     return conf
 
 

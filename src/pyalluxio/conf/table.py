@@ -51,7 +51,7 @@ class Property(NamedTuple):
     scope: str  # ALL CLIENT MASTER WORKER SERVER NONE
     consistency: str  # ENFORCE WARN IGNORE
     dynamic: bool  # may change while the process runs
-    flags: frozenset[str]  # hidden deprecated credential ignored-in-site-file cluster-default no-effect
+    flags: frozenset[str]  # hidden deprecated credential ignored-in-site-file cluster-default no-effect java-only
     aliases: tuple[str, ...]
     official: str | None  # the default of Alluxio 2.9.6 where ours differs
     description: str

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -217,6 +218,7 @@ def move(request: pytest.FixtureRequest, capsys: pytest.CaptureFixture[str]) -> 
         properties = [f"-D{name}={value}" for name, value in (served.client | ONLY_CACHES).items()]
         code = await asyncio.to_thread(run_program, ["fs", *properties, "mv", "--thread", "2", source, target])
         errors = capsys.readouterr().err
+        errors = re.sub(r"Warning: -D.*\n", "", errors)  # a move needs only some of the cluster's properties
         assert bool(code) == bool(errors)
         return errors
 

@@ -18,6 +18,7 @@ import pytest
 from pyalluxio.cli.fs import consistent_hash
 from pyalluxio.cli.main import run as run_program
 from pyalluxio.errors import NotFound
+from pyalluxio.processes.local import handover
 from tests.peer.shells import OfficialShells
 from tests.support.e2e.cluster import HOST, Cluster, running
 from tests.support.waiting import wait_until
@@ -35,13 +36,13 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 @pytest.fixture
-def ours(served: Cluster, capfd: pytest.CaptureFixture[str]) -> Shell:
+def ours(served: Cluster, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Shell:
     """Our `fs` commands, in this process: whether one succeeded, and what it printed."""
-    options = [f"-D{name}={value}" for name, value in served.client.items()]
+    monkeypatch.setenv(handover.OVERRIDES_VARIABLE, json.dumps(served.client))
 
     def run(*words: str) -> tuple[bool, str]:
         capfd.readouterr()
-        code = run_program(["fs", *options, *words])
+        code = run_program(["fs", *words])
         return code == 0, "".join(capfd.readouterr())
 
     return run

@@ -116,6 +116,11 @@ def test_listings_and_du_show_what_is_cached(shared):
     done = alluxio("fs", "du", "-s", "--json", data.top, overrides=data.site.certified("root"))
     (usage,) = json.loads(done.stdout)
     assert (usage["length"], usage["inAlluxioBytes"], sum(usage["bytesByWorker"].values())) == (42, 36, 36)
+    done = alluxio("fs", "du", "-d", "1", data.top, overrides=data.site.certified("root"))
+    assert [line.split() for line in done.stdout.splitlines()[1:3]] == [
+        ["42", "36", "(85%)", data.top],
+        ["24", "18", "(75%)", f"{data.top}/a"],
+    ]
     page, _, _ = data.fs.list_status_partial(f"{data.top}/a", with_ids=False)
     assert [each.in_alluxio_percentage for each in page] == [100, 100, 100, 0]
     before = [calls(worker)["FindObjects"] for worker in data.servers.workers]

@@ -16,7 +16,7 @@ import pytest
 from pyalluxio.cli.fs import commands as fs
 from pyalluxio.cli.fs.permissions import parse_mode
 from pyalluxio.cli.main import run as run_program
-from tests.support.cli.files import PROPERTIES, address, alluxio
+from tests.support.cli.files import PROPERTIES, address, alluxio, write
 from tests.support.client.small_cluster import small_cluster
 
 HEAVY = (
@@ -212,6 +212,25 @@ def test_no_cluster_is_reported_within_seconds(capsys: pytest.CaptureFixture[str
     err = capsys.readouterr().err
     assert "Cannot reach 127.0.0.1:1: Connection refused" in err
     assert err.count("127.0.0.1:1") <= 2, "the transport says it over and over"
+
+
+async def test_du_with_a_line_for_each_folder(capsys: pytest.CaptureFixture[str]) -> None:
+    """Users look for the folders that are still cold; a file has to count once in each folder above it."""
+    async with small_cluster() as cluster:
+        await write(cluster, "/d/top", "/d/a/1", "/d/a/deep/er/2", "/d/a-b/3")
+        await cluster.fs.create_directory("/d/empty")
+
+        async def lines(*words: str) -> list[tuple[str, int]]:
+            assert await alluxio(cluster, "du", *words) == 0
+            rows = [line.split() for line in capsys.readouterr().out.splitlines()[1:]]
+            return [(row[-1], int(row[0])) for row in rows]
+
+        assert await lines("-d", "1", "/d") == [("/d", 34), ("/d/a", 20), ("/d/a-b", 8), ("/d/empty", 0)]
+        assert await lines("-d", "9", "/d/a") == [("/d/a", 20), ("/d/a/deep", 14), ("/d/a/deep/er", 14)]
+        assert await lines("-d", "1", "/") == [("/", 34), ("/d", 34)]
+        assert await lines("-d", "0", "/d") == await lines("-s", "/d") == [("/d", 34)]
+        assert await lines("-d", "1", "/d/top") == await lines("/d/top") == [("/d/top", 6)]
+        assert await alluxio(cluster, "du", "-s", "-d", "1", "/d") == 1
 
 
 async def test_ls_starts_with_little() -> None:

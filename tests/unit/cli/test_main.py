@@ -51,7 +51,8 @@ def test_wrong_usage_is_exit_code_1(alluxio: Run, words: tuple[str, ...]) -> Non
     "words", [("--version",), ("info", "version"), ("version",), ("version", "-r"), ("version", "-r", "8")]
 )
 def test_version(alluxio: Run, words: tuple[str, ...]) -> None:
-    assert alluxio(*words) == (0, __version__ + "\n", "")
+    warning = "Warning: -r has no effect: this program has no revision.\n" * ("-r" in words)
+    assert alluxio(*words) == (0, __version__ + "\n", warning)
 
 
 def test_programs_get_the_version_as_data(alluxio: Run) -> None:

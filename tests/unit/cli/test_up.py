@@ -41,7 +41,8 @@ def service(s3: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> It
 
 
 def refusal(alluxio: Run, *words: str) -> str:
-    code, out, err = alluxio("up", "--port", str(free_port()), *words)
+    port = () if "--port" in words else ("--port", str(free_port()))
+    code, out, err = alluxio("up", *port, *words)
     assert (code, out, err.count("\n")) == (1, "", 1), err
     assert SECRET not in err
     assert not Path(".local").exists()

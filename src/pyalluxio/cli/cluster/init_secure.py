@@ -18,6 +18,7 @@ import click
 
 from pyalluxio.cli.cluster import cluster_folder, process_hosts
 from pyalluxio.cli.cluster.process_hosts import report
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.conf import Configuration
@@ -134,6 +135,8 @@ def make_secure(invocation: Invocation, masters: Sequence[Host], workers: Sequen
     for host in installed:
         why, names = checked[host]["why"], ", ".join(checked[host]["names"])
         report(f"{host}: new certificate for {names} ({why})" if why else f"{host}: its certificate is still good")
+    if not any(answer["why"] for answer in checked.values()):
+        warn_if_given("--days", because="all hosts keep their certificates without --renew")
     invocation.forget_configuration()
     if failed or failed_later:
         advice = "The other hosts are set up. Fix this, and run `alluxio init secure` again."

@@ -20,6 +20,7 @@ from pyalluxio.cli.cluster.process_target import (
     target_or_local,
 )
 from pyalluxio.cli.forms import TEXT, form_options, show, with_states
+from pyalluxio.cli.ignored_options import accepted, warn, warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
@@ -56,7 +57,7 @@ def report(text: str) -> None:
 @group.command(context_settings=HELP_NAMES)
 @start_argument
 @click.option("-a", "--async", "at_once", is_flag=True, help="Do not wait until the process serves.")
-@click.option("-N", "--skip-kill-prev", is_flag=True, help="Accepted for scripts: a running process is never killed.")
+@accepted("-N", "--skip-kill-prev", is_flag=True, because="a running process is never killed")
 @click.option("--masters", type=click.IntRange(min=1), help="local: number of masters.  [default: 1]")
 @click.option("--workers", type=click.IntRange(min=1), help="local: number of workers.  [default: 1]")
 @folder_option
@@ -71,7 +72,6 @@ def start(
     invocation: Invocation,
     target: str,
     at_once: bool,
-    skip_kill_prev: bool,
     masters: int | None,
     workers: int | None,
     folder: Path | None,
@@ -104,10 +104,11 @@ def start(
     # Before the folder is created, so that an interruption removes it.
     interruptions.guard()
     if journal_backup_file is not None:
-        # The processes have another folder than this one.
-        is_address = "://" in journal_backup_file
-        source = journal_backup_file if is_address else str(Path(journal_backup_file).absolute())
-        invocation.overrides["alluxio.master.journal.init.from.backup"] = source
+        start_from_backup(invocation, target, journal_backup_file)
+    if target == SAFE:
+        warn_if_given("--async", because="`safe` runs until Ctrl-C")
+    elif at_once:
+        warn_if_given("--timeout", because="--async does not wait")
     whole = masters is not None or workers is not None or folder is not None or form != TEXT
     if whole and target != "local":
         raise click.UsageError("--masters, --workers, --dir, --json and --yaml belong to `process start local`.")
@@ -144,7 +145,18 @@ def start(
             conf = invocation.configuration(role)
             invocation.warn(conf)
             defaults = local_cluster.defaults_of(role, conf) if target == "local" else {}
-            start_installed(role, conf, {**defaults, **invocation.overrides}, started, wait_s)
+            outcome = start_installed(role, conf, {**defaults, **invocation.overrides}, started, wait_s)
+            if invocation.given and outcome.ran_before:
+                warn(f"-D has no effect on the running {role}: use `process restart`.")
+
+
+def start_from_backup(invocation: Invocation, target: str, backup: str) -> None:
+    """Let the masters that this command starts fill their new journals from a backup."""
+    if target.startswith(("worker", "prox")):
+        warn_if_given("--journal-backup-file", "-i", because="only masters have a journal")
+    # The processes have another folder than this one.
+    source = backup if "://" in backup else str(Path(backup).absolute())
+    invocation.overrides["alluxio.master.journal.init.from.backup"] = source
 
 
 def start_installed(

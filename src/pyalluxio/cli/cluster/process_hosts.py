@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from pyalluxio.cli.cluster import host_table
+from pyalluxio.cli.ignored_options import warn
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes import security_warnings
@@ -26,6 +27,7 @@ STEPS = {
 # the detection of a dead host.
 SLACK_S = 300.0
 STATUS_TIMEOUT_S = 60.0
+ALREADY_RUNNING = "process is already running"  # in the output of `process start` on a host
 
 
 class HostsFailed(AlluxioError):
@@ -51,6 +53,9 @@ def start(invocation: Invocation, target: str, at_once: bool, timeout_s: float) 
         jobs = [there.alluxio(host, "process", "start", role, *words, name=role) for host in hosts]
         results = run(there, jobs, timeout_s + SLACK_S)
         failed += failures(results)
+        for result in results:
+            if invocation.given and any(ALREADY_RUNNING in line for line in result.lines):
+                warn(f"-D has no effect on the running {role} of {result.job.host}: use `process restart`.")
         served = len(results) - len(failed)
         if role == "master" and target == "all" and served <= len(hosts) // 2:
             raise hosts_failed(

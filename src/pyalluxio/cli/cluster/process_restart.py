@@ -9,6 +9,7 @@ import click
 
 from pyalluxio.cli.cluster import cluster_folder, process_hosts
 from pyalluxio.cli.cluster.process_target import GROUP_TARGETS, target_argument
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.conf.values import parse_duration_ms
@@ -48,6 +49,8 @@ def restart(invocation: Invocation, target: str, rolling: bool, wait: str, timeo
     """
     if rolling and target not in ("masters", "workers"):
         raise click.UsageError("--rolling belongs to `process restart masters` and `process restart workers`.")
+    if not rolling or target != "workers":
+        warn_if_given("--wait", because="it belongs to `process restart workers --rolling`")
     if target != "proxy" or invocation.meant().named is None:
         cluster_folder.require_by_hand(
             invocation,

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 import click
 
 from pyalluxio.cli.cluster.process_target import start_argument, target_argument
+from pyalluxio.cli.ignored_options import accepted, warn, warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import Unimplemented
@@ -28,8 +29,8 @@ class Start(click.Command):
 
 @click.command("alluxio-start.sh", cls=Start, hidden=True, context_settings=HELP_NAMES)
 @click.option("-a", "at_once", is_flag=True, help="Do not wait until the processes serve.")
-@click.option("-N", "keep", is_flag=True, help="Accepted: a running process is never killed.")
-@click.option("-w", "wait", is_flag=True, help="master, worker: run in the foreground. Otherwise ignored.")
+@accepted("-N", is_flag=True, because="a running process is never killed")
+@click.option("-w", "wait", is_flag=True, help="master, worker, proxy: run in the foreground.")
 @click.option("-m", "monitor", is_flag=True, help="Start nothing; report whether the processes are healthy.")
 @click.option("-i", "backup", metavar="BACKUP", help="Start a new journal from this backup.")
 @click.option("-c", "cache", metavar="FOLDER", hidden=True)
@@ -40,7 +41,6 @@ class Start(click.Command):
 def start(
     invocation: Invocation,
     at_once: bool,
-    keep: bool,
     wait: bool,
     monitor: bool,
     backup: str | None,
@@ -58,17 +58,22 @@ def start(
     """
     if cache is not None:
         raise Unimplemented("-c: workers find their cached blocks again by themselves; leave it out.")
+    if mount in ("Mount", "SudoMount"):
+        warn(f"{mount} has no effect: workers mount no RAM disk.")
     if monitor:
+        warn_if_given("-a", "-w", "-i", "-f", because="-m starts nothing")
         return _run(invocation, ["process", "status", target])
     if formats:
         _run(invocation, ["init", "format"])
-    # For several processes -w changes nothing: `process start` waits until they serve.
-    if wait and target in ("master", "worker", "proxy"):
-        return _run(invocation, ["process", "run", target])
-    options = ["--async"] if at_once else []
     if backup is not None:
-        options += ["--journal-backup-file", backup]
-    return _run(invocation, ["process", "start", target, *options])
+        from pyalluxio.cli.cluster.process import start_from_backup
+
+        start_from_backup(invocation, target, backup)
+    if wait and target in ("master", "worker", "proxy"):
+        warn_if_given("-a", because="-w runs the process in the foreground")
+        return _run(invocation, ["process", "run", target])
+    warn_if_given("-w", because="only a single process can run in the foreground")
+    return _run(invocation, ["process", "start", target, *(["--async"] if at_once else [])])
 
 
 @click.command("alluxio-stop.sh", hidden=True, context_settings=HELP_NAMES)

@@ -8,6 +8,7 @@ import click
 
 from pyalluxio.cli.forms import form_options, listing
 from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run, run_each
+from pyalluxio.cli.ignored_options import warn_if_given
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -88,6 +89,8 @@ def setfacl(
     from pyalluxio.client.acl import parse_entries
 
     entries = parse_entries(value, with_bits=action != "REMOVE") if isinstance(value, str) else []
+    if not entries:
+        warn_if_given("-d", because="-b and -k take no entries")
     if is_default:
         entries = [entry._replace(is_default=True) for entry in entries]
 

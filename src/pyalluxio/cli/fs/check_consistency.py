@@ -14,6 +14,7 @@ import click
 from pyalluxio.cli.forms import TEXT, form_options, listing, printable
 from pyalluxio.cli.fs.progress_line import progress_line
 from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.errors import AlluxioError, raise_all
 from pyalluxio.parallel import for_each
 
@@ -49,6 +50,8 @@ def command(invocation: Invocation, words: tuple[str, ...], repairs: bool, threa
     are kept; if the under storage has another file with the same name, an error is reported.
     """
     arity(words, 1, None)
+    if not repairs:
+        warn_if_given("--threads", because="nothing is repaired without -r")
     count = threads or 2 * len(os.sched_getaffinity(0))
 
     async def work(fs: AsyncFileSystem) -> None:

@@ -17,6 +17,7 @@ from pyalluxio.cli.fs.support import (
     recursive_option,
     run,
 )
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.client.copy.local_names import LOCAL_SCHEME
 from pyalluxio.errors import InvalidArgument
 
@@ -53,6 +54,8 @@ def command(
     if not target.startswith(LOCAL_SCHEME):
         target = new_path(target)
     buffer_bytes = bytes_of(buffer)
+    if any(word.startswith(LOCAL_SCHEME) for word in words):
+        warn_if_given("--preserve", because="it applies only to copies inside the cluster")
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs.copy_output import copied, progress, report_of

@@ -12,6 +12,7 @@ import click
 
 from pyalluxio.cli.forms import printable
 from pyalluxio.cli.fs.support import arity, bytes_of, expand, fs_command, is_pattern, own_names, paths_argument, run
+from pyalluxio.cli.ignored_options import accepted, warn_if_given
 from pyalluxio.errors import AlluxioError, InvalidArgument, ResourceExhausted, Unknown, raise_all
 
 if TYPE_CHECKING:
@@ -45,12 +46,7 @@ def load_options(function: Callable[..., Any]) -> Callable[..., Any]:
             metavar="PATTERN",
             help="Load only files whose full name matches this regular expression, such as '.*\\.parquet'.",
         ),
-        click.option(
-            "--skip-if-exists",
-            is_flag=True,
-            expose_value=False,
-            help="Accepted for compatibility; cached files are always skipped.",
-        ),
+        accepted("--skip-if-exists", is_flag=True, because="cached files are always skipped"),
         click.option(
             "--format",
             "form",
@@ -163,6 +159,12 @@ def _load(
         options |= {"metadata_only": metadata_only, "name_pattern": _checked(name_pattern or "")}
     if action in (PROGRESS, STOP) and any(options.values()):
         raise click.UsageError(f"--{action} cannot be combined with options for a new load.")
+    if action != PROGRESS:
+        warn_if_given("--format", "--verbose", because="it belongs to --progress")
+    elif only_json and (form or "").upper() == "TEXT":
+        warn_if_given("--format", because="--json takes precedence")
+    if metadata_only:
+        warn_if_given("--bandwidth", "--verify", because="--metadata-only loads no content")
 
     async def work(fs: AsyncFileSystem) -> int:
         if action is None:

@@ -10,6 +10,7 @@ import click
 from pyalluxio import path as paths
 from pyalluxio.cli.forms import form_options, listing
 from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, recursive_option, run
+from pyalluxio.cli.ignored_options import accepted, warn_if_given
 from pyalluxio.cli.master_calls import ask
 from pyalluxio.errors import AlluxioError
 
@@ -33,7 +34,7 @@ POLLING_MS = 10_000
 @click.option(
     "-p", "--polling", "polling_ms", type=click.IntRange(100), help="With -a: interval between status reports, in ms."
 )
-@click.option("-d", "order", type=click.Choice(["SINGLE_LISTING", "BFS", "DFS"]), help="With -v2: has no effect here.")
+@accepted("-d", type=click.Choice(["SINGLE_LISTING", "BFS", "DFS"]), because="the master chooses the order")
 @click.option("-o", "--option", "operation", type=click.Choice(["load", "get", "cancel"]), default="load", hidden=True)
 @click.option("-id", "group_id", type=click.IntRange(0), help="With -o get or -o cancel: the id that -v2 -a printed.")
 @form_options(has_format=False)
@@ -47,7 +48,6 @@ def command(
     on_master: bool,
     in_background: bool,
     polling_ms: int | None,
-    order: str | None,
     operation: str,
     group_id: int | None,
     form: str,
@@ -58,8 +58,12 @@ def command(
     """
     if (operation == "load") != (group_id is None):
         raise click.UsageError("-o get and -o cancel require -id, and only they accept it.")
-    if not on_master and (in_background or order is not None):
-        raise click.UsageError("-a and -d require -v2.")
+    if not on_master and in_background:
+        raise click.UsageError("-a requires -v2.")
+    if group_id is not None:
+        warn_if_given("-R", "-F", "-a", "-p", because=f"-o {operation} begins no load")
+    elif not in_background:
+        warn_if_given("-p", because="it belongs to -a")
     if on_master and compares:
         raise click.UsageError("-v2 includes what -F does; leave out -F.")
     if on_master or group_id is not None:

@@ -8,6 +8,7 @@ import click
 
 from pyalluxio.cli.forms import TEXT, form_options, listing
 from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.ignored_options import warn_if_given
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -54,6 +55,10 @@ def command(
 ) -> int:
     """List files and directories: permissions, owner, group, size or number of children, state, time, cached, path."""
     arity(words, 1, None)
+    if list_dir_as_file:
+        warn_if_given("-R", "-r", "--sort", "-m", because="-d lists no content")
+    if form != TEXT:
+        warn_if_given("-h", "--timestamp", because="it applies only to text")
     load_type = "ALWAYS" if load_metadata else None
 
     async def work(fs: AsyncFileSystem) -> None:

@@ -13,8 +13,10 @@ import click
 from pyalluxio import path as paths
 from pyalluxio.cli.forms import TEXT, form_options, printable, show
 from pyalluxio.cli.fs.support import arity, fs_command, paths_argument, run, run_each
+from pyalluxio.cli.ignored_options import last_values, warn, warn_if_given
 from pyalluxio.errors import InvalidArgument, Unknown
 from pyalluxio.passwords import without_passwords
+from pyalluxio.schemes import scheme_of
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -22,6 +24,8 @@ if TYPE_CHECKING:
 
 _BUCKETS = ("s3://", "s3a://", "gs://")
 OPTION_HELP = "A property of the storage; or @FILE with a line for each, which keeps keys from other users' `ps`."
+_PROFILE = "alluxio.underfs.s3.profile"
+_OF_BUCKETS = ("alluxio.underfs.s3.", "alluxio.underfs.gcs.", "alluxio.underfs.object.store.", "s3a.", "aws.")
 
 
 def mount_options(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -42,15 +46,15 @@ def properties_of(texts: Sequence[str]) -> dict[str, str]:
     """
     from pyalluxio.cli.storage.option_names import warning_for
 
-    properties = {}
+    properties = []
     for text in chain.from_iterable(map(_lines_of, texts)):
         key, separator, value = text.partition("=")
         if not separator or not key:
             raise InvalidArgument("--option needs key=value, or @FILE with such lines.")
         if warning := warning_for(key):
             click.echo(f"Warning: {printable(warning)}", err=True)
-        properties[key] = value
-    return properties
+        properties.append((key, value))
+    return last_values(properties)
 
 
 def _lines_of(text: str) -> list[str]:
@@ -64,9 +68,14 @@ def _lines_of(text: str) -> list[str]:
 
 
 def warn_of_options(uri: str, options: Mapping[str, str]) -> None:
-    """Print a warning for each option about encryption that has no effect."""
+    """Print a warning for each option that has no effect on this kind of storage, or on its encryption."""
     from pyalluxio.ufs.encryption_options import warnings_for
 
+    for key, value in options.items():
+        if value and key.startswith(_OF_BUCKETS) and scheme_of(uri) in ("", "file", "hdfs"):
+            warn(f"{key} has no effect: {without_passwords(uri)} is not a bucket.")
+    if options.get(_PROFILE) and (options.get("s3a.accessKeyId") or options.get("aws.accessKeyId")):
+        warn(f"--profile, or {_PROFILE}, has no effect: the keys given with --option take precedence.")
     for warning in warnings_for(uri, options):
         click.echo(f"Warning: {warning}", err=True)
 
@@ -126,6 +135,10 @@ def mount(
         raise click.UsageError(f"Command mount takes 0 or 2 arguments, not {len(words)}")
     if words and form != TEXT:
         raise click.UsageError("--json, --yaml and --format only apply to the list of mounts.")
+    if not words:
+        warn_if_given(
+            "--readonly", "--shared", "--option", "--remount", because="without a path, mounts are only listed"
+        )
     wanted = properties_of(properties)
 
     async def list_mounts(fs: AsyncFileSystem) -> None:

@@ -9,6 +9,7 @@ import click
 from pyalluxio import path as paths
 from pyalluxio.cli.forms import form_options, show
 from pyalluxio.cli.fs.support import arity, fs_command, new_path, paths_argument, recursive_option, run, run_each
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.client.shown_status import shown_file
 from pyalluxio.errors import InvalidArgument
 
@@ -81,6 +82,7 @@ def mv(invocation: Invocation, words: tuple[str, ...], threads: int | None, form
                 await Mover(fs, threads, report=report_of(form), progress=progress).move(source, target)
                 done("Moved")
                 return
+            warn_if_given("--threads", because="a rename within a mount point copies no files")
         await fs.rename(source, target)
         done("Renamed")
 
@@ -120,6 +122,8 @@ def rm(
 ) -> int:
     """Delete files, and with -R directories with everything in them."""
     arity(words, 1, None)
+    if not alluxio_only:
+        warn_if_given("--syncParentNextTime", because="it belongs to --alluxioOnly")
 
     async def delete(fs: AsyncFileSystem, path: str) -> None:
         status = await shown_file(fs, path) or await fs.get_status(path)

@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.cli.forms import form_options, listing
+from pyalluxio.cli.forms import TEXT, form_options, listing
 from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.errors import InvalidPath
 
 if TYPE_CHECKING:
@@ -40,6 +41,8 @@ def stat(
     """Show the status of a path: its attributes, its blocks and where they are."""
     words = (*words, path_option) if path_option is not None else words
     arity(words, 0 if file_id is not None else 1, None)
+    if form != TEXT:
+        warn_if_given("--format", because="it applies only to text")
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs import data as fs_data
@@ -53,7 +56,7 @@ def stat(
             )
 
         with listing(form) as output:
-            await each(fs, words if file_id is None else [await fs.get_file_path(file_id)], one)
+            await each(fs, words if file_id is None else [*words, await fs.get_file_path(file_id)], one)
 
     return run(invocation, words, work, cluster_defaults=False)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import AsyncIterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -9,6 +11,7 @@ import click
 
 from pyalluxio.cli.forms import TEXT, form_options, listing, show
 from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.master_calls import ask
 
 if TYPE_CHECKING:
@@ -21,11 +24,19 @@ if TYPE_CHECKING:
     "du",
     """alluxio fs du /data
     alluxio fs du -s -h /data
+    alluxio fs du -d 1 -h /data
     alluxio fs du -g /data""",
     short_help_option=False,
 )
 @click.option("-h", "--human-readable", is_flag=True, help="Print sizes such as 12.50MB.")
 @click.option("-s", "--summarize", is_flag=True, help="One line for all files below the path.")
+@click.option(
+    "-d",
+    "--max-depth",
+    type=click.IntRange(0),
+    metavar="N",
+    help="One line for the path, and one for each folder up to N levels below it.",
+)
 @click.option("-g", "--by-worker", is_flag=True, help="Show how much each worker holds.")
 @click.option("-m", "--memory", is_flag=True, help="Show how much is in the top tier.")
 @form_options()
@@ -36,12 +47,18 @@ def du(
     words: tuple[str, ...],
     human_readable: bool,
     summarize: bool,
+    max_depth: int | None,
     by_worker: bool,
     memory: bool,
     form: str,
 ) -> int:
     """Show the sizes of files below a path, and how many of the bytes are cached."""
     arity(words, 1, 1)
+    if summarize and max_depth:
+        raise click.UsageError(f"-s and --max-depth {max_depth} cannot be combined: give one of them.")
+    depth = 0 if summarize else max_depth
+    if form != TEXT:
+        warn_if_given("-h", because="it applies only to text")
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs import format as fs_format
@@ -67,16 +84,17 @@ def du(
             )
 
         async def one(path: str) -> None:
-            total = Usage()
-            pages = fs._status_pages(path, recursive=True, exclude_mount_info=True, with_ids=False, with_locations=True)
-            async for file in (file async for page in pages for file in page if not file.is_directory):
-                usage = usage_of(file)
-                if summarize:
-                    total.add(usage)
-                else:
-                    show(file.path, usage)
-            if summarize:
-                show(path, total)
+            pages = fs._status_pages(
+                path, recursive=True, exclude_mount_info=True, with_ids=False, with_locations=by_worker or form != TEXT
+            )
+            entries = (entry async for page in pages for entry in page)
+            if depth is None:
+                async for entry in entries:
+                    if not entry.is_directory:
+                        show(entry.path, usage_of(entry))
+            else:
+                for folder, total in await folder_totals(path, entries, depth):
+                    show(folder, total)
 
         if form == TEXT:
             click.echo(fs_format.du_header(memory=memory, by_worker=by_worker))
@@ -113,6 +131,26 @@ def usage_of(file: FileInfo) -> Usage:
     return Usage(file.length, cached, file.length * file.in_memory_percentage // 100, by_worker)
 
 
+async def folder_totals(top: str, entries: AsyncIterable[FileInfo], depth: int) -> list[tuple[str, Usage]]:
+    """Return the usage of `top` and of each folder up to `depth` levels below it, by name and parents first.
+
+    entries  a recursive listing of `top`, in any order
+    Cost:    one addition for each file, and memory only for the folders that are returned.
+    """
+    totals: defaultdict[tuple[str, ...], Usage] = defaultdict(Usage, {(): Usage()})
+    prefix = top.rstrip("/") + "/"
+    async for entry in entries:
+        names = entry.path[len(prefix) :].split("/") if entry.path != top else []
+        if entry.is_directory:
+            totals.setdefault(tuple(names[:depth]), Usage())
+        else:
+            totals[tuple(names[:-1][:depth])].add(usage_of(entry))
+    for level in range(max(map(len, totals)), 0, -1):
+        for folder in [names for names in totals if len(names) == level]:
+            totals[folder[:-1]].add(totals[folder])
+    return [(prefix + "/".join(folder) if folder else top, totals[folder]) for folder in sorted(totals)]
+
+
 @fs_command("count", "alluxio fs count -h /data", short_help_option=False)
 @click.option("-h", "--human-readable", is_flag=True, help="Print the bytes as 12.50MB.")
 @form_options()
@@ -121,6 +159,8 @@ def usage_of(file: FileInfo) -> Usage:
 def count(invocation: Invocation, words: tuple[str, ...], human_readable: bool, form: str) -> int:
     """Count the files, the folders and the bytes below a path, which is not counted itself."""
     arity(words, 1, 1)
+    if form != TEXT:
+        warn_if_given("-h", because="it applies only to text")
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs import format as fs_format

@@ -10,6 +10,7 @@ import click
 from pyalluxio import path as paths
 from pyalluxio.cli.forms import form_options
 from pyalluxio.cli.fs.support import arity, fs_command, is_pattern, new_path, paths_argument, run
+from pyalluxio.cli.ignored_options import accepted, warn_if_given
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import InvalidArgument
 
@@ -21,18 +22,20 @@ COPY, MOVE = "cp", "mv"
 IN_PLACE = ("persist", "free", "sync")
 
 
+def _warn_of_batch_size(context: click.Context, parameter: click.Parameter, size: int) -> int:
+    warn_if_given("--batch-size", because="masters choose the size, unless they are those of Alluxio 2.9")
+    return size
+
+
 def common_options(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options of all commands that begin a job on files and wait for it."""
     options = (
-        click.option(
-            "--active-jobs",
-            type=click.IntRange(min=1),
-            help="Accepted for compatibility; the cluster sets its own limit.",
-        ),
+        accepted("--active-jobs", type=click.IntRange(min=1), because="the cluster sets its own limit"),
         click.option(
             "--batch-size",
             type=click.IntRange(min=1),
             default=1,
+            callback=_warn_of_batch_size,
             help="Files per task; only official job masters use it.",
         ),
         click.option("--async", "at_once", is_flag=True, help="Return at once, without waiting for the job to finish."),
@@ -106,6 +109,8 @@ def submit(invocation: Invocation, /, kind: str, source: str, target: str, **opt
     """
     if bool(target) == (kind in IN_PLACE):
         raise click.UsageError(f"--type {kind} takes no --dst." if target else "Missing option '--dst'.")
+    if kind in IN_PLACE:
+        warn_if_given("--overwrite", because=f"--type {kind} makes no copies")
     return _run(invocation, kind, source, target, **options)
 
 
@@ -115,7 +120,6 @@ def _run(
     source: str,
     target: str,
     *,
-    active_jobs: int | None,
     batch_size: int,
     at_once: bool,
     form: str,

@@ -10,6 +10,7 @@ import click
 
 from pyalluxio.cli import name_lists
 from pyalluxio.cli.fs.support import arity, expand, fs_command, paths_argument, run
+from pyalluxio.cli.ignored_options import accepted
 from pyalluxio.cli.jobs.copying import common_options
 from pyalluxio.errors import InvalidArgument
 
@@ -45,9 +46,8 @@ FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 @click.option(
     "--index", "is_index", is_flag=True, help="PATH is a local file that lists the paths to load, one per line."
 )
-@click.option(
-    "--direct-cache", "--passive-cache", is_flag=True, help="Accepted for compatibility; workers always read directly."
-)
+@accepted("--direct-cache", is_flag=True, because="workers always read directly")
+@accepted("--passive-cache", is_flag=True, because="workers always read directly")
 @common_options
 @paths_argument
 @click.pass_obj
@@ -65,8 +65,6 @@ def command(
     excluded_locality: str | None,
     excluded_locality_file: Path | None,
     is_index: bool,
-    direct_cache: bool,
-    active_jobs: int | None,
     batch_size: int,
     at_once: bool,
     form: str,

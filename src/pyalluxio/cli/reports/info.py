@@ -8,6 +8,7 @@ import click
 
 from pyalluxio import __version__
 from pyalluxio.cli.forms import form_options, show
+from pyalluxio.cli.ignored_options import accepted, warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.cli.master_calls import UNREACHABLE_MAX_MS, master_client
@@ -42,6 +43,7 @@ def master(invocation: Invocation, leader_only: bool, form: str) -> int:
     """
     leader, addresses = asyncio.run(_ask_for_leader(invocation))
     if leader_only:
+        warn_if_given("--json", "--yaml", "--format", because="--leader prints only the host")
         click.echo("Failed to find leader master" if leader is None else leader.rpartition(":")[0], err=leader is None)
     else:
         first = "Failed to find leader master" if leader is None else f"Current leader master: {leader}"
@@ -52,8 +54,8 @@ def master(invocation: Invocation, leader_only: bool, form: str) -> int:
 
 @group.command(context_settings=HELP_NAMES)
 @form_options()
-@click.option("-r", "revision", is_flag=False, flag_value="", hidden=True)  # 2.9's; there is none to be added here
-def version(form: str, revision: str | None) -> None:
+@accepted("-r", is_flag=False, flag_value="", hidden=True, because="this program has no revision")
+def version(form: str) -> None:
     """Print the version of this program."""
     show(form, {"version": __version__}, lambda: [__version__])
 

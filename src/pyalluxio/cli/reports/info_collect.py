@@ -15,6 +15,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
+from pyalluxio.cli.ignored_options import accepted, warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import AlluxioError
@@ -63,7 +64,7 @@ WITHOUT_LEADER = {"quorum", "version"}
     "--additional-logs", metavar="NAME,...", help="Also files with these prefixes that do not end in .log or .out."
 )
 @click.option("--exclude-worker-metrics", is_flag=True, help="No metrics of workers.")
-@click.option("--max-threads", hidden=True, help="Accepted for scripts: several at a time.")
+@accepted("--max-threads", hidden=True, because="the processes are asked one after the other")
 @click.pass_obj
 def collect(
     invocation: Invocation,
@@ -77,7 +78,6 @@ def collect(
     exclude_logs: str | None,
     additional_logs: str | None,
     exclude_worker_metrics: bool,
-    max_threads: str | None,
 ) -> int:
     """Put logs, configuration, environment, stacks and metrics of all processes, and all reports, into one archive.
 
@@ -98,6 +98,13 @@ def collect(
     if include_logs and (exclude_logs or additional_logs):
         other = "--exclude-logs" if exclude_logs else "--additional-logs"
         raise click.UsageError(f"--include-logs and {other} cannot be combined: give one of them.")
+    if what not in ("all", "log"):
+        of_logs = ("--start-time", "--end-time", "--include-logs", "--exclude-logs", "--additional-logs")
+        warn_if_given(*of_logs, because="no logs are collected")
+    if local or what not in ("all", "metrics"):
+        warn_if_given("--exclude-worker-metrics", because="no metrics of workers are collected")
+    if output_dir and folder and output_dir != folder:
+        raise click.UsageError("FOLDER and --output-dir cannot be combined: give one of them.")
     target = output_dir or folder
     if target is None:
         raise click.UsageError("--output-dir is missing: name the folder for the archive.")

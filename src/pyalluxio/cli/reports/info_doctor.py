@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pyalluxio.cli.forms import form_options, printable, show
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.master_calls import master_client, problems_at, reported
@@ -51,6 +52,8 @@ def doctor(invocation: Invocation, category: str, form: str, defaults: bool, str
       alluxio info doctor configuration --strict
       alluxio info doctor --json
     """
+    if category not in ("all", "configuration"):
+        warn_if_given("--defaults", because="it belongs to `info doctor configuration`")
     wants_defaults = category != "storage" and (defaults or form != "text")
     found = asyncio.run(_findings(invocation, category, form, wants_defaults))
     if category in ("all", "storage") and (faults := _storage_faults(invocation.configuration())) is not None:

@@ -12,6 +12,7 @@ import click
 from pyalluxio.cli.forms import TEXT, form_options, printable, show
 from pyalluxio.cli.fs.mount import mount_options, properties_of
 from pyalluxio.cli.fs.support import bytes_of
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.storage.opening import new_folder, opened, option_option
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotDirectory, NotFound
@@ -83,7 +84,7 @@ def hdfs_mount_test(
     invocation: Invocation,
     uri: str | None,
     readonly: bool,
-    shared: bool,  # accepted for scripts; has no effect
+    shared: bool,
     properties: Sequence[str],
     form: str,
     argument: str | None,
@@ -97,6 +98,8 @@ def hdfs_mount_test(
       alluxio exec hdfsMountTest --path hdfs://namenode:8020/data
       alluxio exec hdfsMountTest --readonly --option alluxio.security.login.username=hdfs hdfs://namenode:8020/data
     """
+    if shared:
+        warn_if_given("--shared", because="the test mounts nothing")
     names = () if readonly else MOUNT_TESTS
     return asyncio.run(
         _run_tests(invocation, _one(uri, argument), properties_of(properties), names, form, is_folder=True)
@@ -141,6 +144,7 @@ def ufs_io_test(
         raise InvalidArgument(f"--io-size must be 1 byte or more, not {io_size}.")
     if on_workers:
         return _measure_on_workers(invocation, where, file_bytes, threads, cluster_limit, properties, form)
+    warn_if_given("--cluster-limit", because="it belongs to --cluster")
     row = asyncio.run(_measure(invocation, where, file_bytes, threads, properties_of(properties)))
     show(form, row, lambda: _speed_lines([row]))
     return 0

@@ -23,8 +23,10 @@ _OF_HADOOP = (
 
 
 def warning_for(name: str) -> str | None:
-    """Return a sentence about an unknown option; None if it is known, or may be a key of another system."""
-    if TABLE.find(name) is not None or name in _OF_HADOOP:
+    """Return a sentence about an unknown or useless option; None if it is read, or may be a key of another system."""
+    if (found := TABLE.find(TABLE.successor(name) or name)) is not None:
+        return None if found.has_effect else f"{name} has no effect: only Alluxio 2.9 uses it."
+    if name in _OF_HADOOP:
         return None
     known = [*(each for each in TABLE.names if each.startswith(OF_STORAGES) and TABLE[each].has_effect), *_OF_HADOOP]
     is_useless = is_mistyped(name) or "." not in name

@@ -21,10 +21,12 @@ from pyalluxio.cli.cluster.process import report
 from pyalluxio.cli.forms import printable
 from pyalluxio.cli.fs.mount import properties_of, warn_of_options
 from pyalluxio.cli.fs.support import bytes_of
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.storage.opening import option_option, options_for_other_cluster
 from pyalluxio.cli.up import lines, sharing
+from pyalluxio.cli.up.void_options import warn_of_void_options
 from pyalluxio.client.read import fallback_rules
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.conf.sources import is_mistyped
@@ -145,6 +147,8 @@ def up(
         raise click.UsageError("Name a storage or --demo, not both.")
     if mount_options and mount_at is None:
         raise click.UsageError("-o needs the folder that it is for: add --mount DIR.")
+    if is_read_only:
+        warn_if_given("--write-type", because="--readonly refuses all writes")
     installation = invocation.configuration("master")
     if max_age is not None:
         properties = [*properties, _age_option(max_age)]
@@ -241,6 +245,7 @@ def up(
         cache.announce()
         if are_keys_proven:  # a shell without any must not take them from the next boot
             systemd.keep_current(cache)
+    warn_of_void_options(cache, invocation, mount_options)
     if plan and was_running and cache.share:
         _warn_of_workers(cache, plan.storage.path)
     if plan and storage.is_empty:

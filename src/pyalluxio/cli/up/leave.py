@@ -12,6 +12,7 @@ import click
 
 from pyalluxio.cli import interruptions
 from pyalluxio.cli.cluster.process import report
+from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.up import commands, invite
 from pyalluxio.client.admin.workers import SILENT_S
@@ -58,9 +59,11 @@ def leave(host: str | None, wait_s: float, force: bool, folder: Path | None) -> 
     with HostCache.locked(folder, report) as cache:
         reenrollment.require_original(cache)
         if host is not None and host.lower() != share.host:
+            warn_if_given("--wait", because="the data of a lost host cannot be moved")
             _remove_other(cache, host.lower(), force=force)
             return
         if share.role == CLIENT:
+            warn_if_given("--wait", because="a client has no data to move")
             cache.unmount_folders(force=force)
         else:
             _depart(cache, share.host, wait_s, force=force)

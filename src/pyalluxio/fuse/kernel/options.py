@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import os
 import stat
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 
@@ -28,14 +28,24 @@ _SWITCHES = (
     "local_locks", "passthrough", "whole_appends",
 )  # fmt: skip
 _CACHES = ("attr_timeout", "entry_timeout", "negative_timeout", "open_timeout")
-# For mount(8) and systemd, always in force, or settings of FUSE libraries that have no counterpart.
-_WITHOUT_EFFECT = frozenset({
+# mount(8) and systemd apply these, or they are always in force.
+_NOTHING_TO_DO = frozenset({
     "defaults", "auto", "noauto", "nofail", "_netdev", "user", "nouser", "users", "nousers", "owner", "noowner",
-    "group", "nogroup", "comment", "dev", "nodev", "suid", "nosuid", "nomand", "iversion", "noiversion", "silent",
-    "loud", "user_id", "group_id", "kernel_cache", "auto_cache", "big_writes", "nonempty", "use_ino", "hard_remove",
-    "intr", "async_read", "atomic_o_trunc", "max_read", "max_write", "max_background", "congestion_threshold",
-    "max_threads", "max_idle_threads",
+    "group", "nogroup", "comment", "nodev", "nosuid", "nomand", "noiversion", "silent", "loud", "user_id", "group_id",
 })  # fmt: skip
+# Options that other FUSE programs have, and that are accepted for their scripts.
+_WITHOUT_EFFECT = frozenset({
+    "dev", "suid", "iversion", "kernel_cache", "auto_cache", "big_writes", "nonempty", "use_ino", "hard_remove",
+    "intr", "async_read", "atomic_o_trunc", "max_read", "max_write", "max_background", "congestion_threshold",
+    "max_threads", "max_idle_threads", "dirsync", "strictatime", "lazytime",
+})  # fmt: skip
+# Options that have no effect when all those on the left are in force.
+_OVERRULED = {
+    ("ro",): ("sync", "write_type", "logs", "whole_appends", "staging", "staging_size"),
+    ("allow_root",): ("allow_other",),
+    ("default_permissions",): ("cluster_permissions",),
+    ("fmask", "dmask"): ("umask",),
+}
 _FSNAME_BYTES_MAX = 1024
 _WRITE_TYPE = "alluxio.user.file.writetype.default"
 
@@ -116,7 +126,7 @@ def parse(texts: Iterable[str]) -> MountOptions:
     Raises:   InvalidArgument: an unknown option, or an invalid value.
     """
     options, given = MountOptions(), set()
-    for word in (word.strip() for text in texts for word in text.split(",")):
+    for word in _words(texts):
         name, has_value, value = word.partition("=")
         given.add(name)
         if name in _VALUES:
@@ -127,9 +137,11 @@ def parse(texts: Iterable[str]) -> MountOptions:
                 raise InvalidArgument(f'Invalid mount option "{word}": {name} takes {expected}.') from None
         elif name == "write_type" or name.startswith("alluxio."):
             options.properties[_WRITE_TYPE if name == "write_type" else name] = value
-        elif not word or word == "subtype=alluxio" or name in _WITHOUT_EFFECT or name.lower().startswith("x-"):
+        elif word == "subtype=alluxio" or name in _NOTHING_TO_DO or name.lower().startswith("x-"):
             continue
         elif name not in (*_SWITCHES, *KERNEL_FLAGS, *_UNDOING):
+            if name in _WITHOUT_EFFECT:
+                continue
             close = get_close_matches(name, [*_VALUES, *_SWITCHES, *KERNEL_FLAGS, "write_type"], n=1)
             hint = f"Did you mean {close[0]}?" if close else "`alluxio fuse mount --help` lists the options."
             raise InvalidArgument(f'Unknown mount option "{name}". {hint}')
@@ -151,6 +163,32 @@ def parse(texts: Iterable[str]) -> MountOptions:
     if options.impersonate:
         _prepare_impersonation(options, given)
     return options
+
+
+def without_effect(texts: Iterable[str]) -> Iterator[str]:
+    """Yield a sentence for each of the valid options that the mount ignores, or that another one overrules."""
+    in_force: dict[str, str] = {}  # the last word about each subject, such as `rw` about `ro`
+    for word in _words(texts):
+        name = word.partition("=")[0]
+        subject = "write_type" if name == _WRITE_TYPE else _UNDOING.get(name, name)
+        if name in _WITHOUT_EFFECT:
+            yield f"The mount option {name} has no effect in this program."
+        elif in_force.get(subject, word) != word and name not in _NOTHING_TO_DO and not name.lower().startswith("x-"):
+            yield f"The mount option {in_force[subject].partition('=')[0]} has no effect: a later {name} replaces it."
+        in_force[subject] = word
+    names = {word.partition("=")[0] for word in in_force.values()}
+    for stronger, weaker in _OVERRULED.items():
+        for name in sorted(names.intersection(weaker)) if names.issuperset(stronger) else ():
+            yield f"The mount option {name} has no effect beside {' and '.join(stronger)}."
+
+
+def properties_in(texts: Iterable[str]) -> list[str]:
+    """Return the names of the properties among options."""
+    return [word.partition("=")[0] for word in _words(texts) if word.startswith("alluxio.")]
+
+
+def _words(texts: Iterable[str]) -> Iterator[str]:
+    return filter(None, (word.strip() for text in texts for word in text.split(",")))
 
 
 def _prepare_impersonation(options: MountOptions, given: set[str]) -> None:

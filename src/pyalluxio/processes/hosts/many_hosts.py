@@ -35,6 +35,7 @@ from pyalluxio.processes.local import handover
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
+from pyalluxio.conf.configuration import UNREAD
 
 SSH_OPTIONS_VARIABLE = "ALLUXIO_SSH_OPTS"
 # `bin/alluxio` stores here how it was called.
@@ -130,6 +131,7 @@ class ManyHosts:
         program = (sys.executable, "-P", "-m", "pyalluxio") if host.is_local else self.program
         if not self.overrides:
             return Job(host, (*program, *words), name=name)
+        UNREAD.clear()  # the other host may read them
         return Job(host, (*program, handover.FLAG, *words), handover.line_of(self.overrides), name)
 
     def run(self, jobs: Sequence[Job], timeout_s: float, watcher: Watcher | None = None) -> list[Result]:
