@@ -156,6 +156,8 @@ class StorePathConfiguration:
     async def add_path_properties(self, path: str, properties: Mapping[str, str]) -> None:
         await self._master.pipeline.prepare((path,))
         await self._master.file_system.write(None, lambda context: path_properties.add(context, path, properties))
+        if properties.get("alluxio.user.file.writetype.default") == "ASYNC_THROUGH":
+            self._master.file_system.costly_writes.forget(path)
 
     async def remove_path_properties(self, path: str, keys: Sequence[str]) -> None:
         await self._master.pipeline.prepare((path,))

@@ -244,7 +244,7 @@ def _of_security(facts: MasterFacts) -> Iterator[Problem]:
 
 
 def _of_write_type(facts: MasterFacts) -> Iterator[Problem]:
-    option = "Use `alluxio up --write-type ASYNC_THROUGH`, or mount with -o write_type=ASYNC_THROUGH"
+    option = "Use `alluxio up STORAGE --write-type ASYNC_THROUGH`, or mount with -o write_type=ASYNC_THROUGH"
     if (renames := facts.costly_renames) is not None:
         where = renames.folder and f" in {renames.folder}"
         text = f"{words.size(renames.amount)}{where} were written through and then renamed, so the bucket copied them."

@@ -31,3 +31,14 @@ def test_only_frequent_appends_count() -> None:
     for number in range(101):
         writes.stored("/busy/log", number + 1, 10_000 + number)
     assert writes.patterns(10_100) == [None, Pattern("/busy", 100, 10_100)]
+
+
+def test_a_report_ends_with_the_write_type_of_its_own_folder() -> None:
+    """A user who has followed the advice would be warned for another hour."""
+    writes = CostlyWrites()
+    writes.stored("/b/runs/new", 1 << 30, 0.0)
+    writes.renamed("/b/runs/new", "/b/runs/done", 0.0)
+    writes.forget("/b/run")
+    assert writes.patterns(1.0) == [Pattern("/b/runs", 1 << 30, 0.0), None]
+    writes.forget("/b")
+    assert writes.patterns(1.0) == [None, None]

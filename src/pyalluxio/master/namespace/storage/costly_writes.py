@@ -61,6 +61,13 @@ class CostlyWrites:
         if copied_bytes >= RENAMED_BYTES_MIN:
             self._renames = Pattern(paths.parent(new_path), copied_bytes, now_s)
 
+    def forget(self, top: str) -> None:
+        """End the reports about a tree, whose user has followed their advice."""
+        if self._renames and paths.has_prefix(self._renames.folder, top):
+            self._renames = None
+        if self._appends and paths.has_prefix(self._appends.folder, top):
+            self._appends = None
+
     def patterns(self, now_s: float) -> list[Pattern | None]:
         """Return the renames and the appends that are still worth a report."""
         return [each if each and now_s - each.at_s < REPORTED_S else None for each in (self._renames, self._appends)]
