@@ -5,8 +5,6 @@ name: alluxio
 x-properties: &properties
   ALLUXIO_MASTER_EMBEDDED_JOURNAL_ADDRESSES: master1:19200,master2:19200,master3:19200
   ALLUXIO_MASTER_MOUNT_TABLE_ROOT_UFS: /mnt/ufs
-  # A file is in the under storage when its writer closes it, so no container has the only copy.
-  ALLUXIO_USER_FILE_WRITETYPE_DEFAULT: CACHE_THROUGH
   ALLUXIO_USER_SHORT_CIRCUIT_ENABLED: "false"
   # A container that returns with a new address leaves silent connections behind.
   ALLUXIO_USER_NETWORK_STREAMING_KEEPALIVE_TIME: 15s

@@ -20,8 +20,6 @@ fsGroup: 1000
 properties:
   # alluxio.master.mount.table.root.ufs: s3://bucket/folder
 
-  # A file is in the under storage when its writer closes it, so no pod has the only copy.
-  alluxio.user.file.writetype.default: CACHE_THROUGH
   # A lost pod leaves silent connections behind, since its successor has another address.
   alluxio.user.network.streaming.keepalive.time: 15s
   alluxio.user.network.streaming.keepalive.timeout: 10s

@@ -46,7 +46,7 @@ def with_condition(write_type: str) -> str:
 class Defaults(NamedTuple):
     """The options of calls that set none; `sync_interval_ms` is None unless the property is set."""
 
-    write_type: str = "ASYNC_THROUGH"
+    write_type: str = "CACHE_THROUGH"
     read_type: str = "CACHE"
     block_size_bytes: int = 64 << 20
     file_mode: int = 0o644

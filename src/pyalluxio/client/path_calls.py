@@ -759,7 +759,7 @@ class PathCalls:
     ) -> AsyncFileWriter:
         """Create a file and return its writer; the file is complete when the writer is closed.
 
-        write_type:  MUST_CACHE, CACHE_THROUGH, THROUGH, ASYNC_THROUGH (default), TRY_CACHE.
+        write_type:  MUST_CACHE, CACHE_THROUGH (default), THROUGH, ASYNC_THROUGH, TRY_CACHE.
         policy:      chooses the worker for each block, instead of the configured policy.
         overwrite:   an existing file stays readable until the new one is complete. Without `mode`, the new one keeps
                      its owner, group, mode and ACL. An explicit False is a condition, like `if_file_id`: the storage

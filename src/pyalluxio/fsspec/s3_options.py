@@ -32,11 +32,10 @@ def endpoint_of(storage: Mapping[str, Any]) -> str:
 
 
 def properties_of(storage: Mapping[str, Any]) -> dict[str, str]:
-    """Return the client's properties: a written object is in its bucket, and the keys serve for direct reads."""
-    properties = {"alluxio.user.file.writetype.default": "CACHE_THROUGH"}
+    """Return the client's properties: the keys serve for direct reads."""
     if storage.get("key") and storage.get("secret") and not storage.get("token"):
-        properties |= {"s3a.accessKeyId": storage["key"], "s3a.secretKey": storage["secret"]}
-    return properties
+        return {"s3a.accessKeyId": storage["key"], "s3a.secretKey": storage["secret"]}
+    return {}
 
 
 def why_direct(storage: Mapping[str, Any]) -> str:

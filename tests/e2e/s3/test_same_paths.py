@@ -42,7 +42,8 @@ WHOLE = {**DESCRIBED, **STORED, "ContentEncoding": "gzip"}
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with clusters.running(tmp_path_factory.mktemp("cluster")) as running:
+    master = {"alluxio.user.file.writetype.default": "CACHE_THROUGH"}
+    with clusters.running(tmp_path_factory.mktemp("cluster"), master=master) as running:
         yield running
 
 

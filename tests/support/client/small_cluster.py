@@ -29,7 +29,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.server import version_service
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import GRPCIO, Server
-from tests.support.configuration import conf_of
+from tests.support.configuration import ASYNCHRONOUS, conf_of
 
 WORKER = "alluxio.grpc.block.BlockWorker"
 QUICK = RetryPolicy(5, 20, 5_000)
@@ -454,7 +454,7 @@ async def small_cluster(
             block_read_retry=QUICK._replace(duration_max_ms=block_read_ms),
             no_copy_wait_ms=no_copy_wait_ms,
         )
-        conf = conf_of()
+        conf = conf_of().with_options(ASYNCHRONOUS)
         master = MasterClient(finder, options, QUICK, suspect_after_s=0.1)
         fs = AsyncFileSystem(Context(master, options, conf, settings=settings, chance=FirstReplica()), conf)
         stack.push_async_callback(fs.close)

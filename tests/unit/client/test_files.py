@@ -82,16 +82,16 @@ async def test_defaults_of_paths() -> None:
             for path in ("/ledger/f", "/ledger/scratch/f", "/ledgers", f"alluxio://{target}/ledger/uri"):
                 await fs.write_bytes(path, b"x", recursive=True)
             await fs.write_bytes("/ledger/asked", b"x", write_type="MUST_CACHE", recursive=True)
-        assert sorted(cluster.workers[0].ufs) == ["/ufs/ledger/f", "/ufs/ledger/uri"]
+        assert sorted(cluster.workers[0].ufs) == ["/ufs/ledger/f", "/ufs/ledger/uri", "/ufs/ledgers"]
         completed = [options.HasField("asyncPersistOptions") for options in cluster.names.completions]
-        assert completed == [False, False, True, False, False]
+        assert completed == [False] * 5
         sizes = {path: file.blockSizeBytes for path, file in cluster.names.files.items()}
         assert sizes["/ledger/f"] == sizes["/ledger/scratch/f"] == 1 << 20, "each property is inherited, as in 2.9.6"
         assert sizes["/ledgers"] == 64 << 20
         deaf = conf_of({**properties, "alluxio.user.conf.cluster.default.enabled": "false"})
         async with await AsyncFileSystem.connect(target, configuration=deaf) as fs:
-            await fs.write_bytes("/ledger/deaf", b"x", recursive=True)
-        assert "/ufs/ledger/deaf" not in cluster.workers[0].ufs
+            await fs.write_bytes("/ledger/scratch/deaf", b"x", recursive=True)
+        assert "/ufs/ledger/scratch/deaf" in cluster.workers[0].ufs
 
 
 async def test_paths_that_name_another_cluster() -> None:

@@ -61,7 +61,7 @@ def test_set_attribute_leaves_alone_what_is_not_asked_for() -> None:
     [
         (options.delete(DEFAULTS), {"recursive": False, "alluxioOnly": False, "unchecked": False}),
         (options.rename(DEFAULTS), {"persist": False}),
-        (options.create_directory(DEFAULTS), {"allowExists": False, "recursive": False, "writeType": pb.ASYNC_THROUGH}),
+        (options.create_directory(DEFAULTS), {"allowExists": False, "recursive": False, "writeType": pb.CACHE_THROUGH}),
         (options.free(DEFAULTS), {"recursive": False, "forced": False}),
         (options.mount(DEFAULTS), {"readOnly": False, "shared": False}),
         (options.get_status(DEFAULTS), {"loadMetadataType": pb.ONCE}),

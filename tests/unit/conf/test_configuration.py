@@ -13,6 +13,7 @@ from pyalluxio.conf.sources import Setting, Source
 from pyalluxio.errors import ConfigurationError
 from tests.support.configuration import conf_of
 
+WRITE_TYPE = "alluxio.user.file.writetype.default"
 BLOCK_SIZE = "alluxio.user.block.size.bytes.default"
 
 
@@ -29,7 +30,7 @@ def test_defaults_by_type() -> None:
     assert conf.duration_ms("alluxio.user.network.streaming.keepalive.time") == 2**63 - 1
     assert conf.size_bytes(BLOCK_SIZE) == 64 << 20
     assert conf.number("alluxio.worker.tieredstore.level0.watermark.high.ratio") == 0.95
-    assert conf.enum("alluxio.user.file.writetype.default") == "ASYNC_THROUGH"
+    assert conf.enum("alluxio.user.file.writetype.default") == "CACHE_THROUGH"
     assert conf.items("alluxio.master.tieredstore.global.mediumtype") == ["MEM", "SSD", "HDD"]
     assert conf.items("alluxio.master.rpc.addresses") == []
     assert conf.text_or_none("alluxio.master.hostname") is None
@@ -203,6 +204,16 @@ def test_without_memory_for_files_the_cache_is_on_disk() -> None:
             "alluxio.user.master.polling.timeout",
             "9s",
             id="what its administrator chose does",
+        ),
+        pytest.param(
+            "client", [(WRITE_TYPE, "ASYNC_THROUGH", "DEFAULT")], WRITE_TYPE, "CACHE_THROUGH", id="2.9's type"
+        ),
+        pytest.param(
+            "client",
+            [(WRITE_TYPE, "ASYNC_THROUGH", "SITE_PROPERTY (/c)")],
+            WRITE_TYPE,
+            "ASYNC_THROUGH",
+            id="the same type as a choice",
         ),
     ],
 )

@@ -155,6 +155,7 @@ def test_references_between_defaults_lead_somewhere() -> None:
         ("alluxio.user.master.polling.concurrent", "true", "false", True),
         ("alluxio.user.master.polling.timeout", "2s", "30sec", True),
         ("alluxio.master.update.check.enabled", "false", "true", False),
+        ("alluxio.user.file.writetype.default", "CACHE_THROUGH", "ASYNC_THROUGH", True),
     ],
 )
 def test_own_defaults(key: str, ours: str, official: str, sent: bool) -> None:

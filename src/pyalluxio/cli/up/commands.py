@@ -204,7 +204,7 @@ def up(
         uri = str(folder / DEMO) if url is None else storages.uri_of(url)
         if not demo and uri.startswith("/") and (folder.is_relative_to(uri) or Path(uri).is_relative_to(folder)):
             raise InvalidArgument(f"{uri} overlaps with the cache's folder {folder}: name another one with --dir.")
-        defaults = storages.MAX_AGE | slow_storage.OPTIONS if demo else options_for_other_cluster(installation, uri, {})
+        defaults = slow_storage.OPTIONS if demo else options_for_other_cluster(installation, uri, {})
         request = settings.Request(uri, name, is_read_only, _options(uri, properties), defaults)
     plan = settings.plan(request, before.storages.values(), prepare) if request else None
     storage = plan.named if plan else None

@@ -77,8 +77,6 @@ _OF_PATHS = (*AGES, WRITE_TYPE)  # what `up` sets for a folder
 PROPERTIES = {
     "alluxio.master.mount.table.root.readonly": "true",
     "alluxio.master.mount.in.readonly.enabled": "true",
-    # A write is in the storage when it returns, as it would be without the cache.
-    WRITE_TYPE: "CACHE_THROUGH",
     # The endpoint takes an access key for a user's name, and programs keep whichever key they have.
     "alluxio.security.authorization.permission.enabled": "false",
     PROXY_HOST: HOST,
@@ -307,7 +305,7 @@ class HostCache:
 
     @property
     def write_type(self) -> str:
-        return self.properties.get(WRITE_TYPE, PROPERTIES[WRITE_TYPE]).upper()
+        return self.properties.get(WRITE_TYPE, str(conf.TABLE[WRITE_TYPE].default)).upper()
 
     @property
     def existing(self) -> LocalCluster:

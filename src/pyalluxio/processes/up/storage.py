@@ -47,8 +47,6 @@ NO_OWNER = {"alluxio.underfs.s3.inherit.acl": "false"}  # it would cost a reques
 ADDRESSES = (ENDPOINT, "fs.gs.storage.root.url", "fs.azure.abfs.endpoint")
 AGE = "alluxio.underfs.metadata.max.age"
 AGES = (AGE, "alluxio.underfs.listing.max.age")
-# Buckets have this age by default. Without it, changes in a folder or in HDFS would never appear.
-MAX_AGE = {AGE: "60s"}
 CHECK_TIMEOUT_S, SEARCH_TIMEOUT_S = 20.0, 5.0
 EXAMPLES_TRIED = 5
 MISSING_NAME = ".alluxio_read_test"
@@ -141,8 +139,7 @@ def prepared(storage: Storage, conf: Configuration, own_port: int, address: Mapp
 
     Raises:   AlluxioError: it cannot be used, in one sentence.
     """
-    options = environment.options_for(storage.uri) | ({} if is_bucket(storage.uri) else MAX_AGE)
-    storage = replace(storage, options=options | storage.options)
+    storage = replace(storage, options=environment.options_for(storage.uri) | storage.options)
     if scheme_of(storage.uri) not in ("s3", "s3a"):
         return checked(replace(storage, options={**(address or {}), **storage.options}), conf)
     storage, lack = _run(storage, _with_s3_options(storage, conf, own_port, address or {}))
