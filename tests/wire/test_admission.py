@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import subprocess
 from collections.abc import Callable
 from ipaddress import ip_interface
 from typing import Any
@@ -76,6 +77,28 @@ def test_the_own_user_is_known_by_the_name_of_a_caller(host: str) -> None:
                     assert (own_user.is_caller(peer_name(address)), own_user.is_at_other_end(accepted)) == (is_own,) * 2
                 assert not own_user.is_caller(peer_name(address))
                 assert not own_user.is_at_other_end(accepted)
+
+
+def test_a_connection_of_another_server_from_the_same_port_does_not_count() -> None:
+    """On a busy host, its closed caller would now and then get the own user refused."""
+
+    def connect(server: socket.socket, from_port: int) -> socket.socket:
+        caller = socket.socket()
+        caller.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        caller.bind(("127.0.0.1", from_port))
+        caller.connect(server.getsockname())
+        return caller
+
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_server(("127.0.0.1", 0)) as other_server,
+        connect(server, 0) as caller,
+        server.accept()[0],
+    ):
+        with connect(other_server, caller.getsockname()[1]), other_server.accept()[0] as accepted:
+            holder = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=accepted.fileno())
+        with holder:
+            assert own_user.is_caller(peer_name(caller.getsockname()))
 
 
 class Files:

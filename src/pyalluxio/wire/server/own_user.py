@@ -8,10 +8,13 @@ from __future__ import annotations
 
 import functools
 import os
+import re
 import socket
 import struct
 from collections.abc import Collection
+from contextlib import suppress
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from pyalluxio.wire.auth.callers import address_of, plain
@@ -63,22 +66,35 @@ def has_opened(connections: Collection[Connection]) -> bool:
 
 
 def connections_of(peer: str) -> list[Connection]:
-    """Return the connections that this process's user has accepted from gRPC's name of a caller; usually one.
+    """Return the connections that this process has accepted from gRPC's name of a caller; usually one.
 
     Cost:  the kernel goes through its table of connections, which takes a millisecond or more.
     """
     if not (address := address_of(peer)):
         return []
     port = int(peer.rpartition(":")[2])
-    found = []
+    by_inode = {}
     for family, address_bytes in ((socket.AF_INET, 4), (socket.AF_INET6, 16)):
         request = _REQUEST.pack(family, socket.IPPROTO_TCP, _ALL) + _ID.pack(0, port, b"", b"", 0, _ALL, _ALL)
         for reply in netlink.ask(_NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, request, for_all=True):
-            server_port, caller_port, *packed = _ID.unpack(_REPLY.unpack_from(reply)[1])[:4]
+            _, socket_id, _, inode = _REPLY.unpack_from(reply)
+            server_port, caller_port, *packed = _ID.unpack(socket_id)[:4]
             server, caller = (plain(str(ip_address(each[:address_bytes]))) for each in packed)
             if (caller, caller_port) == (address, port) and _user_of(reply) == os.geteuid():
-                found.append(Connection(caller, caller_port, server, server_port))
-    return found
+                by_inode[inode] = Connection(caller, caller_port, server, server_port)
+    # The kernel gives one port to several callers if they connect to different servers.
+    inodes = by_inode.keys() & _open_sockets() if len(by_inode) > 1 else by_inode.keys()
+    return [by_inode[inode] for inode in inodes]
+
+
+def _open_sockets() -> set[int]:
+    """Return the inodes of this process's sockets."""
+    inodes = set()
+    for descriptor in Path("/proc/self/fd").iterdir():
+        with suppress(OSError):  # closed meanwhile
+            if found := re.fullmatch(r"socket:\[(\d+)\]", str(descriptor.readlink())):
+                inodes.add(int(found[1]))
+    return inodes
 
 
 def is_on_this_host(peer: str) -> bool:
