@@ -235,6 +235,7 @@ class Context:
         if fresh or not self.workers_known or known_at is None or now - known_at > self.settings.workers_refresh_s:
             self.workers_known = self._counting(await self.lookups.workers(with_usage=with_usage))
             self.has_seen_several_workers |= len(self.workers_known) > 1
+            self.silent.follow_leader(self.workers_known)
             self._workers_known_at_s, self._knows_usage = now, with_usage
         return self.workers_known
 

@@ -188,6 +188,7 @@ class WorkerInfo(NamedTuple):
     cluster_id         only if it holds leases
     passes_parts       it can pass the parts of a multipart upload on to a bucket
     unevictable_bytes  the used bytes that are pinned, or have no other copy
+    is_silent          the leader has missed its last heartbeats
     """
 
     worker_id: int
@@ -203,6 +204,7 @@ class WorkerInfo(NamedTuple):
     cluster_id: str = ""
     passes_parts: bool = False
     unevictable_bytes: int = 0
+    is_silent: bool = False
 
 
 class MountPoint(NamedTuple):
@@ -261,6 +263,7 @@ def worker_info(message: Any) -> WorkerInfo:
         holds_leases=message.holdsLeases,
         cluster_id=message.clusterId,
         unevictable_bytes=message.unevictableBytes,
+        is_silent=message.isSilent,
     )
 
 

@@ -10,7 +10,8 @@ Rule 2: without another replica, the hedge reads the storage through another wor
         If it has the block, its disk may hang, so the hedge follows much later.
 Rule 3: readers avoid a worker that has lost a hedge, until a probe finds it fast again.
 Rule 4: a worker that answers no probe for seconds is silent. It gets no new work, not even writes, while there are
-        others, until it answers again. A slow one answers, and is waited for.
+        others, until it answers again. A slow one answers, and is waited for. A worker whose heartbeats the leader
+        misses counts as silent before its first probe, or each new process would have to wait for it once.
 Rule 5: a wait ends early only if a worker that can do the same answers: the fault may be this host's own line.
 Rule 6: a step ends when its worker has been silent for the step's timeout. That is the only short limit of a step that
         waits for a bucket (`wire/bucket_waits.py`); others have a timer of their own as well.
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
 
 ASK_AFTER_S = 5.0
 ANSWERS_WITHIN_S = 5.0
+ASK_AGAIN_AFTER_S = 1.0
 REPORT_BUSY_AFTER_S = 30.0
 # A client that was idle for this long stops asking, and starts without suspicion.
 IDLE_S = 60.0
@@ -119,6 +121,7 @@ class SilentWorkers:
         self._watchdog = Watchdog(self.hedges)
         self._workers: dict[WorkerAddress, _Worker] = {}
         self._silent: set[WorkerAddress] = set()
+        self._missed: set[WorkerAddress] = set()  # by the leader; those that have answered here are not in `_silent`
         self.avoided: set[WorkerAddress] = set()
         # Replies that came too soon to be watched. Any thread counts them, and `_settle_hits` tells `hedges`.
         self.hit_count = self._paid_hit_count = 0
@@ -126,6 +129,16 @@ class SilentWorkers:
         self._needed_at_s = context.clock()
 
     # --- choosing workers -------------------------------------------------------------------------------------------
+
+    def follow_leader(self, workers: list[WorkerInfo]) -> None:
+        """Take over from a new list of workers which ones have fallen silent, and which ones are heard again."""
+        missed = {worker.address for worker in workers if worker.is_silent}
+        self._silent -= self._missed - missed
+        for address in missed - self._missed:
+            self._needed_at_s = self._context.clock()
+            self._silent.add(address)
+            self._question(address)  # it may only be cut off from the leader, or late with its heartbeats
+        self._missed = missed
 
     def left_out(self, workers: list[WorkerInfo], failed: Collection[WorkerAddress]) -> list[WorkerInfo]:
         """Return the workers without the silent ones, unless all others have failed."""
@@ -319,7 +332,7 @@ class SilentWorkers:
             worker.next_question.cancel()
         if not answers:
             self._silent.add(address)
-            worker.next_question = loop.call_later(ASK_AFTER_S, self._ask_again, worker)
+            worker.next_question = loop.call_later(ASK_AGAIN_AFTER_S, self._ask_again, worker)
             return False
         worker.heard_at_s = now_s
         self._silent.discard(address)
@@ -343,6 +356,7 @@ class SilentWorkers:
         if is_listed and self._context.clock() - self._needed_at_s < IDLE_S:
             self._question(worker.address)
         else:
+            self._missed.discard(worker.address)
             self._forget(worker)
 
     def _forget(self, worker: _Worker) -> None:

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from pyalluxio import FileSystem
-from pyalluxio.client import AsyncFileSystem, silent_workers
+from pyalluxio.client import AsyncFileSystem, hits, silent_workers
 from pyalluxio.client.file_info import WorkerInfo
 from pyalluxio.client.policy import Locality, Policy
 from pyalluxio.client.write import small
@@ -110,6 +110,35 @@ async def test_it_gets_no_new_files_until_it_answers_again(served: Cluster, fs: 
             await fs.write_bytes("/noticed", SMALL, **wanted)
             assert not await goes_to_first()
         await until_answered(goes_to_first, WITHIN_S)
+
+
+async def test_a_new_client_does_not_wait_for_it_once_the_leader_misses_it(
+    served: Cluster, fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Data loaders start new processes in each epoch. Here they have neither hedges nor the time to find out."""
+    paths = [f"/epoch{number}" for number in range(8)]
+    for path in paths:
+        await fs.write_bytes(path, SMALL, write_type="CACHE_THROUGH", policy=FirstWorker(served))
+    monkeypatch.setattr(silent_workers, "ASK_AFTER_S", 10 * WITHIN_S)
+    monkeypatch.setattr(silent_workers, "ANSWERS_WITHIN_S", 10 * WITHIN_S)
+    monkeypatch.setattr(hits, "TIMEOUT_S", 10 * WITHIN_S)
+    monkeypatch.setattr(hits, "FIRST_LIST_WAIT_S", WITHIN_S)
+    properties = {**served.client, **STREAMS, "alluxio.user.hedging.enabled": "false"}
+
+    async def is_missed() -> bool:
+        return any(worker.is_silent for worker in await fs.workers())
+
+    async with asyncio.timeout(WITHIN_S), await AsyncFileSystem.connect(properties=properties) as new:
+        with paused(served):
+            await until_answered(is_missed, WITHIN_S)
+            assert await asyncio.gather(*map(new.read_bytes, paths)) == [SMALL] * len(paths)
+            await new.write_bytes("/checkpoint", SMALL, write_type="CACHE_THROUGH", policy=FirstWorker(served))
+            async with await new.create_file("/log", write_type="CACHE_THROUGH", policy=FirstWorker(served)) as file:
+                await file.write(LARGE[: 1 << 20])
+        await until(lambda: not any(new.context.silent.is_suspect(each.address) for each in new.context.workers_known))
+    for path in paths:
+        [block] = (await fs.get_status(path)).blocks
+        assert FirstWorker(served).port in [location.address.rpc_port for location in block.locations]
 
 
 @pytest.mark.parametrize("write_type", ["THROUGH", "CACHE_THROUGH"])

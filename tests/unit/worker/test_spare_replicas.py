@@ -186,6 +186,22 @@ async def test_a_relay_continues_at_the_same_byte_when_the_owner_fails(
 
 
 @pytest.mark.parametrize(
+    ("is_from_link", "is_silent", "is_passed_on"), [(False, False, True), (True, False, False), (False, True, False)]
+)
+async def test_a_read_is_not_passed_on_to_an_owner_that_is_left_out(
+    *, is_from_link: bool, is_silent: bool, is_passed_on: bool
+) -> None:
+    """A client that has avoided a dead worker would wait for it all the same."""
+    own, other = (WorkerInfo(number, WorkerAddress(f"h{number}", 1, 1), "ACTIVE", MB, 0) for number in (1, 2))
+    peers = SimpleNamespace(workers=[own, other._replace(is_silent=is_silent)], is_hash_default=True)
+    peers.refresh, peers.is_own = lambda: asyncio.sleep(0), lambda worker: worker is own
+    relay = OwnerRelay(cast("Peers", peers), cast("Any", SimpleNamespace(was_spare=lambda _: False)))
+    cold = {"open_ufs_block_options": {"ufs_path": "/f", "block_size": 9}, "isFromLink": is_from_link}
+    targets = [await relay.target_of(pb.ReadRequest(block_id=number << 24, **cold)) for number in range(50)]
+    assert any(targets) == is_passed_on
+
+
+@pytest.mark.parametrize(
     ("block_bytes", "sent_bytes", "count", "is_hot"),
     [
         pytest.param(64 * MB, 64 * MB, 8, False, id="a few readers of a model"),

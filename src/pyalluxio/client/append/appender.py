@@ -222,6 +222,9 @@ class Appender:
         if not serving.issuperset(holders):  # a worker has joined, or is being decommissioned
             serving = {each.address for each in await context.workers(fresh=True)}
         holders = [each for each in holders if each in serving]
+        answering = [each for each in holders if not context.silent.are_all_silent([each])]
+        if answering or old.is_persisted:  # else only a silent worker has the old bytes
+            holders = answering
         if kind == "ASYNC_THROUGH" and old.persistence_state == "TO_BE_PERSISTED":
             replicas = max(replicas, min(len(holders), KEPT_REPLICAS_MAX))
         del holders[replicas:]

@@ -32,6 +32,8 @@ SLICE_COUNT = 2_000
 _UNKNOWN_AT_ONCE = 1_000
 _FILES_AT_ONCE = 250
 MISSED_HEARTBEATS = 3
+# Clients learn that a worker is silent when this time has passed after the missed heartbeats, so after 5 s by default.
+_SILENT_MARGIN_MS = 2_000
 # The upkeep runs every second. A longer or negative interval means that the clock jumped or the process was stopped.
 _PAUSE_MAX_MS = 15_000
 # A worker counts as reporting if its last heartbeat is at most this old: ten heartbeats of the default interval.
@@ -212,8 +214,11 @@ class BlockMaster:
 
     def heard_until(self, time_ms: int) -> list[Worker]:
         """Return the workers in service that still sent heartbeats at a time; a dead one counts as live for minutes."""
-        since_ms = time_ms - MISSED_HEARTBEATS * (self.heartbeat_pace_ms() or self.options.heartbeat_interval_ms)
+        since_ms = time_ms - self._missed_heartbeats_ms()
         return [each for each in self.registry.in_state(WorkerState.LIVE) if each.last_contact_ms >= since_ms]
+
+    def _missed_heartbeats_ms(self) -> int:
+        return MISSED_HEARTBEATS * (self.heartbeat_pace_ms() or self.options.heartbeat_interval_ms)
 
     def heartbeat_pace_ms(self) -> int:
         """Return the pause that the workers of a large cluster should make between two heartbeats; else 0."""
@@ -360,9 +365,10 @@ class BlockMaster:
         yield from self._find_orphaned_pages()
 
     def _check_workers(self) -> int:
-        """Mark silent workers as lost if that is due, and return the time."""
+        """Mark workers as silent, and as lost if that is due; return the time."""
         now_ms = self.clock.now_ms()
         self._notice_jump(now_ms)
+        self.registry.detect_silent(now_ms - self._missed_heartbeats_ms() - _SILENT_MARGIN_MS)
         checked_ms = self._lost_checked_ms
         if checked_ms is None or now_ms - checked_ms >= self.options.lost_worker_detection_interval_ms:
             self._lost_checked_ms = now_ms

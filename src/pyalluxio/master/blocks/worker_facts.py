@@ -183,9 +183,15 @@ class Worker(Struct, eq=False):
     holds_only_copies: bool = False
     has_reported: bool = False  # whether a whole report has come since this master began to lead
     copied_ms: int | None = None  # when a worker at another address has last shown this one's id
+    silent_since_ms: int | None = None  # its last contact, from when its heartbeats were found missing
     reports: ReportOrder = field(default_factory=ReportOrder)
     # Blocks committed since the first part of a long report; None: no such report, or a registration has ended it.
     committed_meanwhile: set[int] | None = None
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether its last heartbeats are missing. It keeps its blocks and paths, and any contact ends this."""
+        return self.silent_since_ms == self.last_contact_ms
 
     @property
     def has_no_disk(self) -> bool:

@@ -606,6 +606,15 @@ class WorkerRegistry:
 
     # --- coming and going --------------------------------------------------------------------------------------------
 
+    def detect_silent(self, heard_ms_min: int) -> None:
+        """Mark the live workers that were last heard before a time, and unmark the others."""
+        for worker in self._workers.values():
+            is_silent = worker.contact is WorkerState.LIVE and worker.last_contact_ms < heard_ms_min
+            since_ms = worker.last_contact_ms if is_silent else None
+            if since_ms != worker.silent_since_ms:
+                worker.silent_since_ms = since_ms
+                self.changes.note(worker.id)
+
     def detect_lost(self, now_ms: int) -> list[Worker]:
         """Mark silent workers as lost and return them; forget those that have been lost, or unregistered, for long."""
         lost: list[Worker] = []

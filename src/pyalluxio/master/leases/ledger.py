@@ -46,6 +46,7 @@ from pyalluxio.wire.leases import (
 )
 
 GRACE_S = 1.0  # for the acknowledgement of an idle holder, whose lease has run out already
+MISSED_GRACE_S = 0.2  # in place of that, if the heartbeats of its worker are missing
 SILENT_S = 3 * IDLE_WAIT_S
 QUIET_S = 0.25
 # After so many recalls in one folder within BUSY_S, all its files are recalled at once.
@@ -115,6 +116,7 @@ class Ledger:
                 self.holders_of.setdefault(tree, set()).add(holder)
         self.holders = {holder: Holder(now_s, now_s + LEASE_S) for holder in (*self.trees, *self.parked.holders)}
         self.ended: set[int] = set()  # holders that the journal still names
+        self.missed: set[int] = set()  # holders whose workers send no heartbeats
         self.number = 0
         self.absence_count = 0  # rises whenever a worker may have left, or its paths have moved
         self._inherited = set(self.holders_of)
@@ -213,11 +215,15 @@ class Ledger:
 
     def overdue(self, now_s: float) -> list[int]:
         """Return the holders that are to be ended."""
+
+        def grace_s(holder: int) -> float:
+            return MISSED_GRACE_S if holder in self.missed else GRACE_S
+
         return [
             holder
             for holder, state in self.holders.items()
             if now_s >= state.expires_s
-            and now_s >= (state.recalls[0].began_s + GRACE_S if state.recalls else state.heard_s + SILENT_S)
+            and now_s >= (state.recalls[0].began_s + grace_s(holder) if state.recalls else state.heard_s + SILENT_S)
             and (holder not in self.parked or now_s >= state.heard_s + PARKED_S)
         ]
 

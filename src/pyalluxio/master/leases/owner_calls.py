@@ -14,7 +14,7 @@ from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.blocks.workers import WorkerRegistry
-from pyalluxio.master.leases.ledger import HOLDERS_MAX
+from pyalluxio.master.leases.ledger import HOLDERS_MAX, MISSED_GRACE_S
 from pyalluxio.master.leases.loans import Claim
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
@@ -55,13 +55,14 @@ class OwnerCalls:
         if now_s() < self._avoided_s.get(holder, 0.0):
             return None
         number = loans.next_number() if loans else 0
+        silent_s = MISSED_GRACE_S if holder in ledger.missed else SILENT_S
         sending, heard_s = quiet_task(self._send(holder, name, request, timeout_s)), None
         try:
             while not sending.done() and heard_s != state.heard_s:
                 heard_s = state.heard_s
-                if not (await asyncio.wait((sending,), timeout=SILENT_S / 3))[0]:
+                if not (await asyncio.wait((sending,), timeout=silent_s / 3))[0]:
                     self._recalls.wake(holder)  # so that an idle one calls, too
-                    await asyncio.wait((sending,), timeout=SILENT_S * 2 / 3)
+                    await asyncio.wait((sending,), timeout=silent_s * 2 / 3)
             reply = sending.result() if sending.done() else None
         finally:
             sending.cancel()

@@ -296,6 +296,8 @@ class Supply:
         calling = ledger.holders.keys() - ledger.parked.holders
         self.outboxes = {key: outbox for key, outbox in self.outboxes.items() if outbox.holder in calling}
         self.worker_ids = {outbox.holder: key for key, outbox in self.outboxes.items()}
+        silent_ids = {worker.id for worker in self._registry.in_state(WorkerState.LIVE) if worker.is_silent}
+        ledger.missed = {holder for holder, worker_id in self.worker_ids.items() if worker_id in silent_ids}
         if ledger.parked.unjournaled:  # recalls that no commit has followed, as those of `free`
             await self._master.pipeline.submit(self._recalls.complete)
         for top in self._loading:

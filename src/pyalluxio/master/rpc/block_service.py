@@ -548,6 +548,8 @@ def _info(worker: Worker, fields: frozenset[int], now_ms: int, cluster_id: str) 
         info.id = worker.id
     if wanted(field.LAST_CONTACT_SEC):
         info.lastContactSec = max(0, now_ms - worker.last_contact_ms) // 1000
+        if worker.is_silent:
+            info.isSilent = True
     if wanted(field.START_TIME_MS):
         info.startTimeMs = worker.start_time_ms
     if wanted(field.STATE):

@@ -162,7 +162,7 @@ class GetUsedBytesPResponse(_message.Message):
     def __init__(self, bytes: _Optional[int] = ...) -> None: ...
 
 class WorkerInfo(_message.Message):
-    __slots__ = ("id", "address", "lastContactSec", "state", "capacityBytes", "usedBytes", "startTimeMs", "capacityBytesOnTiers", "usedBytesOnTiers", "buildVersion", "numVCpu", "onlyThere", "activeStreams", "storesAttributes", "cachesPages", "holdsLeases", "clusterId", "passesParts", "unevictableBytes")
+    __slots__ = ("id", "address", "lastContactSec", "state", "capacityBytes", "usedBytes", "startTimeMs", "capacityBytesOnTiers", "usedBytesOnTiers", "buildVersion", "numVCpu", "onlyThere", "activeStreams", "storesAttributes", "cachesPages", "holdsLeases", "clusterId", "passesParts", "unevictableBytes", "isSilent")
     class CapacityBytesOnTiersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -196,6 +196,7 @@ class WorkerInfo(_message.Message):
     CLUSTERID_FIELD_NUMBER: _ClassVar[int]
     PASSESPARTS_FIELD_NUMBER: _ClassVar[int]
     UNEVICTABLEBYTES_FIELD_NUMBER: _ClassVar[int]
+    ISSILENT_FIELD_NUMBER: _ClassVar[int]
     id: int
     address: _common_pb2.WorkerNetAddress
     lastContactSec: int
@@ -215,7 +216,8 @@ class WorkerInfo(_message.Message):
     clusterId: str
     passesParts: bool
     unevictableBytes: int
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., lastContactSec: _Optional[int] = ..., state: _Optional[str] = ..., capacityBytes: _Optional[int] = ..., usedBytes: _Optional[int] = ..., startTimeMs: _Optional[int] = ..., capacityBytesOnTiers: _Optional[_Mapping[str, int]] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., buildVersion: _Optional[_Union[_common_pb2.BuildVersion, _Mapping]] = ..., numVCpu: _Optional[int] = ..., onlyThere: _Optional[int] = ..., activeStreams: _Optional[int] = ..., storesAttributes: _Optional[bool] = ..., cachesPages: _Optional[bool] = ..., holdsLeases: _Optional[bool] = ..., clusterId: _Optional[str] = ..., passesParts: _Optional[bool] = ..., unevictableBytes: _Optional[int] = ...) -> None: ...
+    isSilent: bool
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., lastContactSec: _Optional[int] = ..., state: _Optional[str] = ..., capacityBytes: _Optional[int] = ..., usedBytes: _Optional[int] = ..., startTimeMs: _Optional[int] = ..., capacityBytesOnTiers: _Optional[_Mapping[str, int]] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., buildVersion: _Optional[_Union[_common_pb2.BuildVersion, _Mapping]] = ..., numVCpu: _Optional[int] = ..., onlyThere: _Optional[int] = ..., activeStreams: _Optional[int] = ..., storesAttributes: _Optional[bool] = ..., cachesPages: _Optional[bool] = ..., holdsLeases: _Optional[bool] = ..., clusterId: _Optional[str] = ..., passesParts: _Optional[bool] = ..., unevictableBytes: _Optional[int] = ..., isSilent: _Optional[bool] = ...) -> None: ...
 
 class GetWorkerReportPOptions(_message.Message):
     __slots__ = ("addresses", "fieldRanges", "workerRange")

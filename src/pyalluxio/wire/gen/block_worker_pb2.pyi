@@ -42,7 +42,7 @@ class Chunk(_message.Message):
     def __init__(self, data: _Optional[bytes] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ("block_id", "offset", "length", "promote", "chunk_size", "open_ufs_block_options", "offset_received", "position_short", "isForMending", "wantsChecksum", "wantsChunkChecksums", "fetchesWhole", "openForMs", "isForServer", "forUser", "grant")
+    __slots__ = ("block_id", "offset", "length", "promote", "chunk_size", "open_ufs_block_options", "offset_received", "position_short", "isForMending", "wantsChecksum", "wantsChunkChecksums", "fetchesWhole", "openForMs", "isForServer", "forUser", "grant", "isFromLink")
     BLOCK_ID_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
@@ -59,6 +59,7 @@ class ReadRequest(_message.Message):
     ISFORSERVER_FIELD_NUMBER: _ClassVar[int]
     FORUSER_FIELD_NUMBER: _ClassVar[int]
     GRANT_FIELD_NUMBER: _ClassVar[int]
+    ISFROMLINK_FIELD_NUMBER: _ClassVar[int]
     block_id: int
     offset: int
     length: int
@@ -75,7 +76,8 @@ class ReadRequest(_message.Message):
     isForServer: bool
     forUser: str
     grant: bytes
-    def __init__(self, block_id: _Optional[int] = ..., offset: _Optional[int] = ..., length: _Optional[int] = ..., promote: _Optional[bool] = ..., chunk_size: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., offset_received: _Optional[int] = ..., position_short: _Optional[bool] = ..., isForMending: _Optional[bool] = ..., wantsChecksum: _Optional[bool] = ..., wantsChunkChecksums: _Optional[bool] = ..., fetchesWhole: _Optional[bool] = ..., openForMs: _Optional[int] = ..., isForServer: _Optional[bool] = ..., forUser: _Optional[str] = ..., grant: _Optional[bytes] = ...) -> None: ...
+    isFromLink: bool
+    def __init__(self, block_id: _Optional[int] = ..., offset: _Optional[int] = ..., length: _Optional[int] = ..., promote: _Optional[bool] = ..., chunk_size: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., offset_received: _Optional[int] = ..., position_short: _Optional[bool] = ..., isForMending: _Optional[bool] = ..., wantsChecksum: _Optional[bool] = ..., wantsChunkChecksums: _Optional[bool] = ..., fetchesWhole: _Optional[bool] = ..., openForMs: _Optional[int] = ..., isForServer: _Optional[bool] = ..., forUser: _Optional[str] = ..., grant: _Optional[bytes] = ..., isFromLink: _Optional[bool] = ...) -> None: ...
 
 class ReadResponse(_message.Message):
     __slots__ = ("chunk", "crc32c", "chunkChecksum")

@@ -398,6 +398,7 @@ class Replies:
         """Send what ReadBlock would. The last frame waits until the read is counted, and its block committed."""
         link.locked_id = None
         request.chunk_size, request.wantsChunkChecksums = await link.until_memory(), False
+        request.isFromLink = True
         left_bytes, finishes, due_s = request.length, _awaits_commit(request), self._next_check_s()
         last: Bytes = b""
         async with self._main.opened(link.call, request, finishes=finishes) as source, _lingering():

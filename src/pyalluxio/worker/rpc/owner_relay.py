@@ -7,7 +7,7 @@ bytes from the owner and keeps nothing; the next reader finds the block at the o
 Rule 1: only the worker that this default chooses passes a request on. A client that asks another one has a policy of
         its own, or has seen a failure, and that choice stands. So does any policy that is set for the cluster.
 Rule 2: Python clients and workers have chosen deliberately, so their requests are never passed on. They are recognized
-        by the checksums that they ask for. It follows that no request is passed on twice.
+        by their links, or by the checksums that they ask for. So no request is passed on twice.
 Rule 3: the owner is never needed. If it fails or stalls, this worker continues from the storage at the same byte, and
         for a while takes the next worker in the order for the owner, as Python clients do. With a bucket, or under
         a mount's limit, an owner has only stalled if it answers no probe either: this worker would wait just as long.
@@ -86,7 +86,7 @@ class OwnerRelay:
             return None
         if self.spares.was_spare(block_id) and (holder := await self._holder(block_id)) is not None:
             return Target(holder, may_fetch=False)
-        if not request.wantsChunkChecksums and not options.no_cache:  # see rule 2
+        if not (request.wantsChunkChecksums or request.isFromLink or options.no_cache):  # see rule 2
             worker = await self.owner_behind(block_id, options.block_size)
             return None if worker is None else Target(worker, may_fetch=True)
         return None
@@ -106,7 +106,7 @@ class OwnerRelay:
     def _answering(self) -> list[WorkerInfo]:
         now_s = time.monotonic()
         avoided = self._avoided_until_s = {one: end_s for one, end_s in self._avoided_until_s.items() if end_s > now_s}
-        return [one for one in self.peers.workers if one.worker_id not in avoided]
+        return [one for one in self.peers.workers if one.worker_id not in avoided and not one.is_silent]
 
     async def owner_behind(self, block_id: int, block_bytes: int, asked: str = "") -> WorkerInfo | None:
         """Return the owner of a block, if official clients ask another worker for it by default; else None.

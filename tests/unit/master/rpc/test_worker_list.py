@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from pyalluxio.client.context import Context
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.policy import LocalFirstWithRoom, MostAvailable, Owner, Policy
+from pyalluxio.client.silent_workers import SilentWorkers
 from pyalluxio.master.blocks import worker_changes
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as pb
@@ -75,6 +77,53 @@ async def test_whole_list_comes_from_another_leader_and_after_many_changes(monke
     assert [await client.refresh(), await client.refresh()] == [7, 0]
     client.is_master_old = True
     assert [await client.refresh(), await client.refresh()] == [7, 7]
+
+
+async def beat_for(master: Fixture, seconds: int, *worker_ids: int) -> None:
+    """Let time pass in which only these workers send heartbeats."""
+    for _ in range(seconds):
+        master.clock.ms += 1000
+        for worker_id in worker_ids:
+            await master.worker.block_heartbeat(pb.BlockHeartbeatPRequest(workerId=worker_id), CALL)
+        list(master.blocks.upkeep())
+
+
+async def usable_hosts(client: Client) -> list[str]:
+    return [each.address.host for each in await client.context.answering_workers((), Owner(), fresh=True)]
+
+
+@pytest.mark.parametrize(("interval_ms", "silent_s"), [(1000, 5), (10_000, 32)])
+async def test_a_client_leaves_out_a_worker_while_its_heartbeats_are_missing(
+    monkeypatch: pytest.MonkeyPatch, interval_ms: int, silent_s: int
+) -> None:
+    """Each new process of a data loader would wait ten seconds for it. It stays listed, and so keeps its paths."""
+    monkeypatch.setattr(SilentWorkers, "_answers", lambda *_: asyncio.Future())
+    master = Fixture(heartbeat_interval_ms=interval_ms)
+    first, second = [await master.registered(host) for host in ("w0", "w1")]
+    running, new = Client(master), Client(master)
+    await beat_for(master, silent_s, second)
+    assert await usable_hosts(running) == ["w0", "w1"]
+    await beat_for(master, 1, second)
+    for client in (running, new):
+        assert await usable_hosts(client) == ["w1"] and len(client.context.workers_known) == 2
+    await beat_for(master, 1, first, second)
+    for client in (running, new):
+        assert await usable_hosts(client) == ["w0", "w1"]
+        await client.context.close()
+    assert running.counts == [2, 1, 1]
+
+
+async def test_a_worker_that_answers_is_used_although_the_leader_misses_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its heartbeats may only be late. Reading its files from the storage would cache them a second time."""
+    monkeypatch.setattr(SilentWorkers, "_answers", lambda *_: asyncio.sleep(0, True))
+    master, (_, second) = await with_workers(2)
+    client = Client(master)
+    await beat_for(master, 6, second)
+    [late, _] = await client.context.workers()
+    assert late.is_silent
+    await until(lambda: not client.context.silent.is_suspect(late.address))
+    assert await usable_hosts(client) == ["w0", "w1"]
+    await client.context.close()
 
 
 async def test_unchanged_list_is_not_walked_by_the_client() -> None:
