@@ -33,7 +33,7 @@ from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.sources.master_sources import MasterSources
 from pyalluxio.web.views import numbers
 from pyalluxio.web.views.hits import hits, savings
-from pyalluxio.web.views.master import master
+from pyalluxio.web.views.master import master, quorum_of
 from pyalluxio.web.views.mounts import mounts
 from pyalluxio.web.views.workers import workers
 
@@ -102,12 +102,13 @@ def build(
     async def workers_page(request: Request) -> Response:
         facts = await shown()
         view = workers(facts.workers, facts.now_ms, page=page_number(request))
-        return await site.page(request, "workers.html", view, name=facts.address, leads=facts.is_serving)
+        leader = quorum_of(facts).other_leader
+        return await site.page(request, "workers.html", view, name=facts.address, leads=facts.is_serving, leader=leader)
 
     async def mounts_page(request: Request) -> Response:
         facts = known_to_caller(request, await shown())
         view = mounts(facts.mounts, facts.spaces, page=page_number(request))
-        return await site.page(request, "mounts.html", view, name=facts.address)
+        return await site.page(request, "mounts.html", view, name=facts.address, leader=quorum_of(facts).other_leader)
 
     async def numbers_page(request: Request) -> Response:
         facts = await shown()

@@ -6,6 +6,7 @@ import re
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.web.sources.master_facts import MasterFacts
@@ -55,6 +56,26 @@ async def test_a_standby_names_the_leader_with_a_link() -> None:
     html = await page(facts(own=1))
     assert '<a href="http://h1:19999/">h1:19998</a> leads' in html
     assert "This master is a standby." in html
+
+
+@pytest.mark.parametrize(
+    ("path", "targets"), [("/", "workers mounttable"), ("/workers", "workers"), ("/mounttable", "mounttable")]
+)
+async def test_a_standby_sends_its_reader_to_the_leader_for_workers_and_storages(path: str, targets: str) -> None:
+    """Workers need not report to it, and its root is that of its own configuration."""
+    html = await page(facts(own=1, workers=[]), path)
+    for target in targets.split():
+        assert f'<a href="http://h1:19999/{target}">h1:19998</a>' in html
+    assert "To start one" not in html
+    assert "own view" not in await page(facts(), path)
+
+
+def test_a_standby_does_not_show_its_own_contact_with_another_standby() -> None:
+    """That dates from the last election, so a healthy master would look dead until the leader has answered."""
+    status = journal(1)
+    status = replace(status, peers=tuple(replace(peer, last_contact_ms=7_200_000) for peer in status.peers))
+    leader, _, other = master(facts(own=1, journal=status, peer_reports=PeerReports())).quorum.members
+    assert (leader.last_contact, other.last_contact) == ("2 h ago", "–")
 
 
 def test_the_link_is_there_before_the_leader_has_reported_its_port() -> None:

@@ -41,6 +41,11 @@ class QuorumView(Struct, frozen=True):
     term: str
     leading_for: str
 
+    @property
+    def other_leader(self) -> MemberRow | None:
+        """The leader, if this master is a standby."""
+        return None if self.leader is None or self.leader.is_this else self.leader
+
 
 def quorum(
     status: JournalStatus,
@@ -60,13 +65,16 @@ def quorum(
     """
     leads = status.role is Role.LEADER
     # Followers do not talk to each other: only the leader knows how closely each follows, and can miss one.
-    is_current = not leads and peer_reports.term == status.term and any(peer.is_leader for peer in status.peers)
+    has_other_leader = not leads and any(peer.is_leader for peer in status.peers)
+    is_current = has_other_leader and peer_reports.term == status.term
     from_leader = peer_reports.followers if is_current else {}
 
     def row(peer: PeerStatus) -> MemberRow:
         lag, contact_ms = peer.lag, peer.last_contact_ms
         if not peer.is_leader and peer.address in from_leader:
             lag, contact_ms = from_leader[peer.address].lag, from_leader[peer.address].last_contact_ms
+        elif has_other_leader and not peer.is_leader:
+            contact_ms = None  # this master has last heard from it during an election, which may be days ago
         address = rpc_addresses.get(peer.address, peer.address)
         is_this = peer.address == own_address
         is_missed = contact_ms is None or contact_ms > silent_after_ms
