@@ -10,6 +10,7 @@ import stat
 import time
 from functools import partial
 
+from pyalluxio import __version__
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.read.fallback_scope import masters_only
@@ -23,7 +24,7 @@ from pyalluxio.fuse.inodes.openers import for_caller
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import protocol
 from pyalluxio.fuse.kernel.connection import Answering, Handler, is_unlock
-from pyalluxio.fuse.kernel.mount_table import PATH_ATTRIBUTE, PID_ATTRIBUTE
+from pyalluxio.fuse.kernel.mount_table import PATH_ATTRIBUTE, PID_ATTRIBUTE, RELEASE_ATTRIBUTE
 from pyalluxio.fuse.kernel.protocol import NUMBER, TRANSFER_IN, WORD, Op, Request, names
 from pyalluxio.fuse.kernel.refusals import Refused, errno_of, is_worth_logging, stale
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
@@ -325,6 +326,8 @@ class Requests:
         (name,) = names(request.body[WORD.size :], 1)
         if name == PID_ATTRIBUTE:
             return _sized(str(os.getpid()).encode(), request)
+        if name == RELEASE_ATTRIBUTE:
+            return _sized(__version__.encode(), request)
         if name == PATH_ATTRIBUTE:
             return _sized(os.fsencode(self._tree.source), request)
         return _sized(await self._metadata.xattr(self._nodes[request.node_id], name), request)

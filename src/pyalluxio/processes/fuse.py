@@ -41,6 +41,7 @@ from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.requests import Requests
 from pyalluxio.obs.waits import report_busy_loop
+from pyalluxio.processes import mount_reports
 from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.mount_launch import Supervised
@@ -125,6 +126,7 @@ async def _run(
             _report_alive(channel, options.hang_timeout)
         handing_over = asyncio.create_task(_hand_over_when_asked(channel, requests, connection))
         watching = asyncio.create_task(report_busy_loop(fs.context.moved.busy_mount))
+        reporting = asyncio.create_task(mount_reports.report_own(fs.context.master, folder))
         following = asyncio.create_task(live_settings.follow(conf, fs.context.override, is_started_by_user=True))
         try:
             async with asyncio.timeout(KERNEL_TIMEOUT_S):
@@ -144,6 +146,7 @@ async def _run(
         finally:
             handing_over.cancel()
             watching.cancel()
+            reporting.cancel()
             following.cancel()
             is_unused = False  # an unmount by others may have been forced
             unmounted_s = time.monotonic() if connection.ended.is_set() else None

@@ -35,7 +35,7 @@ from tests.support.e2e import cluster as clusters
 from tests.support.e2e import mounted
 from tests.support.e2e.cluster import Cluster
 from tests.support.e2e.mounted import PROGRAM, Host, Mounted, finish, needs_fuse
-from tests.support.e2e.older_program import source_of
+from tests.support.e2e.older_program import LAST, source_of
 from tests.support.unmounted import unmounted_tree
 from tests.support.waiting import wait_until
 
@@ -270,6 +270,11 @@ def test_changes_of_a_map_survive_a_crash_during_their_commit(host: Host, fs: Fi
     wait_until(lambda: fs.read_bytes("/mapped") == b"new", 60, "the stored change")
 
 
+def until_the_leader_names(host: Host, mount: str) -> None:
+    """Wait until `status` on any host would show that a mounted folder has another version."""
+    wait_until(lambda: mount in host.run("alluxio info doctor problems"), 60, f"a problem with {mount}", 0.5)
+
+
 @pytest.mark.parametrize(
     "release",
     [
@@ -308,7 +313,11 @@ def test_an_upgrade_runs_the_callers_version_and_writers_continue(host: Host, fs
         for name, writer in writers.items():
             writer.write(firsts[name])
         fcntl.lockf(reader, fcntl.LOCK_SH)
+        if release == LAST:
+            until_the_leader_names(host, f"{folder} (0.6 or older)")
         assert "Upgraded" in host.run(f"PYTHONPATH=newer alluxio fuse upgrade {folder}")
+        if release == LAST:
+            until_the_leader_names(host, f"{folder} (99.0)")
         lock = f"from fcntl import *; lockf(open('{folder}/epoch/1', 'r+'), LOCK_EX | LOCK_NB)"
         assert "BlockingIOError" in host.run(f'{sys.executable} -c "{lock}"', code=1)
         for writer in writers.values():

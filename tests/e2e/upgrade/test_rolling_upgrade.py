@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
+import re
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
@@ -232,12 +233,31 @@ async def there_and_back(masters: Quorum, workers: Sequence[ServerProcess], old:
     await replace_all(masters, workers, None, "1h", job)
     if level < HIGHEST:
         await until_reported(masters, f"Feature level {level}. It rises to {HIGHEST} in ")
+        await wait_survives_failover(masters)
     behind = await standby(masters)
     async with job.goes_on():
         await replace(masters, behind, old, "")
     if level < HIGHEST:
         await until_reported(masters, f"{journal_address(behind)} supports only {level}")
     await replace_all(masters, workers, old, "", job)
+
+
+async def wait_survives_failover(masters: Quorum) -> None:
+    """With a delay of an hour, the next leader must not begin again at 3,600 s."""
+
+    async def left_s() -> int:
+        left = re.search(r"It rises to \d+ in (\d+) s", await asyncio.to_thread(quorum_info, masters))
+        return int(left[1]) if left else 3600
+
+    async def has_waited() -> bool:
+        return await left_s() <= 3580
+
+    await until_answered(has_waited, 120, "20 s of the delay")
+    words = "quorum", "elect", "--address", journal_address(await standby(masters))
+    elected = await asyncio.to_thread(alluxio, *words, overrides=masters.client)
+    assert elected.returncode == 0, elected.stderr
+    await until_reported(masters, "It rises to")
+    assert await left_s() <= 3590
 
 
 async def two_back_and_forth(masters: Quorum, worker: ServerProcess, old: Path, job: Job) -> None:

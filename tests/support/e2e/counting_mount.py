@@ -21,6 +21,7 @@ from pyalluxio.fuse.kernel.protocol import Op
 from pyalluxio.fuse.ops.metadata import Metadata
 from pyalluxio.fuse.read import cached_reads
 from pyalluxio.fuse.write.staging import Staged
+from pyalluxio.processes import mount_reports
 from pyalluxio.wire.client.channel import Stream
 from pyalluxio.wire.links.read_link import ReadLink
 
@@ -64,4 +65,5 @@ if __name__ == "__main__":
     from pyalluxio.__main__ import main
 
     Metadata.xattr = _xattr
+    mount_reports.OWN_INTERVAL_S = 3600  # its timer would add a call at any moment
     main()

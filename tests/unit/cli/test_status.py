@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
+import time
+from typing import Any
+
 import pytest
 
+from pyalluxio import __version__
 from pyalluxio.cli.status import facts, text
+from pyalluxio.client.admin.quorum import QuorumView
+from pyalluxio.client.masters.session import client_name
+from pyalluxio.master.state.features import HIGHEST
 from pyalluxio.processes.local.crashes import Crashes
+from pyalluxio.wire.gen import journal_master_pb2 as pb
 from tests.support.configuration import conf_of
 
 
@@ -48,6 +56,54 @@ def test_a_thousand_hosts_fit_on_a_screen_with_the_faulty_one_first() -> None:
     lines = list(text.lines(facts.of_this_host(None, conf_of({})) | {"workers": workers, "mounts": []}))
     assert lines[0] == "hosts     z     worker (not responding)"
     assert "992 more" in lines[text.ROWS_MAX] and len(lines) < 24
+
+
+def answer_of(host: str, hosts: str = "a b", **fields: Any) -> pb.GetQuorumInfoPResponse:
+    """Return the answer of one master while `a` leads."""
+    members = [
+        pb.QuorumServerInfo(serverAddress={"host": each, "rpcPort": 1}, isLeader=each == "a", serverState=pb.AVAILABLE)
+        for each in hosts.split()
+    ]
+    return pb.GetQuorumInfoPResponse(answeredBy=f"{host}:1", serverInfo=members, isServing=host == "a", **fields)
+
+
+def shown(view: QuorumView, **more: Any) -> str:
+    status = facts.of_this_host(None, conf_of({})) | {"mounts": [], "problems": []} | more
+    facts.add_quorum(status, view)
+    facts.compare_versions(status)
+    return "\n".join(text.lines(status))
+
+
+def test_an_older_leader_and_an_older_mounted_folder_are_problems() -> None:
+    """That leader finds nothing wrong with a folder of its own version, and knows no higher level."""
+    view = QuorumView({"a": answer_of("a", featureLevel=8), "b": answer_of("b", release=__version__)})
+    mount = {"folder": "/lake", "path": "/", "readAheadCommand": None, "version": "0.6 or older"}
+    lines = shown(view, mounts=[mount])
+    assert "a  master (leader, version 0.6 or older)" in lines and "b  master (standby)" in lines
+    assert f"Feature level 8. Level {HIGHEST} needs a newer version on all masters" in lines
+    assert f"the leader (0.6 or older), the mounted folder {client_name('/lake')} (0.6 or older)." in lines
+
+
+@pytest.mark.parametrize(("level", "outlook"), [(HIGHEST - 1, f"It rises to {HIGHEST} in 70 s."), (HIGHEST, "")])
+def test_the_level_is_shown_until_it_has_risen(level: int, outlook: str) -> None:
+    leader = answer_of("a", release=__version__, featureLevel=level, featureLevelOutlook=outlook)
+    lines = shown(QuorumView({"a": leader}))
+    assert (f"Feature level {level}. {outlook}" in lines) == bool(outlook)
+    assert f"version   {__version__}" in lines and "problems  none" in lines
+
+
+def test_recent_failovers_are_collected_from_all_masters() -> None:
+    """A master forgets them when it restarts, and one that was paused overrates the time without a leader."""
+
+    def failover(term: int, ago_s: int, gap_ms: int) -> dict[str, Any]:
+        return {"term": term, "leader": f"m{term}:2", "atMs": int(1000 * (time.time() - ago_s)), "gapMs": gap_ms}
+
+    seen = [failover(5, 10, 90_000), failover(4, 100, 40), failover(3, facts.FAILOVERS_SHOWN_S + 1, 500)]
+    view = QuorumView({"a": answer_of("a", failovers=[failover(5, 99, 1200)]), "b": answer_of("b", failovers=seen)})
+    latest, earlier = (line for line in shown(view).splitlines() if "took over" in line)
+    assert latest.startswith("failovers m5:2 took over at ") and latest.endswith("after 1,200 ms without a leader")
+    assert "m4:2" in earlier
+    assert "took over" not in shown(QuorumView({"a": answer_of("a", "a", failovers=seen)}))
 
 
 def test_the_pause_grows_until_a_process_runs_steadily() -> None:

@@ -16,6 +16,7 @@ from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.master.blocks.worker_facts import DirectorySpace
 from pyalluxio.master.blocks.workers import Worker
 from pyalluxio.master.cluster.masters import StandbyFacts
+from pyalluxio.master.cluster.programs import CLIENT, MOUNT, Program
 from pyalluxio.master.metastore.journal_disk import JournalDisk, Space
 from pyalluxio.path import beside
 from pyalluxio.processes import security_warnings
@@ -88,7 +89,7 @@ CASES = {
         "of w1:29999 expires on 2027-01-16 08:00 UTC",
         "init secure",
     ),
-    "mixed-versions": (with_worker(revision="0.4.0"), "0.4.0 on w1:29999", "upgrade"),
+    "mixed-versions": (with_worker(revision="0.4.0"), "the worker w1:29999 (0.4.0)", "upgrade"),
     "settings-differ": ({"differing_settings": {"a.b": ["h2:19998"]}}, "a.b on h2:19998", "doctor configuration"),
     "lost-files": ({"lost_file_count": 1_002, "lost_paths": ["/a", "/b"]}, ": /a, /b and 1,000 others.", "fs rm"),
     "cache-full": (with_directory(200, 200, 9_000, quota_mb=256), "w1:29999 (200 MB of 256 MB)", "fs unpin"),
@@ -176,6 +177,16 @@ def test_a_lost_worker_is_said_to_have_only_copies_if_it_does() -> None:
     [error, problem] = master(facts(workers=[plain, replace(needed, holds_only_copies=True)])).problems
     assert (error.kind, error.servers) == ("no-workers", problem.servers)
     assert problem.text == "w0:29999 and w1:29999 are lost. Some files have their only copy on w1:29999."
+
+
+def test_an_upgrade_is_unfinished_until_mounted_folders_and_clients_have_it() -> None:
+    """An older worker logs in like a client, and must not be named twice."""
+    programs = [Program(MOUNT, "g1:/lake", "0.6 or older"), Program(CLIENT, "10.0.0.9", "0.6 or older")]
+    [problem] = master(facts(programs=programs)).problems
+    assert "the mounted folder g1:/lake (0.6 or older)" in problem.text and "fuse upgrade" in problem.fix
+    assert problem.servers == ("10.0.0.9", "g1")
+    [problem] = master(facts(programs=programs, **with_worker(revision="0.6.0"))).problems
+    assert problem.servers == ("g1", "w1:29999")
 
 
 def test_a_standby_lists_its_own_certificates() -> None:

@@ -21,7 +21,7 @@ from pyalluxio.processes.up import host_cache, orphans
 @form_options()
 @click.pass_obj
 def command(invocation: Invocation, folder: Path | None, form: str) -> None:
-    """Show the hosts, storages, hits and problems of the cache on one screen.
+    """Show the hosts, storages, hits, versions and problems of the cache on one screen.
 
     It describes the cluster that your programs use: that of the configuration, or else that of `up`. The exit code is 1
     if a problem is an error, such as a cache that does not run.
@@ -41,6 +41,7 @@ def command(invocation: Invocation, folder: Path | None, form: str) -> None:
     status = facts.of_this_host(cache, invocation.configuration())
     if cache is None or cache.running():
         asyncio.run(facts.add_cluster(status, invocation))
+    facts.compare_versions(status)
     status["problems"].sort(key=lambda problem: problem["severity"] != ERROR)
     show(form, status, lambda: map(printable, text.lines(status)))
     if any(problem["severity"] == ERROR for problem in status["problems"]):

@@ -9,10 +9,12 @@ from __future__ import annotations
 import asyncio
 import shlex
 import socket
+import time
 from collections import Counter
 from collections.abc import Awaitable, Iterable, Sequence
 from typing import Any
 
+from pyalluxio import __version__
 from pyalluxio.cli.fs.format import shown_properties
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.master_calls import master_client, masters_at
@@ -20,6 +22,7 @@ from pyalluxio.client.admin import cache_use, problems, quorum
 from pyalluxio.client.admin.problems import (
     CERTIFICATE_EXPIRES,
     ERROR,
+    MIXED_VERSIONS,
     NO_LEADER,
     NO_WORKERS,
     SETTINGS_PENDING,
@@ -32,11 +35,13 @@ from pyalluxio.client.admin.problems import (
 from pyalluxio.client.admin.workers import IN_SERVICE, SILENT_S, WorkerAdministration
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.masters.master_client import MasterClient
+from pyalluxio.client.masters.session import client_name
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.up_cluster import pending_settings
 from pyalluxio.errors import AlluxioError, Unimplemented
 from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.fuse.kernel.options import MountOptions
+from pyalluxio.master.state import features
 from pyalluxio.passwords import without_passwords
 from pyalluxio.path import has_prefix
 from pyalluxio.processes.local.crashes import Crashes, crashes_in
@@ -50,6 +55,7 @@ from pyalluxio.wire.gen import journal_master_pb2, meta_master_pb2, metric_maste
 from pyalluxio.wire.gen.block_master_pb2 import GetUsedBytesPOptions
 from pyalluxio.wire.key_folders import BOOKKEEPING
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.releases import UNSTATED
 
 Data = dict[str, Any]
 
@@ -64,17 +70,22 @@ _FAULTS = {
     WITHOUT_ACCESS: "without access to a storage",
 }
 ANSWER_TIMEOUT_S = 10.0
-_OF_CLUSTER = ("masters", "workers", "endpoints", "survives", "storages", "writeType", "cache", "unpersistedFiles")
+FAILOVERS_SHOWN_S = 24 * 3600
+_OF_CLUSTER = (
+    *("masters", "workers", "endpoints", "survives", "storages", "writeType", "cache", "unpersistedFiles"),
+    *("featureLevel", "failovers"),
+)
 
 
 def of_this_host(cache: HostCache | None, conf: Configuration) -> Data:
     """Return a status with the mounted folders of this host and the processes of `up`, and nothing of the cluster."""
-    status: Data = {**dict.fromkeys(_OF_CLUSTER), "up": None, "mounts": [], "problems": []}
+    status: Data = {**dict.fromkeys(_OF_CLUSTER), "version": __version__, "up": None, "mounts": [], "problems": []}
     for mount in mount_table.mounts():
         if cache is not None and mount.folder not in cache.folders:  # it may show another cluster
             continue
         if (state := mount_table.state_of(mount)[0]) != mount_table.FOREIGN:
-            row = {"folder": mount.folder, "path": mount_table.path_of(mount, state), "state": state}
+            row: Data = {"folder": mount.folder, "path": mount_table.path_of(mount, state), "state": state}
+            row["version"] = mount_table.release_of(mount, state)
             command = device.read_ahead_command(mount.device, MountOptions().max_readahead)
             status["mounts"].append({**row, "readAheadCommand": command if state == mount_table.RUNNING else None})
         if state in (mount_table.CRASHED, mount_table.SILENT):
@@ -109,6 +120,7 @@ def _add_processes(status: Data, cache: HostCache) -> None:
         identity, record = process.running(), crashes.get(process.name, Crashes())
         role = "endpoint" if process.role == "proxy" else process.role
         row = {"role": role, "address": process.rpc, "pid": identity and identity.pid, "log": str(process.log)}
+        row["version"] = None if identity is None else (process.facts(identity) or {}).get("version")
         status["up"]["processes"].append(row | {"crashes": record.count, "lastCrashMs": record.last_ms or None})
         if identity is None and not is_stopped:
             fix = f"Run `{up}`."
@@ -139,10 +151,7 @@ async def add_cluster(status: Data, invocation: Invocation) -> None:
     client = master_client(invocation)
     try:
         view = await masters_at(client.finder.addresses, invocation.configuration(), quorum.CALLER)()
-        reported = problems.reported(view) or ()
-        status["masters"] = _masters(view, reported)
-        for problem in reported:
-            _add(status, problem)
+        reported = add_quorum(status, view)
         # An official master without an embedded journal serves, and only refuses that question.
         if view.of_leader is not None or not (view.answers or all(map(is_unreachable, view.errors.values()))):
             await _add_of_leader(status, client)
@@ -154,6 +163,17 @@ async def add_cluster(status: Data, invocation: Invocation) -> None:
                 row["servers"] = tuple(sorted(view.errors))
     finally:
         await client.close()
+
+
+def add_quorum(status: Data, view: quorum.QuorumView) -> Sequence[Problem]:
+    """Fill in what the masters have said about themselves, and return the problems that they report."""
+    reported = problems.reported(view) or ()
+    status["masters"] = _masters(view, reported)
+    status["featureLevel"] = _feature_level(view)
+    status["failovers"] = _failovers(view)
+    for problem in reported:
+        _add(status, problem)
+    return reported
 
 
 async def _add_of_leader(status: Data, client: MasterClient) -> None:
@@ -183,6 +203,59 @@ async def _add_of_leader(status: Data, client: MasterClient) -> None:
         is_listed = any(problem["kind"] == NO_WORKERS for problem in status["problems"])
         if not is_listed and all(worker["state"] != RUNNING for worker in status["workers"]):
             _add(status, Problem(NO_WORKERS, ERROR, "No worker serves.", "Start one, or see its worker.log."))
+
+
+def compare_versions(status: Data) -> None:
+    """Add a problem for what runs another version than this command, unless the leader has named it already.
+
+    A leader compares the processes that it knows with its own version. It may be the older one itself, and it does not
+    know a mounted folder of 0.6 that is idle.
+    """
+    reported = " ".join(each["text"] for each in status["problems"] if each["kind"] == MIXED_VERSIONS)
+    up = status["up"]["processes"] if status["up"] else ()
+    leaders = (each["version"] for each in status["masters"] or () if each["state"] == LEADER)
+    servers = {"the leader": next(leaders, None)}
+    servers |= {f"the {each['role']} {each['address']}": each["version"] for each in up}
+    mounts = {f"the mounted folder {client_name(each['folder'])}": each["version"] for each in status["mounts"]}
+    others = {
+        name: version
+        for name, version in (servers | mounts).items()
+        if version not in (None, __version__) and f"{name} (" not in reported
+    }
+    if not others:
+        return
+    names = ", ".join(f"{name} ({version})" for name, version in others.items())
+    steps = ["Finish the upgrade, host by host."] if others.keys() & servers else []
+    if others.keys() & mounts:
+        steps.append("`alluxio fuse upgrade FOLDER` upgrades a mounted folder while it is in use.")
+    text = f"This command is version {__version__}, but these are not: {names}."
+    _add(status, Problem(MIXED_VERSIONS, WARNING, text, " ".join(steps), servers=(socket.gethostname(),)))
+
+
+def _feature_level(view: quorum.QuorumView) -> Data | None:
+    """Return the level, and when it will rise or why not; `outlook` is None if there is nothing to wait for."""
+    leader = view.of_leader
+    if leader is None or not leader.HasField("featureLevel"):
+        return None
+    outlook = leader.featureLevelOutlook
+    if not outlook and leader.isServing and leader.featureLevel < features.HIGHEST:
+        outlook = f"Level {features.HIGHEST} needs a newer version on all masters, also on the leader."
+    return {"level": leader.featureLevel, "outlook": outlook or None}
+
+
+def _failovers(view: quorum.QuorumView) -> list[Data] | None:
+    """Return the recent ones that any master has seen, the latest first. A restart of the only master is not one."""
+    if view.best is None:
+        return None
+    oldest_ms = 1000 * (time.time() - FAILOVERS_SHOWN_S)
+    seen = [each for answer in view.answers.values() if len(answer.serverInfo) > 1 for each in answer.failovers]
+    # The shortest gap of a term counts: a master that was paused or cut off has learnt of the new leader late.
+    by_term = {each.term: each for each in sorted(seen, key=lambda each: -each.gapMs)}
+    return [
+        {"leader": each.leader, "atMs": each.atMs, "gapMs": each.gapMs}
+        for _, each in sorted(by_term.items(), reverse=True)
+        if each.atMs >= oldest_ms
+    ]
 
 
 def is_healthy(server: Data) -> bool:
@@ -225,7 +298,8 @@ def _masters(view: quorum.QuorumView, reported: Sequence[Problem]) -> list[Data]
             state = STANDBY if votes and not member.isRecovering else NO_VOTE
         fault = faults.get(member.rpcAddress) if state in HEALTHY else None
         row = {"host": member.serverAddress.host, "journal": journal, "state": state, "votes": votes}
-        rows.append(row | {"fault": fault})
+        answer = view.said_by(journal)  # None from an official master, too
+        rows.append(row | {"fault": fault, "version": None if answer is None else answer.release or UNSTATED})
     return rows
 
 
@@ -237,7 +311,8 @@ async def _workers(client: MasterClient, reported: Sequence[Data]) -> list[Data]
         is_silent = has_silent and worker.silent_s >= SILENT_S
         state = worker.state.lower() if worker.state != IN_SERVICE else SILENT if is_silent else RUNNING
         fault = faults.get(f"{worker.host}:{worker.rpc_port}")
-        rows.append({"host": worker.host, "port": worker.rpc_port, "state": state, "fault": fault})
+        row = {"host": worker.host, "port": worker.rpc_port, "state": state}
+        rows.append(row | {"fault": fault, "version": worker.release})
     return rows
 
 
@@ -249,6 +324,7 @@ async def _endpoints(client: MasterClient) -> list[Data]:
             "host": each.address.host,
             "port": each.address.rpcPort,
             "state": RUNNING if each.state == "ACTIVE" else SILENT,
+            "version": None if each.version.revision else each.version.version,  # official ones have a revision
         }
         for each in reply.proxyStatuses
     ]

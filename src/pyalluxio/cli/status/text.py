@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 
+from pyalluxio import __version__
 from pyalluxio.cli.status.facts import HEALTHY, RUNNING, Data, is_healthy
 from pyalluxio.client.admin import waits
 from pyalluxio.client.admin.problems import Problem
 from pyalluxio.master.state.mount_table import MAY_BE_EMPTY
 from pyalluxio.processes.up.storage import NO_OWNER
-from pyalluxio.web.views.words import size, time_text
+from pyalluxio.web.views.words import milliseconds, size, time_text
 
 ROWS_MAX = 8
 _SET_BY_UP = (*NO_OWNER, MAY_BE_EMPTY)
@@ -19,11 +20,13 @@ _SET_BY_UP = (*NO_OWNER, MAY_BE_EMPTY)
 def lines(status: Data) -> Iterator[str]:
     """Yield the known parts of a status, each with its label."""
     up, cache, waiting = status["up"], status["cache"], status["unpersistedFiles"]
+    level = status["featureLevel"]
     processes = up["processes"] if up else []
     writes = [status["writeType"], None if waiting is None else f"{_counted(waiting, 'file')} waiting to be stored"]
     parts = {
         "hosts": _hosts(status),
         "survives": [_survives(status)] if status["survives"] else [],
+        "failovers": [_failover(each) for each in status["failovers"] or ()],
         "storages": [_storage(each) for each in status["storages"] or ()],
         "endpoint": [each["address"] for each in processes if each["role"] == "endpoint" and each["pid"]],
         "mounted": [_mount(each) for each in status["mounts"]],
@@ -33,6 +36,8 @@ def lines(status: Data) -> Iterator[str]:
         "writes": ["; ".join(filter(None, writes))] if any(writes) else [],
         "folder": [up["folder"]] if up else [],
         "page": [up["page"]] if up and up["page"] and status["masters"] else [],
+        "version": [status["version"]],
+        "level": [f"Feature level {level['level']}. {level['outlook']}"] if level and level["outlook"] else [],
         "restarts": [_restarts(each) for each in processes if each["crashes"]],
         "problems": [Problem.of(each).line() for each in status["problems"]] or ["none"],
     }
@@ -43,11 +48,11 @@ def lines(status: Data) -> Iterator[str]:
 
 
 def _hosts(status: Data) -> list[str]:
-    """Return a row for each host: first those with a fault, then those with a master."""
+    """Return a row for each host: first those with a fault or another version, then those with a master."""
     roles: defaultdict[str, Counter[tuple[str, str]]] = defaultdict(Counter)
     for role in ("master", "worker", "endpoint"):
         for server in sorted(status[f"{role}s"] or (), key=lambda each: (each["host"], each["state"])):
-            words = (server["state"] != RUNNING and server["state"], server.get("fault"))
+            words = (server["state"] != RUNNING and server["state"], server.get("fault"), _other_version(server))
             roles[server["host"]][role, ", ".join(filter(None, words)) or RUNNING] += 1
     width, rows = max(map(len, roles), default=0), []
     for host in sorted(roles, key=lambda host: all(state in HEALTHY for _, state in roles[host])):
@@ -57,6 +62,16 @@ def _hosts(status: Data) -> list[str]:
         )
         rows.append(f"{host:<{width}}  {', '.join(names)}")
     return rows
+
+
+def _other_version(process: Data) -> str:
+    version = process.get("version")
+    return "" if version in (None, __version__) else f"version {version}"
+
+
+def _failover(failover: Data) -> str:
+    gap = milliseconds(failover["gapMs"])
+    return f"{failover['leader']} took over at {time_text(failover['atMs'])}, after {gap} without a leader"
 
 
 def _survives(status: Data) -> str:
@@ -80,6 +95,8 @@ def _storage(storage: Data) -> str:
 
 def _mount(mount: Data) -> str:
     row, command = f"{mount['folder']} shows {mount['path']}", mount["readAheadCommand"]
+    if version := _other_version(mount):
+        row += f" ({version})"
     return f"{row}; large files load faster after `{command}`" if command else row
 
 

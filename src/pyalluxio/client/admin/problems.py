@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 ERROR, WARNING = "error", "warning"
 NO_LEADER, UNREACHED_MASTERS, WITHOUT_ACCESS = "no-leader", "unreached-masters", "workers-without-access"
 NO_WORKERS, UNREACHED_WORKERS, CERTIFICATE_EXPIRES = "no-workers", "unreached-workers", "certificate-expires"
-SETTINGS_PENDING = "settings-pending"
+SETTINGS_PENDING, MIXED_VERSIONS = "settings-pending", "mixed-versions"
 
 
 class Problem(NamedTuple):

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from pyalluxio.errors import NotFound
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.releases import is_release
 
 if TYPE_CHECKING:
     from pyalluxio.client.masters.master_client import MasterClient
@@ -36,6 +37,7 @@ class KnownWorker:
     only_there      blocks that would be lost if it stopped now; None if it is in service or was not checked yet
     active_streams  that read or write there; None if it does not report them to its master
     silent_s        since the master last heard of it
+    release         its version of pyalluxio; None for an official worker
     """
 
     worker_id: int
@@ -47,6 +49,7 @@ class KnownWorker:
     active_streams: int | None
     silent_s: int
     start_time_ms: int
+    release: str | None = None
 
     @property
     def name(self) -> str:
@@ -181,4 +184,5 @@ def _known(info: Any) -> KnownWorker:
         active_streams=info.activeStreams if info.HasField("activeStreams") else None,
         silent_s=info.lastContactSec,
         start_time_ms=info.startTimeMs,
+        release=info.buildVersion.revision if is_release(info.buildVersion.revision) else None,
     )

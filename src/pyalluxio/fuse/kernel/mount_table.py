@@ -10,11 +10,15 @@ import threading
 from pathlib import Path
 from typing import NamedTuple
 
+from pyalluxio.wire.releases import UNSTATED
+
 TYPE = "fuse.alluxio"
 # The mount's process answers this extended attribute with its id, without a call to the cluster.
 PID_ATTRIBUTE = b"system.alluxio.pid"
 # And this one with the mounted path, in whose place the table may have the option `fsname`.
 PATH_ATTRIBUTE = b"system.alluxio.path"
+# And this one with its version, from 0.7 on.
+RELEASE_ATTRIBUTE = b"system.alluxio.release"
 ANSWER_TIMEOUT_S = 5.0
 
 RUNNING, CRASHED, SILENT, FOREIGN = "running", "crashed", "not responding", "of another user"
@@ -78,6 +82,16 @@ def path_of(mount: Mount, state: str) -> str:
         with contextlib.suppress(OSError):  # a process of an older version
             return os.fsdecode(os.getxattr(mount.folder, PATH_ATTRIBUTE))
     return mount.source
+
+
+def release_of(mount: Mount, state: str) -> str | None:
+    """Return the version of a mount's process; None if it does not answer."""
+    if state != RUNNING:
+        return None
+    try:
+        return os.fsdecode(os.getxattr(mount.folder, RELEASE_ATTRIBUTE))
+    except OSError as error:
+        return UNSTATED if error.errno in (errno.EOPNOTSUPP, errno.ENODATA) else None
 
 
 def _unescaped(field: bytes) -> str:

@@ -12,6 +12,7 @@ from typing import Any
 
 from pyalluxio.conf.masked import masked
 from pyalluxio.master.cluster.cluster_reads import ClusterReads, Use
+from pyalluxio.master.cluster.programs import Programs
 from pyalluxio.master.cluster.slow_clients import SlowClients
 from pyalluxio.master.cluster.wait_report import BusyMounts
 from pyalluxio.obs.read_counts import COUNTED_BY_WORKER
@@ -55,6 +56,7 @@ class ClusterMetrics:
         self.reads = ClusterReads(now_ms)
         self.slow_clients = SlowClients()
         self.busy_mounts = BusyMounts()
+        self.programs = Programs()
         self._minute_began_ms = now_ms
         self._at_minute: dict[str, float] = dict(self.counters)
 

@@ -3,8 +3,10 @@
 Rule 1: every member counts, with or without a vote. One that does not answer may come back with an older version, so
         the level does not rise without it.
 Rule 2: an upgrade can be undone until the level has risen. So it rises only after all members have supported the next
-        level for a while without interruption. A cluster that is younger than the leading process, and has had no older
-        member since, need not wait. Its level rises before its first client is served, if all members answer by then.
+        level for a while. That time stands still while a member is silent, and begins anew if one is older. Standbys
+        get it with each heartbeat, so the next leader continues it. A cluster that is younger than the leading process,
+        and has had no older member since, need not wait. Its level rises before its first client is served, if all
+        members answer by then.
 Rule 3: a member that returns with an older version after the level has risen is refused: the entry is repeated, and the
         older version ends there and names it. This must not cost the majority: then it is only reported.
 Rule 4: the leader's property `alluxio.master.feature.level.rise.enabled` can keep the level where it is.
@@ -16,7 +18,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, DiskFull
@@ -35,6 +37,15 @@ DELAY: Final = "alluxio.master.feature.level.rise.delay"
 LOOK_S: Final = 1.0
 # The process of a member that was silent for longer may be another one by now.
 SILENT_MS: Final = 5_000
+# A standby that has not heard from a leader for longer may have missed an older member.
+INHERITED_MAX_S: Final = 60.0
+
+
+class Progress(NamedTuple):
+    """The highest level that all members support, and for how long they have; it may be the current one."""
+
+    level: int = 0
+    waited_s: float = 0.0
 
 
 class Leader(Protocol):
@@ -70,9 +81,9 @@ class LevelRise:
         self._conf = conf
         self._clock = clock
         self._supported = supported
-        # The level that all members support, and since when; it may be the current one.
-        self._common = 0
-        self._since_s: float | None = None
+        self.progress = Progress()
+        self._updated_s = 0.0
+        self._is_counting = False  # at the last look, this master has led, and all members have answered
         self._had_older = False
         self._refused: set[str] = set()
 
@@ -91,11 +102,19 @@ class LevelRise:
         Raises:   NotLeader, DiskFull, …: it was not raised.
         """
         if not self._master.is_serving:
-            self._since_s, self._had_older = None, False
+            self._is_counting = self._had_older = False
             self._refused.clear()
+            if self._clock.monotonic_s() - self._updated_s > INHERITED_MAX_S:
+                self.progress = Progress()
             return
         await self._refuse_older()
         await self._raise_if_due()
+
+    def inherit(self, progress: Progress) -> None:
+        """Take over the progress that the leader has reported to this standby."""
+        if not self._master.is_serving:
+            self.progress = progress
+            self._updated_s = self._clock.monotonic_s()
 
     async def before_serving(self) -> None:
         """Take a new leader's first look. A cluster that is stopped before its first rise would count as upgraded.
@@ -108,20 +127,25 @@ class LevelRise:
     async def _raise_if_due(self) -> None:
         levels = [_level_of(peer) for peer in self._others()]
         self._had_older |= any(level is not None and level < self._supported for level in levels)
-        common = min([self._supported, *(level or 0 for level in levels)])
-        if None in levels:
-            self._since_s = None
-        elif self._since_s is None or common != self._common:
-            self._since_s = self._clock.monotonic_s()
-        self._common = common
+        self._count_time(levels)
         if self._wait_s() == 0:
             before = self.level()
             await self._submit(self._raise)
             if (level := self.level()) > before:
                 log.info("The feature level is now %d, which all masters support. Older versions cannot join.", level)
 
+    def _count_time(self, levels: Sequence[int | None]) -> None:
+        now_s, have_all_answered = self._clock.monotonic_s(), None not in levels
+        common = min([self._supported, *(level for level in levels if level is not None)])
+        if common < self.progress.level or (have_all_answered and common > self.progress.level):
+            self.progress = Progress(common)
+        elif have_all_answered and self._is_counting:
+            self.progress = Progress(common, self.progress.waited_s + now_s - self._updated_s)
+        self._updated_s = now_s
+        self._is_counting = have_all_answered
+
     def _raise(self, batch: Batch) -> None:
-        level, levels = self._common, [_level_of(peer) for peer in self._others()]
+        level, levels = self.progress.level, [_level_of(peer) for peer in self._others()]
         if features.level_of(batch.tx) < level and all(each is not None and each >= level for each in levels):
             batch.emit(FeatureLevelEntry(level))
 
@@ -140,11 +164,11 @@ class LevelRise:
         """Return in how many seconds the level rises; None: not as long as nothing changes."""
         with self._master.committed_state() as tx:
             level, root = features.level_of(tx), tx.get(INODES, ROOT_INODE_ID)
-        if self._since_s is None or self._common <= level or not self._conf().boolean(ENABLED):
+        if not self._is_counting or self.progress.level <= level or not self._conf().boolean(ENABLED):
             return None
         if root is not None and root.creation_time_ms >= self._master.start_time_ms and not self._had_older:
             return 0
-        return max(0.0, self._since_s + self._conf().duration_ms(DELAY) / 1000 - self._clock.monotonic_s())
+        return max(0.0, self._conf().duration_ms(DELAY) / 1000 - self.progress.waited_s)
 
     def _others(self) -> Sequence[PeerStatus]:
         return [peer for peer in self._status().peers if not peer.is_leader]
@@ -176,7 +200,10 @@ class LevelRise:
         ]
         if missing:
             return f"Level {wanted} needs a newer version on all masters: {', '.join(missing)}."
-        return f"It rises to {wanted} in {self._wait_s() or 0:.0f} s, unless a master returns to an older version."
+        if (wait_s := self._wait_s()) is None:  # the last member has answered since the last look
+            waited_s = self.progress.waited_s if self.progress.level == wanted else 0.0
+            wait_s = max(0.0, self._conf().duration_ms(DELAY) / 1000 - waited_s)
+        return f"It rises to {wanted} in {wait_s:.0f} s, unless a master returns to an older version."
 
 
 def _level_of(peer: PeerStatus) -> int | None:

@@ -15,6 +15,7 @@ from msgspec import Struct
 from pyalluxio.errors import NotFound, ResourceExhausted
 from pyalluxio.master.cluster.config_report import Reported, ServerConfiguration, reported_properties
 from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
+from pyalluxio.master.cluster.level_rise import Progress
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.problems_pb2 import HostReport
 from pyalluxio.wire.server.handlers import Call
@@ -181,7 +182,14 @@ class Masters:
 class MetaMasterMasterService:
     """`alluxio.grpc.meta.MetaMasterMasterService`; official standbys call it too."""
 
-    def __init__(self, masters: Masters, now_ms: Callable[[], int], evidence: EvidenceMessages | None = None) -> None:
+    def __init__(
+        self,
+        masters: Masters,
+        now_ms: Callable[[], int],
+        evidence: EvidenceMessages | None = None,
+        level_progress: Callable[[], Progress] = Progress,
+    ) -> None:
+        self._level_progress = level_progress
         self._masters = masters
         self._evidence = evidence
         self._now_ms = now_ms
@@ -204,4 +212,7 @@ class MetaMasterMasterService:
             request.masterId, self._now_ms(), request.host if request.HasField("host") else None
         )
         command = pb.MetaCommand.MetaCommand_Nothing if is_known else pb.MetaCommand.MetaCommand_Register
-        return pb.MasterHeartbeatPResponse(command=command, evidence=evidence)
+        level, waited_s = self._level_progress()
+        return pb.MasterHeartbeatPResponse(
+            command=command, evidence=evidence, commonLevel=level, commonLevelMs=int(1000 * waited_s)
+        )

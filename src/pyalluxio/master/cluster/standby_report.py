@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from pyalluxio.errors import AlluxioError, NoLeader
 from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
+from pyalluxio.master.cluster.level_rise import Progress
 from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import meta_master_pb2 as pb
@@ -68,6 +69,7 @@ class StandbyReport:
         *,
         interval_s: float = INTERVAL_S,
         evidence: EvidenceMessages | None = None,
+        on_level_progress: Callable[[Progress], None] = lambda _: None,
     ) -> None:
         """stands_by   whether another master is known to lead"""
         self._identity = identity
@@ -76,6 +78,7 @@ class StandbyReport:
         self._stands_by = stands_by
         self._interval_s = interval_s
         self._evidence = evidence
+        self._on_level_progress = on_level_progress
         self._evidence_after = 0
         self._changed = asyncio.Event()
         self._channel: Channel | None = None
@@ -120,6 +123,7 @@ class StandbyReport:
         if self._master_id is None:
             await self._register()
         answer = await self._heartbeat(self._master_id)
+        self._on_level_progress(Progress(answer.commonLevel, answer.commonLevelMs / 1000))
         if answer.command == pb.MetaCommand.MetaCommand_Register:
             await self._register()
         for _ in range(BATCHES_MAX):

@@ -15,6 +15,7 @@ import uuid
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Protocol
 
+from pyalluxio import __version__
 from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.admin.problems import Problem
 from pyalluxio.errors import (
@@ -26,6 +27,7 @@ from pyalluxio.errors import (
     ReconfigurationInProgress,
 )
 from pyalluxio.journal.status import JournalStatus, PeerStatus
+from pyalluxio.master.cluster.takeovers import Leadership
 from pyalluxio.raft.messages import Peer, Role
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
@@ -73,6 +75,7 @@ class JournalMasterClientService:
         feature_level: Callable[[], int] = int,
         feature_level_outlook: Callable[[], str] = str,
         problems: Callable[[str | None], Awaitable[Sequence[Problem]]] | None = None,
+        leaders: Sequence[Leadership] = (),
     ) -> None:
         """Administer `quorum`.
 
@@ -88,6 +91,7 @@ class JournalMasterClientService:
         feature_level         the journaled feature level
         feature_level_outlook whether it will rise, and which members prevent it
         problems              those that this master sees, for a user or (None) for a visitor of the pages
+        leaders               the recent ones; the caller keeps this list current
         """
         self._quorum = quorum
         self._own_address = own_address
@@ -101,6 +105,7 @@ class JournalMasterClientService:
         self._feature_level = feature_level
         self._feature_level_outlook = feature_level_outlook
         self._problems = problems
+        self._leaders = leaders
         self._transfers: BoundedMap[str, str] = BoundedMap(TRANSFERS_KEPT_MAX)
         self._transfer: asyncio.Task[None] | None = None
 
@@ -131,7 +136,12 @@ class JournalMasterClientService:
             featureLevel=self._feature_level(),
             featureLevelOutlook=self._feature_level_outlook(),
             problems=problems,
+            release=__version__,
         )
+        for each in self._leaders:
+            if each.gap_s is not None and self._rpc_address is not None:
+                leader, gap_ms = self._rpc_address(each.leader), int(1000 * each.gap_s)
+                response.failovers.add(term=each.term, leader=leader, atMs=each.since_ms, gapMs=gap_ms)
         if status.leader_since_ms is not None:
             response.leaderSinceMs = status.leader_since_ms
         members = {peer.address for peer in status.configuration.peers}

@@ -12,6 +12,7 @@ from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.cluster.config_report import ServerConfiguration, answer, servers_of
 from pyalluxio.master.cluster.masters import MasterRow
+from pyalluxio.master.cluster.programs import ENDPOINT, Programs
 from pyalluxio.master.rpc.configuration_service import CurrentConfiguration
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import BuildVersion, NetAddress
@@ -20,6 +21,7 @@ from pyalluxio.wire.server.handlers import Call
 SERVICE = "alluxio.grpc.meta.MetaMasterClientService"
 PROXY_SERVICE = "alluxio.grpc.meta.MetaMasterProxyService"
 PROXIES_MAX = 10_000
+PROXY_HEARTBEAT_MS = 10_000  # the default of alluxio.proxy.master.heartbeat.interval
 
 
 class MasterStatus(Struct, frozen=True):
@@ -216,12 +218,17 @@ class Proxies:
 class MetaMasterProxyService:
     """`alluxio.grpc.meta.MetaMasterProxyService`."""
 
-    def __init__(self, proxies: Proxies, now_ms: Callable[[], int]) -> None:
+    def __init__(self, proxies: Proxies, programs: Programs, now_ms: Callable[[], int]) -> None:
         self._proxies = proxies
+        self._programs = programs
         self._now_ms = now_ms
 
     async def proxy_heartbeat(self, request: pb.ProxyHeartbeatPRequest, call: Call) -> pb.ProxyHeartbeatPResponse:
         self._proxies.heartbeat(request.options, self._now_ms())
+        address, build = request.options.proxyAddress, request.options.version
+        if not build.revision:  # which only official proxies have
+            name = f"{address.host}:{address.rpcPort}"
+            self._programs.report(ENDPOINT, name, build.version, call.caller, self._now_ms(), PROXY_HEARTBEAT_MS)
         return pb.ProxyHeartbeatPResponse()
 
 

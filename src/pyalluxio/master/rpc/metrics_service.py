@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.cluster.cluster_metrics import ClusterMetrics
+from pyalluxio.master.cluster.programs import MOUNT
 from pyalluxio.obs.exposition import Numbers
 from pyalluxio.wire.auth.callers import address_of
 from pyalluxio.wire.gen import metric_master_pb2 as pb
@@ -50,6 +51,10 @@ class MetricsMasterClientService:
                 self._metrics.slow_clients.add(address_of(call.caller.peer()), reported.unlinkedWorkers, self._now_ms())
             if reported.busyMountPercent > 0 and call.caller is not None:
                 self._metrics.busy_mounts.add(address_of(call.caller.peer()), reported.busyMountPercent, self._now_ms())
+            for folder in reported.mountedFolders:
+                self._metrics.programs.report(
+                    MOUNT, folder.name, folder.release, call.caller, self._now_ms(), folder.nextReportMs
+                )
         return pb.MetricsHeartbeatPResponse()
 
     async def get_metrics(self, request: pb.GetMetricsPOptions, call: Call) -> pb.GetMetricsPResponse:

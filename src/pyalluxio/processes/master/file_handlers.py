@@ -53,7 +53,8 @@ def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handl
     keys = HiddenKeyService(master.file_system, master.metadata)
     handlers += handlers_of(hidden_keys.SERVICE, keys)
     handlers += handlers_of(
-        sessions.SERVICE, SessionService(master.file_system, master.metadata, master.sessions, master.holding)
+        sessions.SERVICE,
+        SessionService(master.file_system, master.metadata, master.sessions, master.holding, master.metrics.programs),
     )
     if master.conf.duration_ms("alluxio.user.file.metadata.sync.interval") < 0:
         cache = ReplyCache(master.version)

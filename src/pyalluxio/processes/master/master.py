@@ -280,6 +280,7 @@ class MasterProcess:
             credentials=credentials,
             workers_allowed=workers_allowed,
             masters_allowed=self._admission,
+            level_progress=lambda: level.progress,
         )
         served = [*handlers(parts), *handlers_of(process_service.SERVICE, process)]
         if not is_secure:
@@ -298,7 +299,9 @@ class MasterProcess:
         options = server_options(conf, "master", self._tls)
         server_of = functools.partial(
             Server,
-            authenticator=authenticator(conf, groups, verifier),
+            authenticator=dataclasses.replace(
+                authenticator(conf, groups, verifier), on_login=master.metrics.programs.login
+            ),
             engine=conf.enum("alluxio.master.rpc.engine").lower(),
             on_fatal=self._fail,
             times=master.call_times,
@@ -318,7 +321,7 @@ class MasterProcess:
         )
         job_port = JobPort(job_port_of(conf), job_handlers(parts, served, official), job_server_of)
         self._rpc_port, self._web_port = pages.rpc_port, pages.web_port = server.port, web.port
-        report = self._standby_report(master, user, pages.hosts)
+        report = self._standby_report(master, user, pages.hosts, level)
         catch_up = self._catch_up(state, node, master, user, rpc_address)
         try:
             web.start()
@@ -465,7 +468,7 @@ class MasterProcess:
             f"`alluxio journal format` on this host, then `alluxio {start}`."
         )
 
-    def _standby_report(self, master: Master, user: str, hosts: HostFacts) -> StandbyReport:
+    def _standby_report(self, master: Master, user: str, hosts: HostFacts, level: LevelRise) -> StandbyReport:
         conf = self._conf
         key = "alluxio.master.standby.heartbeat.interval"
         options = self._options_to_masters(user)
@@ -485,6 +488,7 @@ class MasterProcess:
             lambda: master.pipeline.stands_by,
             interval_s=conf.duration_ms(key) / 1000 if conf.is_set_by_user(key) else REPORT_INTERVAL_S,
             evidence=master.evidence,
+            on_level_progress=level.inherit,
         )
 
     def _options_to_masters(self, user: str) -> ChannelOptions:
@@ -552,6 +556,7 @@ class MasterProcess:
             feature_level=level.level,
             feature_level_outlook=level.outlook,
             problems=pages.problems,
+            leaders=master.takeovers.leaders,
         )
 
     def _admit(self, master: Master, user: str, address: str) -> None:

@@ -248,6 +248,7 @@ class MasterPages:
             leftover_paths = sorted(filter(None, map(Listed(context).path_of, left)))
             patterns = master.file_system.costly_writes.patterns(master.clock.monotonic_s())
             costly_renames, costly_appends = (each and _as_visible(context, each) for each in patterns)
+            is_outsider = master.file_system.settings.is_secure and (user == VISITOR or bool(context.terms.paths))
             has_open_mounts = is_serving and is_open_by_default(context)
             age_costs = master.cache_use.age_costs(context) if is_serving else []
         gauges = {**own_gauges(master), **journal_gauges(journal, disk)}
@@ -308,6 +309,7 @@ class MasterPages:
             counters=self._counters() if is_serving else {},
             host_reports=self.hosts.reports() if is_serving else {},
             standbys=master.masters.standbys(now_ms) if is_serving else (),
+            programs=master.metrics.programs.of_other_versions(now_ms, shows_folders=not is_outsider),
             differing_settings=self.hosts.differing_settings() if is_serving else {},
             certificates=expiring_certificates(self._tls),
             open_ports=open_ports(master.conf),

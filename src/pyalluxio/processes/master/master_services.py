@@ -24,6 +24,7 @@ from pyalluxio.master.auth.credentials import Credentials
 from pyalluxio.master.backup.backups import Backups
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.cluster import masters
+from pyalluxio.master.cluster.level_rise import Progress
 from pyalluxio.master.cluster.masters import MetaMasterMasterService
 from pyalluxio.master.jobs.official_jobs import OfficialJobs
 from pyalluxio.master.master import Master
@@ -116,6 +117,7 @@ class Parts(Struct, frozen=True):
     waits: Callable[[ReadContext], Sequence[Wait]]
     workers_allowed: WorkerAdmission
     masters_allowed: Admission | None = None
+    level_progress: Callable[[], Progress] = Progress
 
 
 def handlers(parts: Parts) -> list[Handler]:
@@ -207,8 +209,12 @@ def handlers(parts: Parts) -> list[Handler]:
         *handlers_of("alluxio.grpc.block.BlockMasterClientService", of_blocks),
         *handlers_of(configuration_service.SERVICE, configuration, open_rpcs=configuration_service.OPEN_RPCS),
         *(handler for handler in of_meta if handler.method.name not in OF_EVERY_MASTER),
-        *handlers_of(meta_service.PROXY_SERVICE, MetaMasterProxyService(proxies, clock.now_ms)),
-        *of_masters(masters.SERVICE, MetaMasterMasterService(master.masters, clock.now_ms, evidence)),
+        *handlers_of(
+            meta_service.PROXY_SERVICE, MetaMasterProxyService(proxies, master.metrics.programs, clock.now_ms)
+        ),
+        *of_masters(
+            masters.SERVICE, MetaMasterMasterService(master.masters, clock.now_ms, evidence, parts.level_progress)
+        ),
         *handlers_of(metrics_service.SERVICE, metrics),
         *handlers_of(job_service.SERVICE, jobs),
         *handlers_of(quota_service.SERVICE, QuotaService(master.file_system, master.metadata, master.shares)),

@@ -1,6 +1,6 @@
 """Keeps a host's list of masters, its certificate and its copy of the cache's settings current.
 
-It runs in the proxy, which every host has.
+It runs in the proxy, which every host has. It also reports the mounted folders that an upgrade has left behind.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, master_rpc_addresses
 from pyalluxio.conf.up_cluster import CACHE_SETTINGS
 from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.processes import mount_reports
 from pyalluxio.processes.setup import authority, secure_files
 from pyalluxio.processes.share import host_certificate, settings
 from pyalluxio.wire.gen import join_pb2, version_pb2
@@ -34,6 +35,8 @@ INTERVAL_S: Final = 3.0
 async def run(conf: Configuration) -> None:
     """Look after the files until this task is cancelled."""
     client = MasterClient.of(conf, master_rpc_addresses(conf), channel_options(conf))
+    cache_folder = secure_files.folder_of(conf).parents[1]
+    reporting = asyncio.create_task(mount_reports.report_older(client, cache_folder), name="older-mounts")
     is_failing = False
     try:
         while True:
@@ -46,6 +49,7 @@ async def run(conf: Configuration) -> None:
                 is_failing = True
             await asyncio.sleep(INTERVAL_S)
     finally:
+        reporting.cancel()
         await client.close()
 
 

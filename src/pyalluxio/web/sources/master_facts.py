@@ -13,6 +13,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.journal.status import JournalStatus
 from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.cluster.masters import StandbyFacts
+from pyalluxio.master.cluster.programs import Program
 from pyalluxio.master.cluster.takeovers import Leadership
 from pyalluxio.master.metastore.journal_disk import JournalDisk
 from pyalluxio.master.namespace.storage.costly_writes import Pattern
@@ -66,6 +67,7 @@ class MasterFacts(Struct, frozen=True):
     journal_disk     None while it does not respond
     host_reports     of the leader, its standbys and the live workers, by their addresses
     standbys         those that report to this leader
+    programs         mounted folders, endpoints and clients of another version than this master
     differing_settings  the servers on which a property is not as on the leader, by its name
     certificates     those of this master that expire soon
     open_ports       what anyone can do to this master without secure mode, and the next step
@@ -122,6 +124,7 @@ class MasterFacts(Struct, frozen=True):
     system_status: str = "IDLE"
     host_reports: Mapping[str, HostReport] = field(default_factory=dict)
     standbys: Sequence[StandbyFacts] = ()
+    programs: Sequence[Program] = ()
     differing_settings: Mapping[str, Sequence[str]] = field(default_factory=dict)
     certificates: Sequence[ExpiringCertificate] = ()
     open_ports: tuple[str, str] | None = None

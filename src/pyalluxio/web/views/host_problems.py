@@ -6,7 +6,6 @@ unreached only after it has run for so long that all would have reached it.
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -14,6 +13,7 @@ from pyalluxio import __version__
 from pyalluxio.client.admin.problems import (
     CERTIFICATE_EXPIRES,
     ERROR,
+    MIXED_VERSIONS,
     SETTINGS_PENDING,
     UNREACHED_MASTERS,
     UNREACHED_WORKERS,
@@ -22,6 +22,7 @@ from pyalluxio.client.admin.problems import (
     Problem,
 )
 from pyalluxio.master.blocks.workers import WorkerState
+from pyalluxio.master.cluster.programs import CLIENT, MOUNT, Program
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.passwords import without_passwords
 from pyalluxio.web.sources.master_facts import MasterFacts
@@ -29,9 +30,11 @@ from pyalluxio.web.views.quorum import QuorumView
 from pyalluxio.web.views.words import NAMED_MAX, named
 from pyalluxio.wire.auth import expiry
 from pyalluxio.wire.gen.problems_pb2 import ExpiringCertificate, StorageFault
+from pyalluxio.wire.releases import is_release
 
 STEADY_MS = 15_000
 OLDER = "0.5 or older"
+VERSIONS_NAMED_MAX = 20
 
 
 def of_storages(facts: MasterFacts) -> Iterator[Problem]:
@@ -161,19 +164,22 @@ def of_certificates(
 
 def of_versions(facts: MasterFacts) -> Iterator[Problem]:
     """Official servers do not count: a worker of theirs has the id of a commit in place of a version."""
-    by_version: defaultdict[str, list[str]] = defaultdict(list, {__version__: [facts.address]})
-    for standby in facts.standbys:
-        by_version[standby.report.version if standby.report else OLDER].append(standby.address)
-    for worker in facts.in_state(WorkerState.LIVE):
-        if re.fullmatch(r"\d+\.\d+[\w.+]{0,40}", worker.revision):
-            by_version[worker.revision].append(worker.address.name)
-    if len(by_version) > 1:
-        parts = [f"{version} on {named(servers)}" for version, servers in sorted(by_version.items())[:NAMED_MAX]]
-        others = sorted(
-            server for version, servers in by_version.items() if version != __version__ for server in servers
-        )
-        text = f"The servers run different versions: {'; '.join(parts)}."
-        yield Problem("mixed-versions", WARNING, text, "Finish the upgrade, host by host.", servers=tuple(others))
+    servers = [Program("master", one.address, one.report.version if one.report else OLDER) for one in facts.standbys]
+    live = facts.in_state(WorkerState.LIVE)
+    servers += [Program("worker", one.address.name, one.revision) for one in live if is_release(one.revision)]
+    others = [server for server in servers if server.version != __version__]
+    # Servers log in like clients. So clients are only named when all servers are upgraded.
+    others += [each for each in facts.programs if each.kind != CLIENT or not others]
+    if not others:
+        return
+    names = [f"the {each.kind} {each.name} ({each.version})" for each in others[:VERSIONS_NAMED_MAX]]
+    if rest_count := len(others) - len(names):
+        names.append(f"and {rest_count:,} more")
+    text = f"The leader runs version {__version__}, but these do not: {', '.join(names)}."
+    fix = "Finish the upgrade, host by host."
+    if any(each.kind in (MOUNT, CLIENT) for each in others):
+        fix += " `alluxio status` on a host lists its mounted folders, and `alluxio fuse upgrade FOLDER` upgrades one."
+    yield Problem(MIXED_VERSIONS, WARNING, text, fix, servers=tuple(sorted({each.server for each in others})))
 
 
 def of_settings(facts: MasterFacts) -> Iterator[Problem]:

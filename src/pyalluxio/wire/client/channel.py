@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import grpc
 from grpc import aio
 
+from pyalluxio import __version__
 from pyalluxio.errors import (
     AlluxioError,
     Cancelled,
@@ -230,6 +231,7 @@ class Channel:
             message=message,
             canRenew=None if options.token is None else True,
             directVersion=VERSION if options.direct_calls else None,
+            release=__version__,
         )
         rpc = method(_SASL_SERVICE, "authenticate")
         headers = ((HEADER, current_id() or new_id()),)

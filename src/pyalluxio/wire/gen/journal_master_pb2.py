@@ -17,19 +17,19 @@ from pyalluxio.wire.gen import common_pb2 as pyalluxio_dot_wire_dot_gen_dot_comm
 from pyalluxio.wire.gen import problems_pb2 as pyalluxio_dot_wire_dot_gen_dot_problems__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\'pyalluxio/wire/gen/journal_master.proto\x12\x14\x61lluxio.grpc.journal\x1a\x1fpyalluxio/wire/gen/common.proto\x1a!pyalluxio/wire/gen/problems.proto\"\xa3\x02\n\x10QuorumServerInfo\x12/\n\rserverAddress\x18\x01 \x01(\x0b\x32\x18.alluxio.grpc.NetAddress\x12<\n\x0bserverState\x18\x02 \x01(\x0e\x32\'.alluxio.grpc.journal.QuorumServerState\x12\x10\n\x08isLeader\x18\x03 \x01(\x08\x12\x10\n\x08priority\x18\x04 \x01(\x05\x12\x13\n\nmatchIndex\x18\x91N \x01(\x03\x12\x13\n\nlagEntries\x18\x92N \x01(\x03\x12\x16\n\rlastContactMs\x18\x93N \x01(\x03\x12\x0e\n\x05votes\x18\x94N \x01(\x08\x12\x15\n\x0cisRecovering\x18\x95N \x01(\x08\x12\x13\n\nrpcAddress\x18\x96N \x01(\t\"u\n\x15GetQuorumInfoPOptions\x12\x12\n\tanyMember\x18\x91N \x01(\x08\x12\x0f\n\x06\x61\x64mits\x18\x92N \x01(\t\x12\x37\n\x0bproblemsFor\x18\x93N \x01(\x0e\x32!.pyalluxio.problems.ProblemReader\"U\n\x15GetQuorumInfoPRequest\x12<\n\x07options\x18\x01 \x01(\x0b\x32+.alluxio.grpc.journal.GetQuorumInfoPOptions\"\xa0\x03\n\x16GetQuorumInfoPResponse\x12\x33\n\x06\x64omain\x18\x01 \x01(\x0e\x32#.alluxio.grpc.journal.JournalDomain\x12:\n\nserverInfo\x18\x02 \x03(\x0b\x32&.alluxio.grpc.journal.QuorumServerInfo\x12\r\n\x04term\x18\x91N \x01(\x03\x12\x13\n\nansweredBy\x18\x92N \x01(\t\x12\x12\n\tisServing\x18\x93N \x01(\x08\x12\x17\n\x0enoLeaderReason\x18\x94N \x01(\t\x12\x16\n\rleaderSinceMs\x18\x95N \x01(\x03\x12\x12\n\tlastIndex\x18\x96N \x01(\x03\x12\x10\n\x07webPort\x18\x97N \x01(\x05\x12\x19\n\x10leaderRpcAddress\x18\x98N \x01(\t\x12\x15\n\x0c\x66\x65\x61tureLevel\x18\x99N \x01(\x05\x12\x1c\n\x13\x66\x65\x61tureLevelOutlook\x18\x9aN \x01(\t\x12\x36\n\x08problems\x18\x9bN \x01(\x0b\x32#.pyalluxio.problems.ClusterProblems\"\x1c\n\x1aRemoveQuorumServerPOptions\"\x90\x01\n\x1aRemoveQuorumServerPRequest\x12\x41\n\x07options\x18\x01 \x01(\x0b\x32\x30.alluxio.grpc.journal.RemoveQuorumServerPOptions\x12/\n\rserverAddress\x18\x02 \x01(\x0b\x32\x18.alluxio.grpc.NetAddress\"\x1d\n\x1bRemoveQuorumServerPResponse\"\x1c\n\x1aTransferLeadershipPOptions\"\x90\x01\n\x1aTransferLeadershipPRequest\x12\x41\n\x07options\x18\x01 \x01(\x0b\x32\x30.alluxio.grpc.journal.TransferLeadershipPOptions\x12/\n\rserverAddress\x18\x02 \x01(\x0b\x32\x18.alluxio.grpc.NetAddress\"1\n\x1bTransferLeadershipPResponse\x12\x12\n\ntransferId\x18\x01 \x02(\t\"\x19\n\x17ResetPrioritiesPOptions\"Y\n\x17ResetPrioritiesPRequest\x12>\n\x07options\x18\x01 \x01(\x0b\x32-.alluxio.grpc.journal.ResetPrioritiesPOptions\"\x1a\n\x18ResetPrioritiesPResponse\"$\n\x15TransferLeaderMessage\x12\x0b\n\x03msg\x18\x01 \x01(\t\"!\n\x1fGetTransferLeaderMessageOptions\"6\n GetTransferLeaderMessagePRequest\x12\x12\n\ntransferId\x18\x01 \x02(\t\"b\n!GetTransferLeaderMessagePResponse\x12=\n\x08transMsg\x18\x01 \x02(\x0b\x32+.alluxio.grpc.journal.TransferLeaderMessage\"\x16\n\x14GetNodeStatePRequest\"L\n\x15GetNodeStatePResponse\x12\x33\n\nnode_state\x18\x01 \x01(\x0e\x32\x1f.alluxio.grpc.journal.NodeState*3\n\x11QuorumServerState\x12\r\n\tAVAILABLE\x10\x01\x12\x0f\n\x0bUNAVAILABLE\x10\x02*+\n\rJournalDomain\x12\n\n\x06MASTER\x10\x01\x12\x0e\n\nJOB_MASTER\x10\x02*%\n\tNodeState\x12\x0b\n\x07STANDBY\x10\x00\x12\x0b\n\x07PRIMARY\x10\x01\x32\xe7\x05\n\x1aJournalMasterClientService\x12j\n\rGetQuorumInfo\x12+.alluxio.grpc.journal.GetQuorumInfoPRequest\x1a,.alluxio.grpc.journal.GetQuorumInfoPResponse\x12y\n\x12RemoveQuorumServer\x12\x30.alluxio.grpc.journal.RemoveQuorumServerPRequest\x1a\x31.alluxio.grpc.journal.RemoveQuorumServerPResponse\x12y\n\x12TransferLeadership\x12\x30.alluxio.grpc.journal.TransferLeadershipPRequest\x1a\x31.alluxio.grpc.journal.TransferLeadershipPResponse\x12p\n\x0fResetPriorities\x12-.alluxio.grpc.journal.ResetPrioritiesPRequest\x1a..alluxio.grpc.journal.ResetPrioritiesPResponse\x12\x8b\x01\n\x18GetTransferLeaderMessage\x12\x36.alluxio.grpc.journal.GetTransferLeaderMessagePRequest\x1a\x37.alluxio.grpc.journal.GetTransferLeaderMessagePResponse\x12g\n\x0cGetNodeState\x12*.alluxio.grpc.journal.GetNodeStatePRequest\x1a+.alluxio.grpc.journal.GetNodeStatePResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\'pyalluxio/wire/gen/journal_master.proto\x12\x14\x61lluxio.grpc.journal\x1a\x1fpyalluxio/wire/gen/common.proto\x1a!pyalluxio/wire/gen/problems.proto\"\xa3\x02\n\x10QuorumServerInfo\x12/\n\rserverAddress\x18\x01 \x01(\x0b\x32\x18.alluxio.grpc.NetAddress\x12<\n\x0bserverState\x18\x02 \x01(\x0e\x32\'.alluxio.grpc.journal.QuorumServerState\x12\x10\n\x08isLeader\x18\x03 \x01(\x08\x12\x10\n\x08priority\x18\x04 \x01(\x05\x12\x13\n\nmatchIndex\x18\x91N \x01(\x03\x12\x13\n\nlagEntries\x18\x92N \x01(\x03\x12\x16\n\rlastContactMs\x18\x93N \x01(\x03\x12\x0e\n\x05votes\x18\x94N \x01(\x08\x12\x15\n\x0cisRecovering\x18\x95N \x01(\x08\x12\x13\n\nrpcAddress\x18\x96N \x01(\t\"u\n\x15GetQuorumInfoPOptions\x12\x12\n\tanyMember\x18\x91N \x01(\x08\x12\x0f\n\x06\x61\x64mits\x18\x92N \x01(\t\x12\x37\n\x0bproblemsFor\x18\x93N \x01(\x0e\x32!.pyalluxio.problems.ProblemReader\"U\n\x15GetQuorumInfoPRequest\x12<\n\x07options\x18\x01 \x01(\x0b\x32+.alluxio.grpc.journal.GetQuorumInfoPOptions\"\xe4\x03\n\x16GetQuorumInfoPResponse\x12\x33\n\x06\x64omain\x18\x01 \x01(\x0e\x32#.alluxio.grpc.journal.JournalDomain\x12:\n\nserverInfo\x18\x02 \x03(\x0b\x32&.alluxio.grpc.journal.QuorumServerInfo\x12\r\n\x04term\x18\x91N \x01(\x03\x12\x13\n\nansweredBy\x18\x92N \x01(\t\x12\x12\n\tisServing\x18\x93N \x01(\x08\x12\x17\n\x0enoLeaderReason\x18\x94N \x01(\t\x12\x16\n\rleaderSinceMs\x18\x95N \x01(\x03\x12\x12\n\tlastIndex\x18\x96N \x01(\x03\x12\x10\n\x07webPort\x18\x97N \x01(\x05\x12\x19\n\x10leaderRpcAddress\x18\x98N \x01(\t\x12\x15\n\x0c\x66\x65\x61tureLevel\x18\x99N \x01(\x05\x12\x1c\n\x13\x66\x65\x61tureLevelOutlook\x18\x9aN \x01(\t\x12\x36\n\x08problems\x18\x9bN \x01(\x0b\x32#.pyalluxio.problems.ClusterProblems\x12\x10\n\x07release\x18\xd8O \x01(\t\x12\x30\n\tfailovers\x18\xd9O \x03(\x0b\x32\x1c.pyalluxio.problems.Failover\"\x1c\n\x1aRemoveQuorumServerPOptions\"\x90\x01\n\x1aRemoveQuorumServerPRequest\x12\x41\n\x07options\x18\x01 \x01(\x0b\x32\x30.alluxio.grpc.journal.RemoveQuorumServerPOptions\x12/\n\rserverAddress\x18\x02 \x01(\x0b\x32\x18.alluxio.grpc.NetAddress\"\x1d\n\x1bRemoveQuorumServerPResponse\"\x1c\n\x1aTransferLeadershipPOptions\"\x90\x01\n\x1aTransferLeadershipPRequest\x12\x41\n\x07options\x18\x01 \x01(\x0b\x32\x30.alluxio.grpc.journal.TransferLeadershipPOptions\x12/\n\rserverAddress\x18\x02 \x01(\x0b\x32\x18.alluxio.grpc.NetAddress\"1\n\x1bTransferLeadershipPResponse\x12\x12\n\ntransferId\x18\x01 \x02(\t\"\x19\n\x17ResetPrioritiesPOptions\"Y\n\x17ResetPrioritiesPRequest\x12>\n\x07options\x18\x01 \x01(\x0b\x32-.alluxio.grpc.journal.ResetPrioritiesPOptions\"\x1a\n\x18ResetPrioritiesPResponse\"$\n\x15TransferLeaderMessage\x12\x0b\n\x03msg\x18\x01 \x01(\t\"!\n\x1fGetTransferLeaderMessageOptions\"6\n GetTransferLeaderMessagePRequest\x12\x12\n\ntransferId\x18\x01 \x02(\t\"b\n!GetTransferLeaderMessagePResponse\x12=\n\x08transMsg\x18\x01 \x02(\x0b\x32+.alluxio.grpc.journal.TransferLeaderMessage\"\x16\n\x14GetNodeStatePRequest\"L\n\x15GetNodeStatePResponse\x12\x33\n\nnode_state\x18\x01 \x01(\x0e\x32\x1f.alluxio.grpc.journal.NodeState*3\n\x11QuorumServerState\x12\r\n\tAVAILABLE\x10\x01\x12\x0f\n\x0bUNAVAILABLE\x10\x02*+\n\rJournalDomain\x12\n\n\x06MASTER\x10\x01\x12\x0e\n\nJOB_MASTER\x10\x02*%\n\tNodeState\x12\x0b\n\x07STANDBY\x10\x00\x12\x0b\n\x07PRIMARY\x10\x01\x32\xe7\x05\n\x1aJournalMasterClientService\x12j\n\rGetQuorumInfo\x12+.alluxio.grpc.journal.GetQuorumInfoPRequest\x1a,.alluxio.grpc.journal.GetQuorumInfoPResponse\x12y\n\x12RemoveQuorumServer\x12\x30.alluxio.grpc.journal.RemoveQuorumServerPRequest\x1a\x31.alluxio.grpc.journal.RemoveQuorumServerPResponse\x12y\n\x12TransferLeadership\x12\x30.alluxio.grpc.journal.TransferLeadershipPRequest\x1a\x31.alluxio.grpc.journal.TransferLeadershipPResponse\x12p\n\x0fResetPriorities\x12-.alluxio.grpc.journal.ResetPrioritiesPRequest\x1a..alluxio.grpc.journal.ResetPrioritiesPResponse\x12\x8b\x01\n\x18GetTransferLeaderMessage\x12\x36.alluxio.grpc.journal.GetTransferLeaderMessagePRequest\x1a\x37.alluxio.grpc.journal.GetTransferLeaderMessagePResponse\x12g\n\x0cGetNodeState\x12*.alluxio.grpc.journal.GetNodeStatePRequest\x1a+.alluxio.grpc.journal.GetNodeStatePResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.journal_master_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_QUORUMSERVERSTATE']._serialized_start=1965
-  _globals['_QUORUMSERVERSTATE']._serialized_end=2016
-  _globals['_JOURNALDOMAIN']._serialized_start=2018
-  _globals['_JOURNALDOMAIN']._serialized_end=2061
-  _globals['_NODESTATE']._serialized_start=2063
-  _globals['_NODESTATE']._serialized_end=2100
+  _globals['_QUORUMSERVERSTATE']._serialized_start=2033
+  _globals['_QUORUMSERVERSTATE']._serialized_end=2084
+  _globals['_JOURNALDOMAIN']._serialized_start=2086
+  _globals['_JOURNALDOMAIN']._serialized_end=2129
+  _globals['_NODESTATE']._serialized_start=2131
+  _globals['_NODESTATE']._serialized_end=2168
   _globals['_QUORUMSERVERINFO']._serialized_start=134
   _globals['_QUORUMSERVERINFO']._serialized_end=425
   _globals['_GETQUORUMINFOPOPTIONS']._serialized_start=427
@@ -37,37 +37,37 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETQUORUMINFOPREQUEST']._serialized_start=546
   _globals['_GETQUORUMINFOPREQUEST']._serialized_end=631
   _globals['_GETQUORUMINFOPRESPONSE']._serialized_start=634
-  _globals['_GETQUORUMINFOPRESPONSE']._serialized_end=1050
-  _globals['_REMOVEQUORUMSERVERPOPTIONS']._serialized_start=1052
-  _globals['_REMOVEQUORUMSERVERPOPTIONS']._serialized_end=1080
-  _globals['_REMOVEQUORUMSERVERPREQUEST']._serialized_start=1083
-  _globals['_REMOVEQUORUMSERVERPREQUEST']._serialized_end=1227
-  _globals['_REMOVEQUORUMSERVERPRESPONSE']._serialized_start=1229
-  _globals['_REMOVEQUORUMSERVERPRESPONSE']._serialized_end=1258
-  _globals['_TRANSFERLEADERSHIPPOPTIONS']._serialized_start=1260
-  _globals['_TRANSFERLEADERSHIPPOPTIONS']._serialized_end=1288
-  _globals['_TRANSFERLEADERSHIPPREQUEST']._serialized_start=1291
-  _globals['_TRANSFERLEADERSHIPPREQUEST']._serialized_end=1435
-  _globals['_TRANSFERLEADERSHIPPRESPONSE']._serialized_start=1437
-  _globals['_TRANSFERLEADERSHIPPRESPONSE']._serialized_end=1486
-  _globals['_RESETPRIORITIESPOPTIONS']._serialized_start=1488
-  _globals['_RESETPRIORITIESPOPTIONS']._serialized_end=1513
-  _globals['_RESETPRIORITIESPREQUEST']._serialized_start=1515
-  _globals['_RESETPRIORITIESPREQUEST']._serialized_end=1604
-  _globals['_RESETPRIORITIESPRESPONSE']._serialized_start=1606
-  _globals['_RESETPRIORITIESPRESPONSE']._serialized_end=1632
-  _globals['_TRANSFERLEADERMESSAGE']._serialized_start=1634
-  _globals['_TRANSFERLEADERMESSAGE']._serialized_end=1670
-  _globals['_GETTRANSFERLEADERMESSAGEOPTIONS']._serialized_start=1672
-  _globals['_GETTRANSFERLEADERMESSAGEOPTIONS']._serialized_end=1705
-  _globals['_GETTRANSFERLEADERMESSAGEPREQUEST']._serialized_start=1707
-  _globals['_GETTRANSFERLEADERMESSAGEPREQUEST']._serialized_end=1761
-  _globals['_GETTRANSFERLEADERMESSAGEPRESPONSE']._serialized_start=1763
-  _globals['_GETTRANSFERLEADERMESSAGEPRESPONSE']._serialized_end=1861
-  _globals['_GETNODESTATEPREQUEST']._serialized_start=1863
-  _globals['_GETNODESTATEPREQUEST']._serialized_end=1885
-  _globals['_GETNODESTATEPRESPONSE']._serialized_start=1887
-  _globals['_GETNODESTATEPRESPONSE']._serialized_end=1963
-  _globals['_JOURNALMASTERCLIENTSERVICE']._serialized_start=2103
-  _globals['_JOURNALMASTERCLIENTSERVICE']._serialized_end=2846
+  _globals['_GETQUORUMINFOPRESPONSE']._serialized_end=1118
+  _globals['_REMOVEQUORUMSERVERPOPTIONS']._serialized_start=1120
+  _globals['_REMOVEQUORUMSERVERPOPTIONS']._serialized_end=1148
+  _globals['_REMOVEQUORUMSERVERPREQUEST']._serialized_start=1151
+  _globals['_REMOVEQUORUMSERVERPREQUEST']._serialized_end=1295
+  _globals['_REMOVEQUORUMSERVERPRESPONSE']._serialized_start=1297
+  _globals['_REMOVEQUORUMSERVERPRESPONSE']._serialized_end=1326
+  _globals['_TRANSFERLEADERSHIPPOPTIONS']._serialized_start=1328
+  _globals['_TRANSFERLEADERSHIPPOPTIONS']._serialized_end=1356
+  _globals['_TRANSFERLEADERSHIPPREQUEST']._serialized_start=1359
+  _globals['_TRANSFERLEADERSHIPPREQUEST']._serialized_end=1503
+  _globals['_TRANSFERLEADERSHIPPRESPONSE']._serialized_start=1505
+  _globals['_TRANSFERLEADERSHIPPRESPONSE']._serialized_end=1554
+  _globals['_RESETPRIORITIESPOPTIONS']._serialized_start=1556
+  _globals['_RESETPRIORITIESPOPTIONS']._serialized_end=1581
+  _globals['_RESETPRIORITIESPREQUEST']._serialized_start=1583
+  _globals['_RESETPRIORITIESPREQUEST']._serialized_end=1672
+  _globals['_RESETPRIORITIESPRESPONSE']._serialized_start=1674
+  _globals['_RESETPRIORITIESPRESPONSE']._serialized_end=1700
+  _globals['_TRANSFERLEADERMESSAGE']._serialized_start=1702
+  _globals['_TRANSFERLEADERMESSAGE']._serialized_end=1738
+  _globals['_GETTRANSFERLEADERMESSAGEOPTIONS']._serialized_start=1740
+  _globals['_GETTRANSFERLEADERMESSAGEOPTIONS']._serialized_end=1773
+  _globals['_GETTRANSFERLEADERMESSAGEPREQUEST']._serialized_start=1775
+  _globals['_GETTRANSFERLEADERMESSAGEPREQUEST']._serialized_end=1829
+  _globals['_GETTRANSFERLEADERMESSAGEPRESPONSE']._serialized_start=1831
+  _globals['_GETTRANSFERLEADERMESSAGEPRESPONSE']._serialized_end=1929
+  _globals['_GETNODESTATEPREQUEST']._serialized_start=1931
+  _globals['_GETNODESTATEPREQUEST']._serialized_end=1953
+  _globals['_GETNODESTATEPRESPONSE']._serialized_start=1955
+  _globals['_GETNODESTATEPRESPONSE']._serialized_end=2031
+  _globals['_JOURNALMASTERCLIENTSERVICE']._serialized_start=2171
+  _globals['_JOURNALMASTERCLIENTSERVICE']._serialized_end=2914
 # @@protoc_insertion_point(module_scope)

@@ -71,7 +71,7 @@ class GetQuorumInfoPRequest(_message.Message):
     def __init__(self, options: _Optional[_Union[GetQuorumInfoPOptions, _Mapping]] = ...) -> None: ...
 
 class GetQuorumInfoPResponse(_message.Message):
-    __slots__ = ("domain", "serverInfo", "term", "answeredBy", "isServing", "noLeaderReason", "leaderSinceMs", "lastIndex", "webPort", "leaderRpcAddress", "featureLevel", "featureLevelOutlook", "problems")
+    __slots__ = ("domain", "serverInfo", "term", "answeredBy", "isServing", "noLeaderReason", "leaderSinceMs", "lastIndex", "webPort", "leaderRpcAddress", "featureLevel", "featureLevelOutlook", "problems", "release", "failovers")
     DOMAIN_FIELD_NUMBER: _ClassVar[int]
     SERVERINFO_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
@@ -85,6 +85,8 @@ class GetQuorumInfoPResponse(_message.Message):
     FEATURELEVEL_FIELD_NUMBER: _ClassVar[int]
     FEATURELEVELOUTLOOK_FIELD_NUMBER: _ClassVar[int]
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    FAILOVERS_FIELD_NUMBER: _ClassVar[int]
     domain: JournalDomain
     serverInfo: _containers.RepeatedCompositeFieldContainer[QuorumServerInfo]
     term: int
@@ -98,7 +100,9 @@ class GetQuorumInfoPResponse(_message.Message):
     featureLevel: int
     featureLevelOutlook: str
     problems: _problems_pb2.ClusterProblems
-    def __init__(self, domain: _Optional[_Union[JournalDomain, str]] = ..., serverInfo: _Optional[_Iterable[_Union[QuorumServerInfo, _Mapping]]] = ..., term: _Optional[int] = ..., answeredBy: _Optional[str] = ..., isServing: _Optional[bool] = ..., noLeaderReason: _Optional[str] = ..., leaderSinceMs: _Optional[int] = ..., lastIndex: _Optional[int] = ..., webPort: _Optional[int] = ..., leaderRpcAddress: _Optional[str] = ..., featureLevel: _Optional[int] = ..., featureLevelOutlook: _Optional[str] = ..., problems: _Optional[_Union[_problems_pb2.ClusterProblems, _Mapping]] = ...) -> None: ...
+    release: str
+    failovers: _containers.RepeatedCompositeFieldContainer[_problems_pb2.Failover]
+    def __init__(self, domain: _Optional[_Union[JournalDomain, str]] = ..., serverInfo: _Optional[_Iterable[_Union[QuorumServerInfo, _Mapping]]] = ..., term: _Optional[int] = ..., answeredBy: _Optional[str] = ..., isServing: _Optional[bool] = ..., noLeaderReason: _Optional[str] = ..., leaderSinceMs: _Optional[int] = ..., lastIndex: _Optional[int] = ..., webPort: _Optional[int] = ..., leaderRpcAddress: _Optional[str] = ..., featureLevel: _Optional[int] = ..., featureLevelOutlook: _Optional[str] = ..., problems: _Optional[_Union[_problems_pb2.ClusterProblems, _Mapping]] = ..., release: _Optional[str] = ..., failovers: _Optional[_Iterable[_Union[_problems_pb2.Failover, _Mapping]]] = ...) -> None: ...
 
 class RemoveQuorumServerPOptions(_message.Message):
     __slots__ = ()

@@ -461,12 +461,16 @@ class MasterHeartbeatPRequest(_message.Message):
     def __init__(self, masterId: _Optional[int] = ..., options: _Optional[_Union[MasterHeartbeatPOptions, _Mapping]] = ..., evidenceAfter: _Optional[int] = ..., host: _Optional[_Union[_problems_pb2.HostReport, _Mapping]] = ...) -> None: ...
 
 class MasterHeartbeatPResponse(_message.Message):
-    __slots__ = ("command", "evidence")
+    __slots__ = ("command", "evidence", "commonLevel", "commonLevelMs")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     EVIDENCE_FIELD_NUMBER: _ClassVar[int]
+    COMMONLEVEL_FIELD_NUMBER: _ClassVar[int]
+    COMMONLEVELMS_FIELD_NUMBER: _ClassVar[int]
     command: MetaCommand
     evidence: _evidence_pb2.EvidenceBatch
-    def __init__(self, command: _Optional[_Union[MetaCommand, str]] = ..., evidence: _Optional[_Union[_evidence_pb2.EvidenceBatch, _Mapping]] = ...) -> None: ...
+    commonLevel: int
+    commonLevelMs: int
+    def __init__(self, command: _Optional[_Union[MetaCommand, str]] = ..., evidence: _Optional[_Union[_evidence_pb2.EvidenceBatch, _Mapping]] = ..., commonLevel: _Optional[int] = ..., commonLevelMs: _Optional[int] = ...) -> None: ...
 
 class UpdateConfigurationPRequest(_message.Message):
     __slots__ = ("properties",)

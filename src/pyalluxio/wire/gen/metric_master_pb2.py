@@ -15,9 +15,10 @@ _sym_db = _symbol_database.Default()
 
 from pyalluxio.wire.gen import cache_use_pb2 as pyalluxio_dot_wire_dot_gen_dot_cache__use__pb2
 from pyalluxio.wire.gen import common_pb2 as pyalluxio_dot_wire_dot_gen_dot_common__pb2
+from pyalluxio.wire.gen import problems_pb2 as pyalluxio_dot_wire_dot_gen_dot_problems__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&pyalluxio/wire/gen/metric_master.proto\x12\x13\x61lluxio.grpc.metric\x1a\"pyalluxio/wire/gen/cache_use.proto\x1a\x1fpyalluxio/wire/gen/common.proto\"\x16\n\x14\x43learMetricsPRequest\"\x17\n\x15\x43learMetricsPResponse\"U\n\x18MetricsHeartbeatPOptions\x12\x39\n\rclientMetrics\x18\x01 \x03(\x0b\x32\".alluxio.grpc.metric.ClientMetrics\"\xaf\x01\n\rClientMetrics\x12\x0e\n\x06source\x18\x01 \x01(\t\x12%\n\x07metrics\x18\x02 \x03(\x0b\x32\x14.alluxio.grpc.Metric\x12\x32\n\tpageCache\x18\x91N \x01(\x0b\x32\x1e.pyalluxio.cache.PageCacheHits\x12\x18\n\x0funlinkedWorkers\x18\x92N \x03(\t\x12\x19\n\x10\x62usyMountPercent\x18\x93N \x01(\x05\"Z\n\x18MetricsHeartbeatPRequest\x12>\n\x07options\x18\x01 \x01(\x0b\x32-.alluxio.grpc.metric.MetricsHeartbeatPOptions\"\x1b\n\x19MetricsHeartbeatPResponse\"e\n\x0bMetricValue\x12\x13\n\x0b\x64oubleValue\x18\x01 \x01(\x01\x12\x13\n\x0bstringValue\x18\x02 \x01(\t\x12,\n\nmetricType\x18\x06 \x01(\x0e\x32\x18.alluxio.grpc.MetricType\"I\n\x12GetMetricsPOptions\x12\x33\n\x08\x63\x61\x63heUse\x18\x91N \x01(\x0b\x32 .pyalluxio.cache.CacheUseRequest\"\xdd\x01\n\x13GetMetricsPResponse\x12\x46\n\x07metrics\x18\x01 \x03(\x0b\x32\x35.alluxio.grpc.metric.GetMetricsPResponse.MetricsEntry\x12,\n\x08\x63\x61\x63heUse\x18\x91N \x01(\x0b\x32\x19.pyalluxio.cache.CacheUse\x1aP\n\x0cMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12/\n\x05value\x18\x02 \x01(\x0b\x32 .alluxio.grpc.metric.MetricValue:\x02\x38\x01\x32\xd7\x02\n\x1aMetricsMasterClientService\x12\x65\n\x0c\x43learMetrics\x12).alluxio.grpc.metric.ClearMetricsPRequest\x1a*.alluxio.grpc.metric.ClearMetricsPResponse\x12q\n\x10MetricsHeartbeat\x12-.alluxio.grpc.metric.MetricsHeartbeatPRequest\x1a..alluxio.grpc.metric.MetricsHeartbeatPResponse\x12_\n\nGetMetrics\x12\'.alluxio.grpc.metric.GetMetricsPOptions\x1a(.alluxio.grpc.metric.GetMetricsPResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&pyalluxio/wire/gen/metric_master.proto\x12\x13\x61lluxio.grpc.metric\x1a\"pyalluxio/wire/gen/cache_use.proto\x1a\x1fpyalluxio/wire/gen/common.proto\x1a!pyalluxio/wire/gen/problems.proto\"\x16\n\x14\x43learMetricsPRequest\"\x17\n\x15\x43learMetricsPResponse\"U\n\x18MetricsHeartbeatPOptions\x12\x39\n\rclientMetrics\x18\x01 \x03(\x0b\x32\".alluxio.grpc.metric.ClientMetrics\"\xeb\x01\n\rClientMetrics\x12\x0e\n\x06source\x18\x01 \x01(\t\x12%\n\x07metrics\x18\x02 \x03(\x0b\x32\x14.alluxio.grpc.Metric\x12\x32\n\tpageCache\x18\x91N \x01(\x0b\x32\x1e.pyalluxio.cache.PageCacheHits\x12\x18\n\x0funlinkedWorkers\x18\x92N \x03(\t\x12\x19\n\x10\x62usyMountPercent\x18\x93N \x01(\x05\x12:\n\x0emountedFolders\x18\xd8O \x03(\x0b\x32!.pyalluxio.problems.MountedFolder\"Z\n\x18MetricsHeartbeatPRequest\x12>\n\x07options\x18\x01 \x01(\x0b\x32-.alluxio.grpc.metric.MetricsHeartbeatPOptions\"\x1b\n\x19MetricsHeartbeatPResponse\"e\n\x0bMetricValue\x12\x13\n\x0b\x64oubleValue\x18\x01 \x01(\x01\x12\x13\n\x0bstringValue\x18\x02 \x01(\t\x12,\n\nmetricType\x18\x06 \x01(\x0e\x32\x18.alluxio.grpc.MetricType\"I\n\x12GetMetricsPOptions\x12\x33\n\x08\x63\x61\x63heUse\x18\x91N \x01(\x0b\x32 .pyalluxio.cache.CacheUseRequest\"\xdd\x01\n\x13GetMetricsPResponse\x12\x46\n\x07metrics\x18\x01 \x03(\x0b\x32\x35.alluxio.grpc.metric.GetMetricsPResponse.MetricsEntry\x12,\n\x08\x63\x61\x63heUse\x18\x91N \x01(\x0b\x32\x19.pyalluxio.cache.CacheUse\x1aP\n\x0cMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12/\n\x05value\x18\x02 \x01(\x0b\x32 .alluxio.grpc.metric.MetricValue:\x02\x38\x01\x32\xd7\x02\n\x1aMetricsMasterClientService\x12\x65\n\x0c\x43learMetrics\x12).alluxio.grpc.metric.ClearMetricsPRequest\x1a*.alluxio.grpc.metric.ClearMetricsPResponse\x12q\n\x10MetricsHeartbeat\x12-.alluxio.grpc.metric.MetricsHeartbeatPRequest\x1a..alluxio.grpc.metric.MetricsHeartbeatPResponse\x12_\n\nGetMetrics\x12\'.alluxio.grpc.metric.GetMetricsPOptions\x1a(.alluxio.grpc.metric.GetMetricsPResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -26,26 +27,26 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_GETMETRICSPRESPONSE_METRICSENTRY']._loaded_options = None
   _globals['_GETMETRICSPRESPONSE_METRICSENTRY']._serialized_options = b'8\001'
-  _globals['_CLEARMETRICSPREQUEST']._serialized_start=132
-  _globals['_CLEARMETRICSPREQUEST']._serialized_end=154
-  _globals['_CLEARMETRICSPRESPONSE']._serialized_start=156
-  _globals['_CLEARMETRICSPRESPONSE']._serialized_end=179
-  _globals['_METRICSHEARTBEATPOPTIONS']._serialized_start=181
-  _globals['_METRICSHEARTBEATPOPTIONS']._serialized_end=266
-  _globals['_CLIENTMETRICS']._serialized_start=269
-  _globals['_CLIENTMETRICS']._serialized_end=444
-  _globals['_METRICSHEARTBEATPREQUEST']._serialized_start=446
-  _globals['_METRICSHEARTBEATPREQUEST']._serialized_end=536
-  _globals['_METRICSHEARTBEATPRESPONSE']._serialized_start=538
-  _globals['_METRICSHEARTBEATPRESPONSE']._serialized_end=565
-  _globals['_METRICVALUE']._serialized_start=567
-  _globals['_METRICVALUE']._serialized_end=668
-  _globals['_GETMETRICSPOPTIONS']._serialized_start=670
-  _globals['_GETMETRICSPOPTIONS']._serialized_end=743
-  _globals['_GETMETRICSPRESPONSE']._serialized_start=746
-  _globals['_GETMETRICSPRESPONSE']._serialized_end=967
-  _globals['_GETMETRICSPRESPONSE_METRICSENTRY']._serialized_start=887
-  _globals['_GETMETRICSPRESPONSE_METRICSENTRY']._serialized_end=967
-  _globals['_METRICSMASTERCLIENTSERVICE']._serialized_start=970
-  _globals['_METRICSMASTERCLIENTSERVICE']._serialized_end=1313
+  _globals['_CLEARMETRICSPREQUEST']._serialized_start=167
+  _globals['_CLEARMETRICSPREQUEST']._serialized_end=189
+  _globals['_CLEARMETRICSPRESPONSE']._serialized_start=191
+  _globals['_CLEARMETRICSPRESPONSE']._serialized_end=214
+  _globals['_METRICSHEARTBEATPOPTIONS']._serialized_start=216
+  _globals['_METRICSHEARTBEATPOPTIONS']._serialized_end=301
+  _globals['_CLIENTMETRICS']._serialized_start=304
+  _globals['_CLIENTMETRICS']._serialized_end=539
+  _globals['_METRICSHEARTBEATPREQUEST']._serialized_start=541
+  _globals['_METRICSHEARTBEATPREQUEST']._serialized_end=631
+  _globals['_METRICSHEARTBEATPRESPONSE']._serialized_start=633
+  _globals['_METRICSHEARTBEATPRESPONSE']._serialized_end=660
+  _globals['_METRICVALUE']._serialized_start=662
+  _globals['_METRICVALUE']._serialized_end=763
+  _globals['_GETMETRICSPOPTIONS']._serialized_start=765
+  _globals['_GETMETRICSPOPTIONS']._serialized_end=838
+  _globals['_GETMETRICSPRESPONSE']._serialized_start=841
+  _globals['_GETMETRICSPRESPONSE']._serialized_end=1062
+  _globals['_GETMETRICSPRESPONSE_METRICSENTRY']._serialized_start=982
+  _globals['_GETMETRICSPRESPONSE_METRICSENTRY']._serialized_end=1062
+  _globals['_METRICSMASTERCLIENTSERVICE']._serialized_start=1065
+  _globals['_METRICSMASTERCLIENTSERVICE']._serialized_end=1408
 # @@protoc_insertion_point(module_scope)

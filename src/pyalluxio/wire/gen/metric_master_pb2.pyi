@@ -1,5 +1,6 @@
 from pyalluxio.wire.gen import cache_use_pb2 as _cache_use_pb2
 from pyalluxio.wire.gen import common_pb2 as _common_pb2
+from pyalluxio.wire.gen import problems_pb2 as _problems_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -23,18 +24,20 @@ class MetricsHeartbeatPOptions(_message.Message):
     def __init__(self, clientMetrics: _Optional[_Iterable[_Union[ClientMetrics, _Mapping]]] = ...) -> None: ...
 
 class ClientMetrics(_message.Message):
-    __slots__ = ("source", "metrics", "pageCache", "unlinkedWorkers", "busyMountPercent")
+    __slots__ = ("source", "metrics", "pageCache", "unlinkedWorkers", "busyMountPercent", "mountedFolders")
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     METRICS_FIELD_NUMBER: _ClassVar[int]
     PAGECACHE_FIELD_NUMBER: _ClassVar[int]
     UNLINKEDWORKERS_FIELD_NUMBER: _ClassVar[int]
     BUSYMOUNTPERCENT_FIELD_NUMBER: _ClassVar[int]
+    MOUNTEDFOLDERS_FIELD_NUMBER: _ClassVar[int]
     source: str
     metrics: _containers.RepeatedCompositeFieldContainer[_common_pb2.Metric]
     pageCache: _cache_use_pb2.PageCacheHits
     unlinkedWorkers: _containers.RepeatedScalarFieldContainer[str]
     busyMountPercent: int
-    def __init__(self, source: _Optional[str] = ..., metrics: _Optional[_Iterable[_Union[_common_pb2.Metric, _Mapping]]] = ..., pageCache: _Optional[_Union[_cache_use_pb2.PageCacheHits, _Mapping]] = ..., unlinkedWorkers: _Optional[_Iterable[str]] = ..., busyMountPercent: _Optional[int] = ...) -> None: ...
+    mountedFolders: _containers.RepeatedCompositeFieldContainer[_problems_pb2.MountedFolder]
+    def __init__(self, source: _Optional[str] = ..., metrics: _Optional[_Iterable[_Union[_common_pb2.Metric, _Mapping]]] = ..., pageCache: _Optional[_Union[_cache_use_pb2.PageCacheHits, _Mapping]] = ..., unlinkedWorkers: _Optional[_Iterable[str]] = ..., busyMountPercent: _Optional[int] = ..., mountedFolders: _Optional[_Iterable[_Union[_problems_pb2.MountedFolder, _Mapping]]] = ...) -> None: ...
 
 class MetricsHeartbeatPRequest(_message.Message):
     __slots__ = ("options",)

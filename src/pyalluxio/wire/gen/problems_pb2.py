@@ -15,15 +15,15 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!pyalluxio/wire/gen/problems.proto\x12\x12pyalluxio.problems\"{\n\x0e\x43lusterProblem\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x10\n\x08severity\x18\x02 \x01(\t\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x0b\n\x03\x66ix\x18\x04 \x01(\t\x12\x0f\n\x07subject\x18\x05 \x01(\t\x12\x0c\n\x04link\x18\x06 \x01(\t\x12\x0f\n\x07servers\x18\x07 \x03(\t\"G\n\x0f\x43lusterProblems\x12\x34\n\x08problems\x18\x01 \x03(\x0b\x32\".pyalluxio.problems.ClusterProblem\"q\n\x0e\x44irectorySpace\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x12\n\nquotaBytes\x18\x02 \x01(\x03\x12\x11\n\tusedBytes\x18\x03 \x01(\x03\x12\x13\n\x0bpinnedBytes\x18\x04 \x01(\x03\x12\x15\n\rdiskFreeBytes\x18\x05 \x01(\x03\"V\n\x0cStorageFault\x12\x0f\n\x07mountId\x18\x01 \x01(\x03\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x11\n\tisRefusal\x18\x03 \x01(\x08\x12\x12\n\nisOutOfUse\x18\x04 \x01(\x08\"8\n\tCrashLoop\x12\x0c\n\x04role\x18\x01 \x01(\t\x12\r\n\x05\x63ount\x18\x02 \x01(\x05\x12\x0e\n\x06reason\x18\x03 \x01(\t\"\x86\x01\n\x04Wait\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0f\n\x07mountId\x18\x03 \x01(\x03\x12\x0c\n\x04load\x18\x04 \x01(\x01\x12\x14\n\x0crequestsPerS\x18\x05 \x01(\x01\x12\x13\n\x0bretriesPerS\x18\x06 \x01(\x01\x12\x15\n\rthrottledPerS\x18\x07 \x01(\x01\"9\n\x13\x45xpiringCertificate\x12\x13\n\x0bisAuthority\x18\x01 \x01(\x08\x12\r\n\x05\x65ndsS\x18\x02 \x01(\x03\"\xbe\x02\n\nHostReport\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x37\n\rstorageFaults\x18\x02 \x03(\x0b\x32 .pyalluxio.problems.StorageFault\x12\x31\n\ncrashLoops\x18\x03 \x03(\x0b\x32\x1d.pyalluxio.problems.CrashLoop\x12\x18\n\x10unreachedMasters\x18\x04 \x03(\t\x12\'\n\x05waits\x18\x05 \x03(\x0b\x32\x18.pyalluxio.problems.Wait\x12\x18\n\x10unreachedWorkers\x18\x06 \x03(\t\x12=\n\x0c\x63\x65rtificates\x18\x07 \x03(\x0b\x32\'.pyalluxio.problems.ExpiringCertificate\x12\x17\n\x0fpendingSettings\x18\x08 \x03(\t\"&\n\x13\x43heckStorageRequest\x12\x0f\n\x07mountId\x18\x01 \x01(\x03\"%\n\x14\x43heckStorageResponse\x12\r\n\x05\x66\x61ult\x18\x01 \x01(\t*(\n\rProblemReader\x12\n\n\x06\x43\x41LLER\x10\x01\x12\x0b\n\x07VISITOR\x10\x02\x32x\n\x13StorageCheckService\x12\x61\n\x0c\x43heckStorage\x12\'.pyalluxio.problems.CheckStorageRequest\x1a(.pyalluxio.problems.CheckStorageResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!pyalluxio/wire/gen/problems.proto\x12\x12pyalluxio.problems\"{\n\x0e\x43lusterProblem\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x10\n\x08severity\x18\x02 \x01(\t\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x0b\n\x03\x66ix\x18\x04 \x01(\t\x12\x0f\n\x07subject\x18\x05 \x01(\t\x12\x0c\n\x04link\x18\x06 \x01(\t\x12\x0f\n\x07servers\x18\x07 \x03(\t\"G\n\x0f\x43lusterProblems\x12\x34\n\x08problems\x18\x01 \x03(\x0b\x32\".pyalluxio.problems.ClusterProblem\"q\n\x0e\x44irectorySpace\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x12\n\nquotaBytes\x18\x02 \x01(\x03\x12\x11\n\tusedBytes\x18\x03 \x01(\x03\x12\x13\n\x0bpinnedBytes\x18\x04 \x01(\x03\x12\x15\n\rdiskFreeBytes\x18\x05 \x01(\x03\"V\n\x0cStorageFault\x12\x0f\n\x07mountId\x18\x01 \x01(\x03\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x11\n\tisRefusal\x18\x03 \x01(\x08\x12\x12\n\nisOutOfUse\x18\x04 \x01(\x08\"8\n\tCrashLoop\x12\x0c\n\x04role\x18\x01 \x01(\t\x12\r\n\x05\x63ount\x18\x02 \x01(\x05\x12\x0e\n\x06reason\x18\x03 \x01(\t\"\x86\x01\n\x04Wait\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0f\n\x07mountId\x18\x03 \x01(\x03\x12\x0c\n\x04load\x18\x04 \x01(\x01\x12\x14\n\x0crequestsPerS\x18\x05 \x01(\x01\x12\x13\n\x0bretriesPerS\x18\x06 \x01(\x01\x12\x15\n\rthrottledPerS\x18\x07 \x01(\x01\"9\n\x13\x45xpiringCertificate\x12\x13\n\x0bisAuthority\x18\x01 \x01(\x08\x12\r\n\x05\x65ndsS\x18\x02 \x01(\x03\"\xbe\x02\n\nHostReport\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x37\n\rstorageFaults\x18\x02 \x03(\x0b\x32 .pyalluxio.problems.StorageFault\x12\x31\n\ncrashLoops\x18\x03 \x03(\x0b\x32\x1d.pyalluxio.problems.CrashLoop\x12\x18\n\x10unreachedMasters\x18\x04 \x03(\t\x12\'\n\x05waits\x18\x05 \x03(\x0b\x32\x18.pyalluxio.problems.Wait\x12\x18\n\x10unreachedWorkers\x18\x06 \x03(\t\x12=\n\x0c\x63\x65rtificates\x18\x07 \x03(\x0b\x32\'.pyalluxio.problems.ExpiringCertificate\x12\x17\n\x0fpendingSettings\x18\x08 \x03(\t\"D\n\rMountedFolder\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07release\x18\x02 \x01(\t\x12\x14\n\x0cnextReportMs\x18\x03 \x01(\x05\"E\n\x08\x46\x61ilover\x12\x0c\n\x04term\x18\x01 \x01(\x03\x12\x0e\n\x06leader\x18\x02 \x01(\t\x12\x0c\n\x04\x61tMs\x18\x03 \x01(\x03\x12\r\n\x05gapMs\x18\x04 \x01(\x03\"&\n\x13\x43heckStorageRequest\x12\x0f\n\x07mountId\x18\x01 \x01(\x03\"%\n\x14\x43heckStorageResponse\x12\r\n\x05\x66\x61ult\x18\x01 \x01(\t*(\n\rProblemReader\x12\n\n\x06\x43\x41LLER\x10\x01\x12\x0b\n\x07VISITOR\x10\x02\x32x\n\x13StorageCheckService\x12\x61\n\x0c\x43heckStorage\x12\'.pyalluxio.problems.CheckStorageRequest\x1a(.pyalluxio.problems.CheckStorageResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.problems_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_PROBLEMREADER']._serialized_start=1112
-  _globals['_PROBLEMREADER']._serialized_end=1152
+  _globals['_PROBLEMREADER']._serialized_start=1253
+  _globals['_PROBLEMREADER']._serialized_end=1293
   _globals['_CLUSTERPROBLEM']._serialized_start=57
   _globals['_CLUSTERPROBLEM']._serialized_end=180
   _globals['_CLUSTERPROBLEMS']._serialized_start=182
@@ -40,10 +40,14 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_EXPIRINGCERTIFICATE']._serialized_end=710
   _globals['_HOSTREPORT']._serialized_start=713
   _globals['_HOSTREPORT']._serialized_end=1031
-  _globals['_CHECKSTORAGEREQUEST']._serialized_start=1033
-  _globals['_CHECKSTORAGEREQUEST']._serialized_end=1071
-  _globals['_CHECKSTORAGERESPONSE']._serialized_start=1073
-  _globals['_CHECKSTORAGERESPONSE']._serialized_end=1110
-  _globals['_STORAGECHECKSERVICE']._serialized_start=1154
-  _globals['_STORAGECHECKSERVICE']._serialized_end=1274
+  _globals['_MOUNTEDFOLDER']._serialized_start=1033
+  _globals['_MOUNTEDFOLDER']._serialized_end=1101
+  _globals['_FAILOVER']._serialized_start=1103
+  _globals['_FAILOVER']._serialized_end=1172
+  _globals['_CHECKSTORAGEREQUEST']._serialized_start=1174
+  _globals['_CHECKSTORAGEREQUEST']._serialized_end=1212
+  _globals['_CHECKSTORAGERESPONSE']._serialized_start=1214
+  _globals['_CHECKSTORAGERESPONSE']._serialized_end=1251
+  _globals['_STORAGECHECKSERVICE']._serialized_start=1295
+  _globals['_STORAGECHECKSERVICE']._serialized_end=1415
 # @@protoc_insertion_point(module_scope)

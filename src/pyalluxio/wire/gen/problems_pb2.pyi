@@ -120,6 +120,28 @@ class HostReport(_message.Message):
     pendingSettings: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, version: _Optional[str] = ..., storageFaults: _Optional[_Iterable[_Union[StorageFault, _Mapping]]] = ..., crashLoops: _Optional[_Iterable[_Union[CrashLoop, _Mapping]]] = ..., unreachedMasters: _Optional[_Iterable[str]] = ..., waits: _Optional[_Iterable[_Union[Wait, _Mapping]]] = ..., unreachedWorkers: _Optional[_Iterable[str]] = ..., certificates: _Optional[_Iterable[_Union[ExpiringCertificate, _Mapping]]] = ..., pendingSettings: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class MountedFolder(_message.Message):
+    __slots__ = ("name", "release", "nextReportMs")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    NEXTREPORTMS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    release: str
+    nextReportMs: int
+    def __init__(self, name: _Optional[str] = ..., release: _Optional[str] = ..., nextReportMs: _Optional[int] = ...) -> None: ...
+
+class Failover(_message.Message):
+    __slots__ = ("term", "leader", "atMs", "gapMs")
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    LEADER_FIELD_NUMBER: _ClassVar[int]
+    ATMS_FIELD_NUMBER: _ClassVar[int]
+    GAPMS_FIELD_NUMBER: _ClassVar[int]
+    term: int
+    leader: str
+    atMs: int
+    gapMs: int
+    def __init__(self, term: _Optional[int] = ..., leader: _Optional[str] = ..., atMs: _Optional[int] = ..., gapMs: _Optional[int] = ...) -> None: ...
+
 class CheckStorageRequest(_message.Message):
     __slots__ = ("mountId",)
     MOUNTID_FIELD_NUMBER: _ClassVar[int]

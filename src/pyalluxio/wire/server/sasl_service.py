@@ -49,6 +49,7 @@ class Authenticator:
     """Determines a channel's identity: by the scheme, the caller's credential, and the impersonation rules.
 
     verifier  None: this server knows neither tokens nor revoked certificates
+    on_login  gets the first message of each accepted login, and returns the function to call at its end
     """
 
     scheme: str = "SIMPLE"
@@ -56,6 +57,7 @@ class Authenticator:
     groups: GroupMapping | None = None
     is_secure: bool = False
     verifier: Verifier | None = None
+    on_login: Callable[[sasl_pb2.SaslMessage, Caller | None], Callable[[], object]] | None = None
 
     @property
     def is_enabled(self) -> bool:
@@ -155,8 +157,10 @@ class SaslService:
             raise Unavailable(f"No SASL message came within {FIRST_MESSAGE_TIMEOUT_S:.0f} s.") from None
         login = await self._authenticator.log_in(first, call.caller)
         channel_id, can_renew, success = first.clientId, first.canRenew, self._success(first)
-        del first  # this call lasts as long as the login
         self._registry.register(channel_id, login.identity, time.monotonic())
+        on_login = self._authenticator.on_login
+        on_logout = None if on_login is None else on_login(first, call.caller)
+        del first  # this call lasts as long as the login
         call.identity = login.identity  # whose connection and memory it takes
         self.callers[channel_id] = call.caller
         withdraw = None
@@ -182,6 +186,8 @@ class SaslService:
         finally:
             messages.close()
             self.callers.pop(channel_id, None)
+            if on_logout is not None:
+                on_logout()
             # A call in progress when the server stops may still need its identity at its end.
             if not self.keeps_channels:
                 self._registry.forget(channel_id)

@@ -14,7 +14,7 @@ from pyalluxio.ids import Index, Term
 from pyalluxio.journal import codec
 from pyalluxio.journal.entries import FeatureLevelEntry
 from pyalluxio.journal.status import JournalStatus, PeerStatus
-from pyalluxio.master.cluster.level_rise import DELAY, ENABLED, SILENT_MS, LevelRise
+from pyalluxio.master.cluster.level_rise import DELAY, ENABLED, INHERITED_MAX_S, SILENT_MS, LevelRise
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.state import features
 from pyalluxio.master.state.apply import apply
@@ -124,11 +124,52 @@ async def test_a_member_that_is_down_may_return_with_an_older_version(namespace:
     assert await cluster.after(DELAY_S) == 0
     assert cluster.rise.outlook() == f"Level {HIGHEST} needs a newer version on all masters: m3:1 does not answer."
     cluster.others["m3:1"], cluster.silent_ms["m3:1"] = HIGHEST, 0
-    assert await cluster.after(0) == 0, "the time begins anew"
+    assert await cluster.after(0) == 0, "the time of its silence does not count"
     assert await cluster.after(DELAY_S) == HIGHEST
 
 
-async def test_another_leadership_begins_anew(namespace: Namespace) -> None:
+async def successor_at(namespace: Namespace, waited_s: float) -> Cluster:
+    """Return a standby that has just heard from a leader which has waited for so long."""
+    leader, standby = (Cluster(namespace, {"m2:1": HIGHEST, "m3:1": HIGHEST}) for _ in range(2))
+    await leader.after(0)
+    await leader.after(waited_s)
+    standby.is_serving, standby.now_s = False, 5000.0
+    standby.rise.inherit(leader.rise.progress)
+    return standby
+
+
+async def test_the_next_leader_continues_the_wait(namespace: Namespace) -> None:
+    """With a fail-over every few minutes, the level would never rise."""
+    cluster = await successor_at(namespace, DELAY_S - 100)
+    await cluster.after(3)
+    cluster.is_serving, cluster.others["m2:1"] = True, None
+    assert [await cluster.after(DELAY_S) for _ in range(2)] == [0, 0], (
+        "the last leader may return with an older version"
+    )
+    cluster.others["m2:1"] = HIGHEST
+    assert cluster.rise.outlook().startswith(f"It rises to {HIGHEST} in 100 s")
+    assert [await cluster.after(seconds) for seconds in (0, 99, 1)] == [0, 0, HIGHEST]
+
+
+@pytest.mark.parametrize("third", [HIGHEST, None])
+async def test_an_older_member_voids_the_inherited_wait(namespace: Namespace, third: int | None) -> None:
+    """The fail-over may be the first step of the way back."""
+    cluster = await successor_at(namespace, DELAY_S - 1)
+    cluster.is_serving, cluster.others = True, {"m2:1": 0, "m3:1": third}
+    assert [await cluster.after(DELAY_S) for _ in range(2)] == [0, 0]
+    cluster.others = dict.fromkeys(cluster.others, HIGHEST)
+    assert [await cluster.after(seconds) for seconds in (0, DELAY_S - 1, 1)] == [0, 0, HIGHEST]
+
+
+async def test_an_old_report_of_the_wait_does_not_count(namespace: Namespace) -> None:
+    """What the members supported long ago says nothing about the time since."""
+    cluster = await successor_at(namespace, DELAY_S - 1)
+    await cluster.after(INHERITED_MAX_S + 1)
+    cluster.is_serving = True
+    assert [await cluster.after(seconds) for seconds in (0, DELAY_S - 1, 1)] == [0, 0, HIGHEST]
+
+
+async def test_a_much_later_leadership_begins_anew(namespace: Namespace) -> None:
     """What the members supported when this master led before says nothing about now."""
     cluster = Cluster(namespace, {"m2:1": HIGHEST})
     await cluster.after(0)

@@ -10,6 +10,7 @@ import pytest
 
 from pyalluxio.errors import NoLeader, NotFound, ResourceExhausted, Unavailable
 from pyalluxio.master.cluster import masters as masters_module
+from pyalluxio.master.cluster.level_rise import Progress
 from pyalluxio.master.cluster.masters import Masters, MetaMasterMasterService
 from pyalluxio.master.cluster.standby_report import Identity, StandbyReport
 from pyalluxio.wire.gen import meta_master_pb2 as pb
@@ -170,6 +171,18 @@ async def test_standby_registers_and_goes_on_reporting() -> None:
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
     assert leader.open_channels == 0
+
+
+async def test_standby_learns_how_long_the_leader_has_waited_for_the_next_level() -> None:
+    """It continues that wait after a fail-over."""
+    leader, learnt = Leader(), []
+    leader.service = MetaMasterMasterService(leader.masters, lambda: 0, level_progress=lambda: Progress(9, 123.5))
+    identity = Identity("m2", 19998, 5, "2.9.6", "m2:19200", tuple)
+    report = StandbyReport(identity, leader, leader.open, lambda: True, on_level_progress=learnt.append)
+    running = asyncio.create_task(report.run())
+    await until(lambda: Progress(9, 123.5) in learnt)
+    running.cancel()
+    await asyncio.gather(running, return_exceptions=True)
 
 
 async def test_standby_outlives_leaders() -> None:

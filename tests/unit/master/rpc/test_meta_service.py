@@ -9,6 +9,7 @@ import pytest
 from pyalluxio.errors import NotLeader
 from pyalluxio.master.backup.backups import Backups
 from pyalluxio.master.cluster.cluster_metrics import UFS_COUNT_MAX, ClusterMetrics
+from pyalluxio.master.cluster.programs import Programs
 from pyalluxio.master.rpc.configuration_service import CurrentConfiguration
 from pyalluxio.master.rpc.meta_service import (
     MasterRow,
@@ -53,7 +54,7 @@ def meta(
         MetaMasterClientService(
             lambda: status, master.blocks, current, proxies, checkpoint, backups, lambda user: None
         ),
-        MetaMasterProxyService(proxies, master.clock.now_ms),
+        MetaMasterProxyService(proxies, Programs(), master.clock.now_ms),
     )
 
 

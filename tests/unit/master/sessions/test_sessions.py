@@ -33,7 +33,9 @@ class Caller:
     def __init__(self, cluster: Harness, user: str = OWNER) -> None:
         master = cluster.master
         holds = master.holding
-        self.service = SessionService(master.file_system, master.metadata, master.sessions, holds)
+        self.service = SessionService(
+            master.file_system, master.metadata, master.sessions, holds, master.metrics.programs
+        )
         self.call, self.session = Call(Identity(user, user)), pb.Session(id=7, client="host:/mnt")
 
     async def open(self) -> Caller:

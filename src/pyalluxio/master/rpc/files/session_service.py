@@ -8,6 +8,7 @@ from itertools import pairwise
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidArgument, ResourceExhausted, Unimplemented
 from pyalluxio.journal.entries import LockEntry
+from pyalluxio.master.cluster.programs import Programs
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import limits
@@ -28,7 +29,10 @@ SEQUENCE_MAX = 1 << 60
 
 
 class SessionService:
-    def __init__(self, master: FileSystemMaster, metadata: Metadata, sessions: Sessions, holds: HoldService) -> None:
+    def __init__(
+        self, master: FileSystemMaster, metadata: Metadata, sessions: Sessions, holds: HoldService, programs: Programs
+    ) -> None:
+        self._programs = programs
         self._master = master
         self._metadata = metadata
         self._sessions = sessions
@@ -38,6 +42,7 @@ class SessionService:
         if (count := len(request.writtenFileIds)) > WRITTEN_FILES_MAX:
             raise InvalidArgument(f"RenewSession names {count} written files; the limit is {WRITTEN_FILES_MAX}.")
         session = session_of(request.session, call.user)
+        self._programs.name_login(call.channel_id, session.client)
         self._holds.replace(call.user, request.session.id, request.heldFileIds)
         epoch = await self._sessions.renew(session.id, [each for each in request.writtenFileIds if each > 0])
         return pb.RenewSessionResponse(epoch=epoch, renewalMs=self._sessions.renewal_ms)
