@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import shutil
 import subprocess
@@ -34,6 +35,14 @@ TOKEN = JoinToken("worker", bytes(range(20)), "alxt_" + "Q" * 43, ("h1:19998", "
 def test_a_token_is_read_as_mail_and_editors_leave_it(encoding: str, tmp_path: Path) -> None:
     (tmp_path / "token").write_text(f"{TOKEN.text()[:70]}\r\n{TOKEN.text()[70:]}\r\n", encoding)
     assert join.read_token(str(tmp_path / "token")) == TOKEN
+
+
+def test_no_printed_or_documented_line_has_a_secret_in_its_arguments() -> None:
+    """Every user of a host can read them with `ps`, and a master's token hands out the authority's key."""
+    root = Path(__file__).parents[3]
+    in_argument = re.compile(r"join (\w*TOKEN|alxj_|\{)|--from-literal|--option \S*(?i:secret)\S*=")
+    files = [*(root / "src").rglob("*.py"), *(root / "docs").rglob("*.md"), *(root / "deploy").rglob("*.tpl")]
+    assert [f"{file}: {found[0]}" for file in files if (found := in_argument.search(file.read_text()))] == []
 
 
 def test_a_token_is_taken_from_the_variable_or_asked_for(

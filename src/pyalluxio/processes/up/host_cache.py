@@ -250,7 +250,7 @@ class HostCache:
     @property
     def command_to_enroll(self) -> str:
         """The command that enrolls this host again."""
-        words = "up --host ADDRESS" if self.share and self.share.role == MASTER else "join TOKEN"
+        words = "up --host ADDRESS" if self.share and self.share.role == MASTER else "join"
         return f"alluxio {words} --dir {shlex.quote(str(self.folder))}"
 
     def why_foreign(self) -> str:
@@ -262,7 +262,7 @@ class HostCache:
         return (
             f"{self.folder} belongs to the {self.share.role} {self.share.host}, and this machine does not have that "
             f"address. If it has got a new one, `{self.command_to_enroll}` enrolls it again with its data. If the "
-            "folder is a copy, or another host's, `alluxio join TOKEN` makes this machine a new host. "
+            "folder is a copy, or another host's, `alluxio join` makes this machine a new host. "
             f"`alluxio invite worker` on a master prints a token.{self.advice_for_clone}"
         )
 
