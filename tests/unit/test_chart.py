@@ -304,6 +304,7 @@ def test_the_compose_file_opens_ports_to_this_machine_only() -> None:
     services = helm.compose_services()
     assert {port["host_ip"] for each in services.values() for port in each.get("ports", ())} == {"127.0.0.1"}
     assert all(each["read_only"] and each["hostname"] == name for name, each in services.items())
+    assert all(each["environment"]["ALLUXIO_WEB_HOST_CHECK_ENABLED"] == "true" for each in services.values())
 
 
 @helm.needs("docker-compose")

@@ -62,13 +62,17 @@ class Application:
         info: Callable[[], Mapping[str, object]],
         own_names: frozenset[str] = frozenset(),
         guard: Guard | None = None,
+        *,
+        checks_host: bool = False,
     ) -> None:
         """keys       None: signatures are not checked, so the port must be on loopback
         info       returns the answer of `/api/v1/proxy/info`
         own_names  by which this host is called, beside `localhost` and its addresses
         guard      verifies all callers in secure mode, with or without keys
+        checks_host  web pages and other names are refused also with keys
         """
         self._guard = guard
+        self._checks_host = checks_host
         self._users = users
         self._outage = outage
         self._keys = keys
@@ -160,17 +164,17 @@ class Application:
         return bucket, bool(bucket) or name in self._own_names or hosts.is_address(name)
 
     def _caller(self, exchange: Exchange, is_own_host: bool) -> Caller:
-        if self._keys is not None:
-            return signatures.checked(exchange, self._keys.get, time.time())
+        keys = self._keys
         # Any web page can make a browser on this host send requests to loopback, also under a name of its own.
-        if not is_own_host or exchange.is_of_page:
+        if (keys is None or self._checks_host) and (not is_own_host or exchange.is_of_page):
             name = hosts.name_of(exchange.headers.get("host", "localhost"))
+            setting = KEYS_FILE if keys is None else f"{hosts.CHECK}=false"
             raise Refusal(
                 "AccessDenied",
-                f"Without access keys, this proxy serves only programs that call it 127.0.0.1 or localhost, not "
-                f"{name[:80]!r} and no web page: use that address, or set {KEYS_FILE}.",
+                f"This proxy serves only programs that call it 127.0.0.1 or localhost, not {name[:80]!r} and no web "
+                f"page: use that address, or set {setting}.",
             )
-        return signatures.unchecked(exchange)
+        return signatures.unchecked(exchange) if keys is None else signatures.checked(exchange, keys.get, time.time())
 
     async def _report_health(self, exchange: Exchange) -> None:
         if exchange.path == LIVE:

@@ -93,6 +93,7 @@ OWN_KEYS = {
     "alluxio.web.admin.password.file",
     "alluxio.web.admin.session.timeout",
     "alluxio.web.admin.token",
+    "alluxio.web.host.check.enabled",
     "alluxio.worker.rpc.engine",
     "alluxio.user.file.prefetch.size",
     "alluxio.worker.block.hot.read.rate",

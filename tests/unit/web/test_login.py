@@ -50,6 +50,18 @@ async def test_no_one_may_log_in_by_default() -> None:
         assert (await browser.post(path, {"path": "/"})).status == 404
 
 
+async def test_the_pages_of_a_container_answer_only_at_its_own_names() -> None:
+    """Compose publishes them on loopback, to which any web site can point its name."""
+    conf = facts().conf.with_overrides({"alluxio.web.host.check.enabled": "true"})
+
+    async def read() -> Any:
+        return facts(conf=conf)
+
+    names = ("site.example", "127.0.0.1", "localhost", conf.machine.host_name)
+    answers = [await visit(pages(conf, read), "/", headers={"host": f"{name}:19999"}) for name in names]
+    assert [each.status for each in answers] == [403, 200, 200, 200]
+
+
 async def test_an_unfinished_form_does_not_keep_its_connection_busy(
     passwords: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

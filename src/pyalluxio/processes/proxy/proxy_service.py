@@ -27,6 +27,7 @@ from pyalluxio.proxy.outage import OutageCheck
 from pyalluxio.proxy.rest import other_processes
 from pyalluxio.proxy.rest.calls import FileCalls
 from pyalluxio.proxy.rest.streams import PROCESSES_MAX, Streams
+from pyalluxio.proxy.s3 import hosts
 from pyalluxio.proxy.s3.settings import Settings
 from pyalluxio.proxy.users import Users
 from pyalluxio.wire.auth.tls import ENABLED, SECURE, Tls
@@ -116,8 +117,9 @@ async def serve_until(stop: asyncio.Event, plan: Plan, place: Place, on_serving:
             on_exit.push_async_callback(verifier.close)
             guard = Guard(users, plan.keys, verifier, check_interval_s(conf))
         info = partial(_info, conf, place)
+        outage, checks_host = OutageCheck(users, conf), conf.boolean(hosts.CHECK)
         application = Application(
-            users, OutageCheck(users, conf), plan.keys, plan.settings, file_calls, info, names, guard
+            users, outage, plan.keys, plan.settings, file_calls, info, names, guard, checks_host=checks_host
         )
         on_exit.callback(asyncio.create_task(users.stay_connected(), name="own-client").cancel)
         if users.is_personal:

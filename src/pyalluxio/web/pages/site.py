@@ -25,6 +25,7 @@ from starlette.staticfiles import StaticFiles
 
 from pyalluxio import __version__
 from pyalluxio.conf import Configuration
+from pyalluxio.conf.addresses import own_machine
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.proxy.s3 import hosts
 from pyalluxio.web.auth.access import Guard
@@ -68,7 +69,8 @@ class Site:
         self._navigation = navigation
         self._refresh_s = max(1, conf.duration_ms("alluxio.web.refresh.interval") // 1000)
         self._has_pages = conf.boolean(PAGES)
-        self._is_private = conf.boolean(own_user.PROPERTY)
+        self._host_check = next(filter(conf.boolean, (own_user.PROPERTY, hosts.CHECK)), "")
+        self._own_name = own_machine(conf).lower() if self._host_check == hosts.CHECK else "localhost"
         # None: logins are disabled, and nothing can be changed here.
         self.login = Login.of(conf, guard) if self._has_pages else None
 
@@ -127,7 +129,7 @@ class Site:
             routes=routes,
             exception_handlers={HTTPException: self._refused, Exception: self._failed},
         )
-        return Application(application, self.login, is_private=self._is_private)
+        return Application(application, self.login, self._host_check, self._own_name)
 
     async def _refused(self, request: Request, error: Exception) -> Response:
         assert isinstance(error, HTTPException)
@@ -176,9 +178,12 @@ def compiled() -> Environment:
 class Application:
     """Passes the user to the pages, and adds the security headers to every answer, including errors."""
 
-    def __init__(self, application: Starlette, login: Login | None, *, is_private: bool) -> None:
-        """is_private  any site may point its own name at this host, and then read the pages in the user's browser"""
-        self._is_private = is_private
+    def __init__(self, application: Starlette, login: Login | None, host_check: str, own_name: str) -> None:
+        """host_check  the property that refuses other names than `own_name`, if any. A site could point its own name
+        at this host, and then read the pages in the user's browser.
+        """
+        self._host_check = host_check
+        self._own_names = ("localhost", own_name)
         self.routes = application.routes
         self._application = application
         self._login = login
@@ -190,10 +195,10 @@ class Application:
                 message = {**message, "headers": [*message["headers"], *self._added]}
             await send(message)
 
-        if self._is_private:
+        if self._host_check:
             name = hosts.name_of(Request(scope).headers.get("host", "localhost"))
-            if name != "localhost" and not hosts.is_address(name):
-                text = f"With {own_user.PROPERTY}, these pages answer only at 127.0.0.1 or localhost."
+            if name not in self._own_names and not hosts.is_address(name):
+                text = f"With {self._host_check}, these pages answer only at 127.0.0.1 or localhost."
                 await PlainTextResponse(text, 403)(scope, receive, send_with_headers)
                 return
         if self._login is not None:
