@@ -324,7 +324,7 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
         yield Problem(
             "open-mounts",
             WARNING,
-            "Every user may mount the servers' folders and use their credentials, as in earlier versions.",
+            "Every user may mount HDFS and buckets with the servers' credentials, as in earlier versions.",
             f"Set {SUPERUSER_REQUIRED}=true on all masters to leave that to superusers, or false to keep it.",
         )
 
