@@ -373,12 +373,12 @@ class SimSocket:
     def listen(self, backlog: int) -> None:
         self.end.sockets.listening[self.end.address] = self.end
 
-    def accept(self) -> tuple[SimSocket, None]:
+    def accept(self) -> tuple[SimSocket, Address]:
         if not self.end.backlog:
             raise _error(errno.EAGAIN)
         accepted = SimSocket(self.end.backlog[0])
         self.end.backlog.popleft()
-        return accepted, None
+        return accepted, ("127.0.0.1", 0)  # simulated hosts have only names
 
     def connect(self, address: Address) -> None:
         self._open_end().connect(address)
