@@ -19,6 +19,7 @@ from pyalluxio.client.context import Context
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.leader import LeaderFinder, version_probe
 from pyalluxio.client.masters.master_client import CONFIGURATION, FILES, MasterClient
+from pyalluxio.client.options import Defaults
 from pyalluxio.client.policy import Locality
 from pyalluxio.client.settings import Settings
 from pyalluxio.errors import AlluxioError, FileAlreadyExists, FileDoesNotExist, InvalidPath, NotLeader
@@ -29,7 +30,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.server import version_service
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import GRPCIO, Server
-from tests.support.configuration import ASYNCHRONOUS, conf_of
+from tests.support.configuration import conf_of
 
 WORKER = "alluxio.grpc.block.BlockWorker"
 QUICK = RetryPolicy(5, 20, 5_000)
@@ -453,8 +454,9 @@ async def small_cluster(
             read_timeout_s=read_timeout_s,
             block_read_retry=QUICK._replace(duration_max_ms=block_read_ms),
             no_copy_wait_ms=no_copy_wait_ms,
+            defaults=Defaults(write_type="ASYNC_THROUGH"),
         )
-        conf = conf_of().with_options(ASYNCHRONOUS)
+        conf = conf_of()
         master = MasterClient(finder, options, QUICK, suspect_after_s=0.1)
         fs = AsyncFileSystem(Context(master, options, conf, settings=settings, chance=FirstReplica()), conf)
         stack.push_async_callback(fs.close)
