@@ -10,7 +10,7 @@ import asyncio
 import logging
 import re
 import secrets
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Protocol
 from weakref import WeakValueDictionary
@@ -255,16 +255,19 @@ class BlockMasterWorkerService:
         cluster_id: Callable[[], str] = lambda: "",
         masters_version: Callable[[], int] = lambda: 0,
         has_appends: Callable[[], bool] = lambda: False,
+        note_host: Callable[[str], Awaitable[None]] = lambda host: asyncio.sleep(0),
     ) -> None:
         """cluster_id   which workers store, to detect masters of other clusters; "" until there is one
         masters_version   changes whenever this leader learns of a master, to which workers then report, too
         has_appends  whether the journal has their feature level
+        note_host    gets the host of each worker, before that gets its id
         """
         self._blocks = blocks
         self._metrics = metrics
         self._cluster_id = cluster_id
         self._masters_version = masters_version
         self._has_appends = has_appends
+        self._note_host = note_host
         self._run = secrets.randbits(62) + 1
         # By worker: a report waits for the previous one. A lock exists while a report uses it.
         self._turns: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
@@ -273,6 +276,7 @@ class BlockMasterWorkerService:
         """Return a worker's id; only the leader does, which official workers use to find it."""
         self._blocks.check_leads()
         address = _address(request.workerNetAddress)
+        await self._note_host(address.host)
         worker_id = self._blocks.registry.worker_id_for(address, self._blocks.clock.now_ms(), request.keptId)
         return pb.GetWorkerIdPResponse(workerId=worker_id, clusterId=self._cluster_id())
 

@@ -235,6 +235,8 @@ class MasterProcess:
             free_bytes=state.store.free_bytes,
         )
         await check_root_storage(conf, master.file_system, is_new=node.is_new)
+        await master.unshared_root.start()
+        master.prepare_with(master.unshared_root.before_serving)
         listener = bind(
             conf.text("alluxio.master.web.bind.host"),
             conf.integer("alluxio.master.web.port"),

@@ -297,6 +297,7 @@ class MasterPages:
             reverted_count=len(master.lost_files.lost_versions),
             lost_version_paths=version_paths,
             has_open_mounts=has_open_mounts,
+            unshared_root=master.unshared_root.problem(),
             age_costs=[cache_use.age_cost(cost) for cost in age_costs],
             slow_clients=master.metrics.slow_clients.recent(now_ms),
             unlinked_peers=self._unlinked_peers(),

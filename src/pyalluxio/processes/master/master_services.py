@@ -167,6 +167,7 @@ def handlers(parts: Parts) -> list[Handler]:
         master.path_configuration,
         parts.credentials.is_revoked,
         lambda: may_have_mirrors(master.file_system),
+        master.unshared_root.client_defaults,
     )
     files = master.file_system
     is_secure = files.settings.is_secure
@@ -233,7 +234,12 @@ def handlers(parts: Parts) -> list[Handler]:
         *of_workers(
             "alluxio.grpc.block.BlockMasterWorkerService",
             BlockMasterWorkerService(
-                blocks, master.metrics, master.cluster_id, lambda: master.masters.version, has_appends
+                blocks,
+                master.metrics,
+                master.cluster_id,
+                lambda: master.masters.version,
+                has_appends,
+                master.unshared_root.note_worker,
             ),
         ),
         *handlers_of(journal_admin_service.SERVICE, parts.journal),

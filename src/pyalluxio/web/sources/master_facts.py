@@ -62,6 +62,7 @@ class MasterFacts(Struct, frozen=True):
     reverted_count   files that were reverted to their stored version, and whose lost version still exists
     lost_version_paths  the hidden paths of some of these lost versions, as far as the reader may see them
     has_open_mounts  every user may mount with the servers' rights, since the cluster is older than that rule
+    unshared_root    what follows from a root folder that each host has for itself, and the next step
     slow_clients     hosts that cannot open links, each with the address of such a worker
     unlinked_peers   the journals of the masters to which this one cannot open a link
     journal_disk     None while it does not respond
@@ -128,6 +129,7 @@ class MasterFacts(Struct, frozen=True):
     differing_settings: Mapping[str, Sequence[str]] = field(default_factory=dict)
     certificates: Sequence[ExpiringCertificate] = ()
     open_ports: tuple[str, str] | None = None
+    unshared_root: tuple[str, str] | None = None
 
     @property
     def rpc_addresses_by_id(self) -> Mapping[str, str]:

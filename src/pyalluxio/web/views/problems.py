@@ -320,6 +320,8 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
             f"{count} a file or folder with the same name in the under storage{names}.",
             "Rename each with `alluxio fs mv`; the hidden one then appears under the old name.",
         )
+    if facts.unshared_root is not None:
+        yield Problem("unshared-root", WARNING, *facts.unshared_root)
     if facts.has_open_mounts:
         yield Problem(
             "open-mounts",
