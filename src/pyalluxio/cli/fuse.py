@@ -144,7 +144,8 @@ def _server(
     from pyalluxio.obs.request_id import current_request
     from pyalluxio.processes import installation
 
-    conf, log_file = invocation.configuration("fuse"), Path(launch.log_file)
+    conf = invocation.configuration("fuse").with_overrides(wanted.properties)  # they win over the defaults of paths
+    log_file = Path(launch.log_file)
     wanted.temporary = _temporary_folder(launch.folder)
     settings = log.read_settings(Path(conf.text("alluxio.conf.dir")) / "log.properties", text_file.read_lines)
 

@@ -46,17 +46,24 @@ class Invocation:
     _configurations: dict[str, Configuration] = field(default_factory=dict)
 
     def watching_properties(self, command: Callable[[], int]) -> int:
-        """Return the exit code of a command. If it has succeeded without reading a `-D`, warn of that."""
+        """Return the exit code of a command. If it has succeeded without using a `-D`, warn of that."""
         if not self.given:
             return command()
-        from pyalluxio.conf.configuration import UNREAD
+        from pyalluxio.conf.configuration import OVERRULED, UNREAD
         from pyalluxio.conf.table import TABLE
 
         watched = {name: (TABLE.successor(name) or name, value) for name, value in self.given.items()}
         UNREAD.update(watched.values())
+        OVERRULED.clear()
         code = command()
-        for name, value in self.given.items():
-            if code == 0 and value and watched[name] in UNREAD and f"-D{name}" not in self._warned_of:
+        for name, (key, value) in watched.items():
+            if code != 0 or not value or f"-D{name}" in self._warned_of:
+                continue
+            if key in OVERRULED:
+                ignored_options.warn(
+                    f"-D{name} has no effect in a folder with its own default: see `alluxio fsadmin pathConf list`."
+                )
+            elif (key, value) in UNREAD:
                 ignored_options.warn(f"-D{name} has no effect on this command.")
         return code
 

@@ -71,6 +71,8 @@ REFERENCE_DEPTH_MAX = 100
 _T = TypeVar("_T")
 # The command line puts the name and the value of each `-D` here, and in the end warns of those that nothing has read.
 UNREAD: set[tuple[str, str]] = set()
+# It also warns of those that are here: the properties for which the default of a path has replaced another value.
+OVERRULED: set[str] = set()
 
 
 class Entry(NamedTuple):
@@ -253,7 +255,11 @@ class Configuration:
         while at is not None:
             layers.insert(0, self._path_defaults[at])
             at = None if at == "/" else self.path_with_defaults(at.rpartition("/")[0])
-        return self._derive([self._settings, *layers]) if layers else self
+        if not layers:
+            return self
+        there = self._derive([self._settings, *layers])
+        OVERRULED.update(name for name, own in self._settings.items() if there._settings[name].value != own.value)
+        return there
 
     def path_with_defaults(self, path: str) -> str | None:
         """Return the longest prefix of a path that has defaults, or None."""

@@ -180,6 +180,20 @@ def test_a_line_of_fstab_is_mounted_once_and_plain_umount_ends_the_process(host:
     assert mount.process.wait(30)
 
 
+def test_a_folders_write_type_gives_way_to_the_option_and_overrules_a_property(
+    host: Host, cluster: Cluster, fs: FileSystem
+) -> None:
+    """Either would leave files unstored that the user has asked to write through, without a word."""
+    key = "alluxio.user.file.writetype.default"
+    fs.create_directory("/scratch")
+    assert not cluster.alluxio("fsadmin", "pathConf", "add", "--property", f"{key}=MUST_CACHE", "/scratch").returncode
+    (host.mount("write_type=CACHE_THROUGH").here / "scratch/kept").write_text("kept")
+    assert fs.get_status("/scratch/kept").is_persisted
+    assert cluster.alluxio("fs", "touch", f"-D{key}=THROUGH", "/stored").stderr == ""
+    warning = cluster.alluxio("fs", "touch", f"-D{key}=THROUGH", "/scratch/lost").stderr
+    assert warning.startswith(f"Warning: -D{key} has no effect in a folder with its own default")
+
+
 def test_the_command_of_the_systemd_unit_reports_when_it_is_ready(host: Host) -> None:
     unit = configparser.ConfigParser(interpolation=None, strict=False)
     unit.read(ROOT / "deploy/systemd/alluxio-fuse@.service")
