@@ -179,7 +179,7 @@ def test_options_of_up_that_its_processes_have_not_got(tmp_path: Path, capsys: p
     given = {local_cluster.PROXY_PORT: "1", sizes.QUOTA: "1GB", "alluxio.proxy.processes": "1"}
     cluster = local_cluster.make(tmp_path, 1, 1, given | {local_cluster.PROXY_PORT: "2"}, lambda text: None)
     cluster.write()
-    mount_options = ["big_writes,alluxio.worker.ramdisk.size=1GB"]
+    mount_options = ["big_writes,alluxio.worker.ramdisk.size=1GB,alluxio.fuse.debug.enabled=true"]
     with click.Context(main.program()) as context:
         ignored_options.check_line(command_at(("up",)), "up", ["--port", "2", "--cache-size", "2GB"], context)
         warn_of_void_options(HostCache(tmp_path, print, cluster=cluster), Invocation(given, given=given), mount_options)
@@ -188,4 +188,5 @@ def test_options_of_up_that_its_processes_have_not_got(tmp_path: Path, capsys: p
         f"-D{local_cluster.PROXY_PORT}",
         "big_writes",
         "alluxio.worker.ramdisk.size",
+        "alluxio.fuse.debug.enabled",
     ]

@@ -42,3 +42,4 @@ def test_the_table_knows_what_has_no_effect(monkeypatch: pytest.MonkeyPatch) -> 
     assert not without_effect & read
     # What clients may read, official ones do; the rest is for servers.
     assert {prop.name for prop in TABLE if prop.scope not in ("ALL", "CLIENT")} - read <= without_effect
+    assert {prop.name for prop in TABLE if "java-only" in prop.flags} == set(TABLE.names) - read - without_effect
