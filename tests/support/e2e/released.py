@@ -23,7 +23,9 @@ from tests.support.ports import free_port
 NEW_CONTENT = b"written by the new program"
 # A sample's jobs ended when it was written, and by default a master forgets them a day later.
 KEEP_JOBS = "-Dalluxio.job.retention.time=36500d"
-AT_START = (KEEP_JOBS, f"-D{PROCESSES}={WORKER_PROCESSES}")
+# The first samples have their files' times in whole seconds, so a comparison would find all of them replaced.
+NO_AGE = "-Dalluxio.underfs.metadata.max.age=immutable"
+AT_START = (KEEP_JOBS, NO_AGE, f"-D{PROCESSES}={WORKER_PROCESSES}")
 PORTS = ("master.rpc.port", "master.web.port", "worker.rpc.port", "worker.web.port")
 # Begins the names of an archive's headers that hold extended attributes, such as the checksums of blocks.
 XATTR = "PYALLUXIO.xattr."
