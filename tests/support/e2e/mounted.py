@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 import pytest
 
-from pyalluxio.fuse.kernel import mount_table
+from pyalluxio.fuse.kernel import mount_point, mount_table
 from pyalluxio.processes import mount_launch
 from pyalluxio.processes.local import proc
 from tests.support.e2e.cluster import COMMAND_TIMEOUT_S, environment
@@ -165,6 +165,7 @@ def host(folder: Path, client: Mapping[str, str]) -> Iterator[Host]:
             for mounted in made.folders():
                 with contextlib.suppress(OSError):  # a test has killed it
                     made.at(mounted).crash()
+                mount_point.release(str(mounted))  # that of `up` could not be deleted
             print(f"--- mounts\n{made.log_text()[-8000:]}")
         assert "Traceback" not in made.log_text()
 

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from pyalluxio.fuse.kernel import mount_point
 from pyalluxio.processes.local_cluster import PORT_KEYS
 from pyalluxio.processes.up.host_cache import HostCache
 from tests.support.e2e.cluster import environment
@@ -104,3 +105,5 @@ def user_in(home: Path, endpoint: str = "http://127.0.0.1:1") -> Iterator[User]:
         yield user
     finally:
         user.cache().stop()
+        for folder in user.cache().folders:
+            mount_point.release(folder)

@@ -33,9 +33,10 @@ from pyalluxio.conf.sources import is_mistyped
 from pyalluxio.conf.table import TABLE
 from pyalluxio.conf.values import parse_age_s, parse_size_bytes
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
-from pyalluxio.fuse.kernel import device, mount_table
+from pyalluxio.fuse.kernel import device, mount_point, mount_table
 from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.processes import local_cluster
+from pyalluxio.processes.local import folder_claim
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
 from pyalluxio.processes.up import (
     cache_settings,
@@ -169,6 +170,8 @@ def up(
         kept = before.settings[mount_at].options if mount_at in before.settings else ""
         if of_mount := parse_mount_options([settings.mount_options(kept, mount_options)]).properties:
             conf.load("fuse", overrides=of_mount)  # refuses invalid ones
+    if folder == host_cache.named_folder() and before.cluster is None:
+        _report_claim(host_cache.first_folder())
     before.refresh_storages()
     if url is None and not demo:
         if not before.storages:
@@ -238,14 +241,18 @@ def up(
         if write_type is not None:
             cache.set_write_type(storage.path, write_type)
         shown = storage.path if plan or len(cache.storages) == 1 else cache.folders.get(mount_at or "", "/")
-        for each, path in (cache.folders | ({mount_at: shown} if mount_at else {})).items():
-            cache.mount_folder(each, path, mount_options if each == mount_at else ())
+        mount_failures = cache.mount_folders({mount_at: shown} if mount_at else {}, mount_options)
         cache.is_up = True
         cache.save()
         cache.announce()
         if are_keys_proven:  # a shell without any must not take them from the next boot
             systemd.keep_current(cache)
     warn_of_void_options(cache, invocation, mount_options)
+    if mount_failures:
+        raise FailedPrecondition(
+            f"{' '.join(mount_failures)} The cache runs, and `{_command('up', cache)}` tries again. With a STORAGE, "
+            "it forgets the folders that are not mounted."
+        )
     if plan and was_running and cache.share:
         _warn_of_workers(cache, plan.storage.path)
     if plan and storage.is_empty:
@@ -255,6 +262,12 @@ def up(
     click.echo(_summary(cache, storage, is_found=_is_found(cache, of_user)))
     if demo:
         _show_two_reads(folder)
+
+
+def _report_claim(folder: Path) -> None:
+    """Say why this host begins a cache of its own: the usual folder may have files that are not stored yet."""
+    if folder_claim.is_used_elsewhere(folder):
+        report(f"Another host uses {folder}, so this one gets its own. {folder_claim.advice_on_takeover(folder)}")
 
 
 def _warn_of_workers(cache: HostCache, path: str) -> None:
@@ -339,7 +352,8 @@ def _require_ready(cache: HostCache, port: int, mount_at: str | None, storage: S
         return
     folder = Path(mount_at)
     nearest = next(filter(os.path.exists, (folder, *folder.parents)))  # `Path.exists` raises below a closed folder
-    if nearest != folder and not (nearest.is_dir() and os.access(nearest, os.W_OK | os.X_OK, effective_ids=True)):
+    may_create = nearest.is_dir() and os.access(nearest, os.W_OK | os.X_OK, effective_ids=True)
+    if nearest != folder and not (may_create or str(nearest) in cache.folders):  # that one is mounted first
         raise FailedPrecondition(f"{mount_at} cannot be created in {nearest}: name a folder of your own with --mount.")
     if nearest == folder and (not folder.is_dir() or any(folder.iterdir())):
         raise FailedPrecondition(f"{mount_at} is not an empty folder: name a new or an empty one with --mount.")
@@ -535,6 +549,8 @@ def _stop_orphans(folder: Path, *, force: bool) -> None:
     """Stop what is left of a cache whose folder was deleted."""
     mounted, processes = orphans.mounted_folders(folder), orphans.processes(folder)
     _unmount(mounted, force=force)
+    for each in mounted:
+        mount_point.release(each)
     for process in processes:
         process.stop()
     HostCache(folder, report).withdraw()

@@ -17,6 +17,7 @@ from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.up import commands, invite
 from pyalluxio.client.admin.workers import SILENT_S
 from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound
+from pyalluxio.fuse.kernel import mount_point
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import starting
 from pyalluxio.processes.local.local_process import START_TIMEOUT_S
@@ -170,6 +171,8 @@ def _undo_vote(cache: HostCache, host: str) -> None:
 def _forget(cache: HostCache) -> None:
     cache.stop()
     cache.withdraw()
+    for folder in cache.folders:
+        mount_point.release(folder)
     remove_folder(cache.folder)
     systemd.remove(cache.folder)
 

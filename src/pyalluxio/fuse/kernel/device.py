@@ -12,11 +12,12 @@ import subprocess
 from pathlib import Path
 
 from pyalluxio.errors import FailedPrecondition
-from pyalluxio.fuse.kernel import mount_table
+from pyalluxio.fuse.kernel import mount_point, mount_table
 from pyalluxio.fuse.kernel.options import KERNEL_FLAGS, TIME_FLAGS, MountOptions
 
 DEVICE = "/dev/fuse"
 FUSERMOUNT_TIMEOUT_S = 30.0
+FUSERMOUNT_ATTEMPTS = 5
 DEFAULT_READ_AHEAD_BYTES = 128 << 10
 _NOSUID_NODEV = 2 | 4
 _BIND = 4096
@@ -34,6 +35,23 @@ def require_fuse() -> None:
 
 def mount(source: str, folder: str, options: MountOptions) -> int:
     """Mount, and return the descriptor on which the kernel sends requests. Raises FailedPrecondition."""
+    with contextlib.ExitStack() as on_exit, contextlib.ExitStack() as on_failure:
+        try:
+            bare = on_exit.enter_context(mount_point.opened(folder))
+        except OSError as error:
+            raise FailedPrecondition(f"Cannot mount at {folder}: {error.strerror}.") from None
+        if options.nonempty:
+            return _mount(source, folder, bare, options)
+        mount_point.require_empty(folder, bare)
+        descriptor = _mount(source, folder, bare, options)
+        on_failure.callback(unmount, folder, lazily=True)
+        on_failure.callback(os.close, descriptor)
+        mount_point.require_empty(folder, bare)  # a job may have written in between
+        on_failure.pop_all()
+        return descriptor
+
+
+def _mount(source: str, folder: str, bare: int, options: MountOptions) -> int:
     source, is_shared = options.fsname or source, options.allow_other or options.allow_root
     words = ["allow_other"] * is_shared + ["default_permissions"] * options.kernel_checks_permissions
     try:
@@ -57,6 +75,20 @@ def mount(source: str, folder: str, options: MountOptions) -> int:
         f"fsname={name}",
         f"subtype={mount_table.TYPE.removeprefix('fuse.')}",
     ]
+    for _ in range(FUSERMOUNT_ATTEMPTS - 1):
+        with mount_point.writable(bare):
+            was_writable = os.access(folder, os.W_OK)
+            try:
+                return _mount_without_privilege(folder, words)
+            except FailedPrecondition:
+                # Repeat it only if another host that shares the folder has sealed it meanwhile.
+                if not was_writable or os.access(folder, os.W_OK):
+                    raise
+    with mount_point.writable(bare):
+        return _mount_without_privilege(folder, words)
+
+
+def _mount_without_privilege(folder: str, words: list[str]) -> int:
     ours, theirs = socket.socketpair()
     with ours:
         with theirs:

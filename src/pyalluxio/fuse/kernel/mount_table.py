@@ -20,6 +20,8 @@ PATH_ATTRIBUTE = b"system.alluxio.path"
 # And this one with its version, from 0.7 on.
 RELEASE_ATTRIBUTE = b"system.alluxio.release"
 ANSWER_TIMEOUT_S = 5.0
+# The target of a link that stands in for a folder (`mount_point.py`). Linux keeps it, always empty, for old programs.
+PLACEHOLDER = "/proc/tty/ldisc"
 
 RUNNING, CRASHED, SILENT, FOREIGN = "running", "crashed", "not responding", "of another user"
 
@@ -55,8 +57,25 @@ def at(folder: str) -> Mount | None:
 def canonical(folder: str) -> str:
     """Return a folder as the table names it, without asking a mount there, which may not answer."""
     given = Path(os.path.abspath(folder))  # noqa: PTH100 - pathlib would keep `..`
-    plain = str(given.parent.resolve() / given.name)
-    return plain if at(plain) is not None else os.path.realpath(plain)
+    plain = str(_resolved(given.parent) / given.name)
+    return plain if at(plain) is not None else str(_resolved(Path(plain)))
+
+
+def is_placeholder(folder: str | Path) -> bool:
+    """Return whether a link stands in for a folder while its cache is down."""
+    try:
+        return str(Path(folder).readlink()) == PLACEHOLDER
+    except OSError:
+        return False
+
+
+def _resolved(path: Path) -> Path:
+    """Follow all links in a path, except for placeholders."""
+    real = Path(os.path.realpath(path))
+    if not real.is_relative_to(PLACEHOLDER):
+        return real
+    last = _resolved(path.parent) / path.name
+    return _resolved(last.parent / last.readlink()) if last.is_symlink() and not is_placeholder(last) else last
 
 
 def state_of(mount: Mount) -> tuple[str, int | None]:

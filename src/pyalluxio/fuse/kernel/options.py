@@ -25,7 +25,7 @@ _UNDOING = {
 }  # fmt: skip
 _SWITCHES = (
     "all_squash", "allow_other", "allow_root", "cluster_permissions", "default_permissions", "direct_io", "impersonate",
-    "local_locks", "passthrough", "whole_appends",
+    "local_locks", "nonempty", "passthrough", "whole_appends",
 )  # fmt: skip
 _CACHES = ("attr_timeout", "entry_timeout", "negative_timeout", "open_timeout")
 # mount(8) and systemd apply these, or they are always in force.
@@ -35,7 +35,7 @@ _NOTHING_TO_DO = frozenset({
 })  # fmt: skip
 # Options that other FUSE programs have, and that are accepted for their scripts.
 _WITHOUT_EFFECT = frozenset({
-    "dev", "suid", "iversion", "kernel_cache", "auto_cache", "big_writes", "nonempty", "use_ino", "hard_remove",
+    "dev", "suid", "iversion", "kernel_cache", "auto_cache", "big_writes", "use_ino", "hard_remove",
     "intr", "async_read", "atomic_o_trunc", "max_read", "max_write", "max_background", "congestion_threshold",
     "max_threads", "max_idle_threads", "dirsync", "strictatime", "lazytime",
 })  # fmt: skip
@@ -65,6 +65,7 @@ class MountOptions:
     direct_io: bool = False
     impersonate: bool = False
     local_locks: bool = False
+    nonempty: bool = False
     passthrough: bool = False
     whole_appends: bool = False
     attr_timeout: float = 1.0

@@ -43,7 +43,7 @@ from pyalluxio.errors import (
     ResourceExhausted,
     Unknown,
 )
-from pyalluxio.fuse.kernel import mount_table
+from pyalluxio.fuse.kernel import mount_point, mount_table
 from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.master.state.mount_table import uri_is_below
 from pyalluxio.passwords import MASK
@@ -393,6 +393,7 @@ class HostCache:
 
     def go_down(self, *, is_in_doubt: bool = False) -> None:
         """Stop all processes, and record that if the disk allows it. is_in_doubt  files may not be stored yet"""
+        self.close_folders()
         self.stop()
         self.withdraw()
         self.is_up = is_in_doubt
@@ -597,6 +598,17 @@ class HostCache:
             has_storage = path == paths.ROOT or any(paths.has_prefix(path, top) for top in self.storages)
             if mount_table.at(folder) is None and (was_running or not has_storage):
                 del self.folders[folder]
+                mount_point.release(folder)
+                self.report(f"{folder} is an ordinary folder again; --mount brings it back.")
+
+    def close_folders(self) -> None:
+        """Keep the unmounted folders from taking writes until the next `up`."""
+        for folder in self.folders:
+            options = parse_mount_options([self.settings[folder].options])
+            is_used_by_root = os.geteuid() == 0 or options.allow_other or options.allow_root
+            with contextlib.suppress(OSError):
+                # Replacing a folder on a file server would end the mounts that other hosts have there.
+                mount_point.close(folder, against_root=is_used_by_root and not is_on_network(Path(folder).parent))
 
     def end_dead_mounts(self) -> None:
         """Free the locks and incomplete files of this cache's mounts that no longer run."""
@@ -610,7 +622,22 @@ class HostCache:
             if found is None or mount_table.state_of(found)[0] == mount_table.CRASHED:
                 self.call(partial(end, folder=folder))
 
-    def mount_folder(self, folder: str, path: str, options: Sequence[str]) -> None:
+    def mount_folders(self, named: Mapping[str, str], options: Sequence[str]) -> list[str]:
+        """Mount the remembered folders, and those that a command names with their paths and options.
+
+        Returns:  the errors of remembered ones. They must not keep the cache from starting and storing its files.
+        """
+        failures = []
+        for folder, path in (self.folders | dict(named)).items():
+            try:
+                self._mount_folder(folder, path, options if folder in named else ())
+            except FailedPrecondition as error:
+                if folder in named:
+                    raise
+                failures.append(str(error))
+        return failures
+
+    def _mount_folder(self, folder: str, path: str, options: Sequence[str]) -> None:
         """Mount a path at a local folder, unless it is there with these options and the right write type.
 
         options  are added to those that the folder has had
@@ -620,7 +647,10 @@ class HostCache:
         is_same = parse_mount_options([wanted.options]) == parse_mount_options([before.options])
         found = mount_table.at(folder)
         if found is None:
-            Path(folder).mkdir(parents=True, exist_ok=True)
+            try:
+                mount_point.seal(folder)
+            except OSError as error:
+                raise FailedPrecondition(f"{folder} cannot be created: {error.strerror}.") from None
         elif (state := mount_table.state_of(found)[0]) != mount_table.CRASHED:
             has_moved = state == mount_table.RUNNING and mount_table.path_of(found, state) != path
             if is_same and not has_moved and (not before.write_type or self._types_in(path) == {before.write_type}):
@@ -632,13 +662,16 @@ class HostCache:
                     f"{folder} cannot be unmounted, so it keeps {kept}. End the programs that use it, and repeat this "
                     "command."
                 )
+        remembered = dict(self.folders)
         self.folders[folder], self.settings[folder] = path, wanted
         self.save()  # first, so that `down` also unmounts what an interrupted command has mounted
         own = "" if self._shows_owners(path, wanted.options) else f"uid={os.geteuid()},gid={os.getegid()}"
         if (failure := self._fuse("mount", "-o", f"{own},{wanted.options}", path, folder)) is not None:
-            del self.folders[folder]
+            self.folders = remembered
             self.settings[folder] = before
             self.save()
+            if folder not in remembered:
+                mount_point.release(folder)
             raise FailedPrecondition(failure or f"Mounting {folder} has failed.")
 
     def _types_in(self, top: str) -> set[str]:
