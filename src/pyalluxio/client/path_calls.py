@@ -499,7 +499,8 @@ class PathCalls:
             wanted.isKey = True
         wanted = self._fenced(wanted, path)
         try:
-            await self._master.delete(path, wanted)
+            async with self._naming_files_on_the_way(path):
+                await self._master.delete(path, wanted)
         except NewestVersionAway:
             if not await self._returns_to_a_worker(path):
                 raise
@@ -531,8 +532,7 @@ class PathCalls:
         The storage decides that only for a file that it has, so a commit by a rename calls `persist` first.
         """
         target = self._new_path(target)
-        async with self._naming_files_on_the_way(target):
-            await self._rename(self._path(source), target, options.rename(self._defaults_at(target)))
+        await self._rename(self._path(source), target, options.rename(self._defaults_at(target)))
 
     async def replace(self, source: StrPath, target: StrPath) -> None:
         """Rename a file over another one in one step. Official masters delete the other one first.
@@ -551,7 +551,8 @@ class PathCalls:
         await self._rename(status.path, target, wanted)
 
     async def _rename(self, source: str, target: str, wanted: Any) -> None:
-        await self._master.rename(source, target, self._fenced(wanted, source, target))
+        async with self._naming_files_on_the_way(source), self._naming_files_on_the_way(target):
+            await self._master.rename(source, target, self._fenced(wanted, source, target))
         Change(self._context, target).note_done()
 
     def _fenced(self, wanted: Any, *changed: str) -> Any:
@@ -599,7 +600,8 @@ class PathCalls:
             xattr=xattr,
             if_origin_id=if_origin_id,
         )
-        await self._master.set_attribute(path, wanted)
+        async with self._naming_files_on_the_way(path):
+            await self._master.set_attribute(path, wanted)
 
     async def remove_xattr(self, path: StrPath, *names: str, if_origin_id: int | None = None) -> None:
         """Remove extended attributes; names that the path does not have are ignored."""
