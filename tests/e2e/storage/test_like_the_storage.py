@@ -56,7 +56,9 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
         below,
         Step(OTHER, "write", "b"),
     ]
+    empty_upload = [Step("endpoint", "begin", "a", number=1), Step("endpoint", "complete", "a", number=1)]
     programs = [
+        Program("bucket", [*empty_upload, Step("mount", "rename", "a", "b", number=2)]),
         Program("bucket", [*beside_empty, below._replace(number=3)]),
         Program("bucket", [written, tagged, Step("mount", "link", "a", "b", number=2)]),
         Program("bucket", [written, tagged, Step("mount", "edit", "a", size=9, number=2)]),

@@ -525,10 +525,11 @@ async def _copy_whole(
     request = functools.partial(objects.copy_whole, source, target, condition)
     try:
         return await request(**_condition(source))
-    except NotOffered:
-        if source.content_hash is None:
+    except (NotOffered, AlreadyExists) as error:
+        # Some services support no conditions. Others refuse wrongly (see `_copy_part`), and an empty object has no parts.
+        may_be_wrong = not source.length_bytes and not isinstance(error, ConditionFailed)
+        if source.content_hash is None or not (isinstance(error, NotOffered) or may_be_wrong):
             raise
-        # Some services support no conditions.
         await _require_unchanged(objects, source)
         return await request()
 
