@@ -20,10 +20,8 @@ from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.hosts, pytest.mark.timeout(900)]
 
-WITH_LEASED_BACKUPS = "612c462d"
 
-
-@pytest.fixture(scope="module", params=[WITH_LEASED_BACKUPS, "0014dcfe"])
+@pytest.fixture(scope="module", params=["612c462d", "0014dcfe"])
 def release(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 
@@ -62,14 +60,13 @@ def test_a_worker_continues_with_its_index_and_its_leases(site: Site) -> None:
     run(site, PRIVATE, "alluxio down")
 
 
-def test_a_shared_cache_keeps_its_roles_and_its_content(site: Site, release: str) -> None:
+def test_a_shared_cache_keeps_its_roles_and_its_content(site: Site) -> None:
     """No host has to join again, and none gains a right."""
     sample.python(site, WORKER, sample.RESEAL)
     for name in (MASTER, WORKER, CLIENT):
         run(site, name, "alluxio up")
-    # The table of a secure worker of 0.5 may have the status of a backup, with a grant for every reader.
-    is_outdated = release == WITH_LEASED_BACKUPS
-    until_logged(site, WORKER, "the leader has other settings" if is_outdated else "Keeping the saved table of leases")
+    # The table of a secure worker up to 0.6 may show the user metadata of a folder to all who may pass it.
+    until_logged(site, WORKER, "the leader has other settings")
     site.gets.clear()
     sample.python(site, CLIENT, sample.READ_ALL)
     assert run(site, CLIENT, "alluxio fs cat /lake/images/only") == "mine\n"

@@ -123,7 +123,7 @@ class MetaMasterClientService:
 
         `allowLeader` and `bypassDelegation` have no effect: writes continue during a backup, on the leader, too.
 
-        Raises:   AccessDenied: the backup contains the credentials of mounts.  FailedPrecondition: one is running. The
+        Raises:   AccessDenied: the backup contains the names of all files.  FailedPrecondition: one is running. The
                   error of the backup.
         """
         self._check_superuser(call.user)
