@@ -526,7 +526,7 @@ async def _copy_whole(
     try:
         return await request(**_condition(source))
     except (NotOffered, AlreadyExists) as error:
-        # Some services support no conditions. Others refuse wrongly (see `_copy_part`), and an empty object has no parts.
+        # Some services support no conditions. Others refuse wrongly, and an empty object cannot use `_copy_part`.
         may_be_wrong = not source.length_bytes and not isinstance(error, ConditionFailed)
         if source.content_hash is None or not (isinstance(error, NotOffered) or may_be_wrong):
             raise
