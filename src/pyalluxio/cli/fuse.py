@@ -68,6 +68,7 @@ def mount(invocation: Invocation, path: str, folder: str, words: tuple[str, ...]
       cluster_permissions   with allow_other: the kernel checks no modes, only the cluster does
       uid=N, gid=N          show all files with this owner or group
       umask=MASK            show all with mode 777 less this octal mask; also fmask, dmask
+      nonempty              also mount if that hides files in DIR
       fsname=NAME           the name in `mount` and `df`
       sync                  store a file after every write
       logs=PATTERN:...      store these files while they are written, as with >>; e.g. *.log:*.out
@@ -307,6 +308,8 @@ def _free_folder(named: str) -> str:
             raise FailedPrecondition(f"{found.source} is already mounted at {folder}. Unmount it first.")
         device.unmount(folder, lazily=True)
         click.echo(f"Removed the mount that a crashed process had left at {folder}.", err=True)
+    if any(map(mount_table.is_placeholder, (Path(folder), *Path(folder).parents))):
+        raise FailedPrecondition(f"{folder} belongs to a cache that is down. Run `alluxio up`, or delete that link.")
     if Path(folder).is_file():
         raise NotDirectory(f"{folder} is a file: mount on an empty folder.")
     if not Path(folder).is_dir():
