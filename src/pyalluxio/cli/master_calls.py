@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
+from pyalluxio.conf import up_cluster
 from pyalluxio.errors import Unavailable
 
 if TYPE_CHECKING:
@@ -122,7 +123,7 @@ def masters_at(addresses: Sequence[str], configuration: Configuration, problems_
         from pyalluxio.client.admin.quorum import QuorumAdministration
         from pyalluxio.client.masters.connection import channel_options
 
-        quorum = QuorumAdministration(addresses, channel_options(configuration))
+        quorum = QuorumAdministration(addresses, channel_options(up_cluster.for_masters(configuration, addresses)))
         try:
             return await quorum.view(problems_for)
         finally:
@@ -162,5 +163,5 @@ def master_client(invocation: Invocation, addresses: Sequence[str] | None = None
 
     configuration = invocation.configuration()
     addresses = addresses or master_rpc_addresses(configuration)
-    options = channel_options(configuration)
+    options = channel_options(up_cluster.for_masters(configuration, addresses))
     return MasterClient.of(configuration, addresses, options, unreachable_max_ms=UNREACHABLE_MAX_MS)

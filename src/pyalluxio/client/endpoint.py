@@ -6,17 +6,20 @@ bucket itself, or asks a cloud's metadata service.
 
 from __future__ import annotations
 
+import http.client
 import logging
 import os
 import socket
 import ssl
 from collections.abc import Callable, Mapping
+from contextlib import closing
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from pyalluxio import conf
 from pyalluxio.client.masters import tokens
 from pyalluxio.client.masters.connection import login_user
+from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import own_machine
 from pyalluxio.errors import ConfigurationError, InvalidArgument, Unavailable
 from pyalluxio.passwords import MASK
@@ -30,6 +33,7 @@ PERSONAL = "alluxio.proxy.personal.enabled"  # set on the hosts of a shared cach
 LOOPBACK = ("127.0.0.1", "localhost")
 REGION = "us-east-1"  # the endpoint accepts any, but a library without one would ask Amazon
 CONNECT_TIMEOUT_S = 5.0
+HEALTH_BYTES_MAX = 4096
 
 
 class _Access(NamedTuple):
@@ -118,7 +122,7 @@ def storage_options(
 
     Raises:   InvalidArgument: an unknown library, an invalid URL, or half a key.
               ConfigurationError: the endpoint needs a key or a token, or a token would be sent without TLS.
-              Unavailable: nothing listens at the configured address.
+              Unavailable: nothing listens at the configured address, or another cluster has the port of `up`.
     """
     if library not in _LIBRARIES:
         raise InvalidArgument(f"Storage options for {library!r} are not known: choose one of {', '.join(_LIBRARIES)}.")
@@ -130,6 +134,8 @@ def storage_options(
     access = _Access(url, *key, ca=(configuration.text_or_none(tls.CA) or "") if url.startswith("https:") else "")
     if endpoint is None:
         _probe(access, uses_system_authorities=_LIBRARIES[library] is not _aws_variables)
+        if url.startswith("http:") and (up_id := up_cluster.expected_id(configuration, HOSTNAME, PORT)):
+            _require_own(url, up_id)
     return _Options(_LIBRARIES[library](access))
 
 
@@ -196,3 +202,18 @@ def _probe(access: _Access, *, uses_system_authorities: bool) -> None:
             f"No S3 endpoint answers at {access.url} ({error.strerror or error}). Start one with `alluxio up` or "
             f"`alluxio process start proxy`, set {HOSTNAME} and {PORT}, or pass endpoint=."
         ) from None
+
+
+def _require_own(url: str, up_id: str) -> None:
+    """Raise Unavailable unless an endpoint is that of the user's cache."""
+    try:
+        with closing(http.client.HTTPConnection(urlsplit(url).netloc, timeout=CONNECT_TIMEOUT_S)) as connection:
+            connection.request("GET", "/health/live")
+            is_own = up_id.encode() in connection.getresponse().read(HEALTH_BYTES_MAX)
+    except (OSError, http.client.HTTPException):
+        is_own = False
+    if not is_own:
+        raise Unavailable(
+            f"The program at {url} does not answer as the S3 endpoint of your cache. Stop it and run `alluxio up`, or "
+            "run `alluxio up --port PORT`. To use that program, pass endpoint=."
+        )

@@ -112,6 +112,7 @@ class AsyncFileSystem(PathCalls):
         Raises:   Unavailable: no leader in time. Without defaults to fetch, the first call raises it instead.
         """
         from pyalluxio import conf
+        from pyalluxio.conf import up_cluster
         from pyalluxio.conf.addresses import master_rpc_addresses
 
         if configuration is None:
@@ -119,6 +120,7 @@ class AsyncFileSystem(PathCalls):
         elif properties:
             configuration = configuration.with_overrides(properties)
         addresses = master_rpc_addresses(configuration, authority_of(target))
+        configuration = up_cluster.for_masters(configuration, addresses)
         rpc_options = channel_options(configuration, token=token)
         login: dict[str, Any] = {
             "user": user or rpc_options.user,

@@ -1,19 +1,26 @@
 """How clients on this host find the cluster of `alluxio up`: by a small file in their user's state folder.
 
 The file has the host's name in its own, since several hosts may share a home folder. It outlives a crash and a restart
-of the host, so it only counts while the master's port is open. Clients on every platform run this code.
+of the host, so its master only counts while that port is open. Clients on every platform run this code.
+
+Another cluster may have taken the port by then, or take it while a job waits for its cache. So each cache has a random
+id. Its servers report it at every login and its endpoint on request, and clients refuse any other.
 """
 
 from __future__ import annotations
 
 import os
 import socket
-from collections.abc import Mapping
-from typing import NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.conf import properties_file, text_file
 from pyalluxio.conf.sources import Setting, Source, Written, layer
 
+if TYPE_CHECKING:
+    from pyalluxio.conf.configuration import Configuration
+
+ID, ANY_ID = "alluxio.up.id", "any"
 HOSTNAME, RPC_PORT = "alluxio.master.hostname", "alluxio.master.rpc.port"
 FOLDER = "folder"  # not a property: where the cluster has its files
 PROBE_TIMEOUT_S = 0.2
@@ -53,7 +60,7 @@ def read(file: str) -> Announcement | None:
 
 
 def settings(variables: Mapping[str, str], home: str) -> dict[str, Setting]:
-    """Return the properties that lead a client to the running cluster; none if there is no such cluster.
+    """Return the properties that lead a client to the cache; without its master, if that does not run.
 
     Cost:  one system call without the file; with it, also a connection on loopback.
     """
@@ -67,8 +74,27 @@ def settings(variables: Mapping[str, str], home: str) -> dict[str, Setting]:
         pending = pending_settings(found.folder).items()
         properties = properties | {key: value for key, value in pending if key.startswith("alluxio.user.")}
     elif not _is_open(properties.get(HOSTNAME, ""), properties.get(RPC_PORT, "")):
-        return {}
+        properties = {key: value for key, value in properties.items() if not key.startswith("alluxio.master.")}
     return layer((Written(*each, file, file) for each in properties.items()), Source.SITE_PROPERTY)[0]
+
+
+def expected_id(configuration: Configuration, *address_keys: str) -> str:
+    """Return the id that the server at a configured address must have; "" if the user has chosen that address."""
+    own = configuration.text_or_none(ID)
+    if own is None or own == ANY_ID:
+        return ""
+    if configuration.role not in ("client", "fuse"):
+        return own
+    given = configuration.settings()
+    return own if all(given[key].file == given[ID].file for key in address_keys if key in given) else ""
+
+
+def for_masters(configuration: Configuration, addresses: Sequence[str]) -> Configuration:
+    """Return a configuration for a client of these masters, which need not be those of the cache."""
+    if not configuration.text_or_none(ID) or configuration.text_or_none("alluxio.master.rpc.addresses.file"):
+        return configuration
+    own = f"{configuration.text_or_none(HOSTNAME)}:{configuration.integer(RPC_PORT)}"
+    return configuration if list(addresses) == [own] else configuration.with_overrides({ID: ANY_ID})
 
 
 def read_settings(folder: str, file: str) -> dict[str, str]:

@@ -32,7 +32,7 @@ from types import MappingProxyType
 from typing import Any
 
 from pyalluxio import conf
-from pyalluxio.conf import Configuration, properties_file, validate
+from pyalluxio.conf import Configuration, properties_file, up_cluster, validate
 from pyalluxio.conf.masked import masked
 from pyalluxio.conf.sources import is_mistyped
 from pyalluxio.conf.values import parse_size_bytes
@@ -234,7 +234,7 @@ class LocalCluster:
     def client_properties(self) -> dict[str, str]:
         """Return the properties that lead a client on this host to the cluster."""
         if self.share is not None:
-            prefixes = (PROXY_HOST, PROXY_PORT, "alluxio.user.")
+            prefixes = (PROXY_HOST, PROXY_PORT, up_cluster.ID, "alluxio.user.")
             own = {key: value for key, value in self.overrides.items() if key.startswith(prefixes)}
             return own | self.share.client_properties(self.folder) | {PERSONAL: "true"}  # for `storage_options`
         first = self.masters[0]
@@ -256,7 +256,7 @@ class LocalCluster:
         return properties | {
             key: value
             for key, value in self.overrides.items()
-            if key.startswith((TLS_PREFIX, SECURE, PROXY_HOST, PROXY_PORT))
+            if key.startswith((TLS_PREFIX, SECURE, PROXY_HOST, PROXY_PORT, up_cluster.ID))
         }
 
     def describe(self) -> dict[str, Any]:

@@ -64,15 +64,18 @@ class Application:
         guard: Guard | None = None,
         *,
         checks_host: bool = False,
+        up_id: str = "",
     ) -> None:
         """keys       None: signatures are not checked, so the port must be on loopback
         info       returns the answer of `/api/v1/proxy/info`
         own_names  by which this host is called, beside `localhost` and its addresses
         guard      verifies all callers in secure mode, with or without keys
         checks_host  web pages and other names are refused also with keys
+        up_id      of the cache that this endpoint belongs to, which clients compare (`conf/up_cluster.py`)
         """
         self._guard = guard
         self._checks_host = checks_host
+        self._liveness = b'{"isLive":true,"upId":%s}' % json.dumps(up_id).encode() if up_id else b'{"isLive":true}'
         self._users = users
         self._outage = outage
         self._keys = keys
@@ -178,7 +181,7 @@ class Application:
 
     async def _report_health(self, exchange: Exchange) -> None:
         if exchange.path == LIVE:
-            await exchange.answer(200, b'{"isLive":true}', calls.JSON)
+            await exchange.answer(200, self._liveness, calls.JSON)
             return
         try:
             async with asyncio.timeout(READY_WITHIN_S), self._users.client() as fs:

@@ -9,6 +9,8 @@ import random
 import re
 import shlex
 import signal
+import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -28,6 +30,29 @@ from tests.support.waiting import wait_until
 pytestmark = pytest.mark.e2e
 
 FEW_PROCESSES = ("-Dalluxio.proxy.processes=1", "-Dalluxio.worker.serving.processes=1")
+# It connects to the cache, and then writes by that connection and in each way that finds the cache anew.
+JOB = """
+import fsspec, pickle, pyalluxio
+from pyalluxio.errors import AlluxioError
+
+def outcome(write):
+    try:
+        write()
+    except (AlluxioError, OSError) as error:
+        return str(error).splitlines()[0]
+    return "written"
+
+running = pyalluxio.FileSystem()
+running.write_bytes("/lake/before", b"x")
+print(pyalluxio.storage_options("polars")["aws_endpoint"], flush=True)
+master_port = input()
+print(outcome(lambda: running.write_bytes("/lake/running", b"x")))
+print(outcome(lambda: pyalluxio.FileSystem().write_bytes("/lake/new", b"x")))
+print(outcome(lambda: fsspec.filesystem("alluxio").pipe("alluxio:///lake/fsspec", b"x")))
+print(outcome(lambda: pickle.loads(pickle.dumps(running)).write_bytes("/lake/pickled", b"x")))
+print(outcome(lambda: pyalluxio.storage_options("polars")))
+print(outcome(lambda: pyalluxio.FileSystem(f"localhost:{master_port}").write_bytes("/lake/named", b"x")))
+"""
 
 
 @pytest.fixture
@@ -75,6 +100,26 @@ def test_the_folder_takes_no_writes_and_hides_no_files(user: User) -> None:
 
         host.run(f"alluxio down; {refused}")
         assert not host.folders()
+
+
+def test_another_cluster_on_its_ports_is_refused(user: User, tmp_path: Path) -> None:
+    """After a reboot or a crash, a trial cluster takes the same ports, and would acknowledge the writes of jobs."""
+    with user_in(tmp_path / "other") as other:
+        for each in (user, other):
+            (each.home / "lake").mkdir()
+        user.up("lake", *FEW_PROCESSES)
+        address, pipe = user.cache().existing.masters[0].address("rpc"), subprocess.PIPE
+        with subprocess.Popen([sys.executable, "-P", "-c", JOB], env=user.variables, stdin=pipe, stdout=pipe) as job:
+            assert job.stdout is not None and job.stdout.readline().decode().strip() == user.endpoint
+            kill(processes_of(user))
+            other.alluxio(*user.up_words, "lake", *FEW_PROCESSES)
+            *writes, endpoint, named = (
+                job.communicate(address.partition(":")[2].encode(), TIMEOUT_S)[0].decode().splitlines()
+            )
+        writes.append(user.alluxio("fs", "touch", "/lake/command", code=1))
+        assert all(f"Another cluster has taken the port of your cache, {address}" in each for each in writes), writes
+        assert "does not answer as the S3 endpoint of your cache" in endpoint
+        assert (named, [each.name for each in other.home.glob("lake/[a-z]*")]) == ("written", ["named"])
 
 
 class Shutdown:

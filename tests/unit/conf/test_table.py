@@ -77,6 +77,7 @@ OWN_KEYS = {
     "alluxio.security.own.user.only",
     "alluxio.master.rpc.addresses.file",
     "alluxio.master.share.folder",
+    "alluxio.up.id",
     "alluxio.proxy.personal.enabled",
     "alluxio.proxy.s3.uploads.folder",
     "alluxio.underfs.local.enabled",

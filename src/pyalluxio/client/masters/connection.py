@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from pyalluxio.client.masters.tokens import token_source
+from pyalluxio.conf import addresses, up_cluster
 from pyalluxio.conf.host import process_user
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.wire.auth.tls import Tls
@@ -53,6 +54,14 @@ def impersonated_user(configuration: Configuration) -> str:
     return "" if name in _NO_IMPERSONATION or configuration.role not in ("client", "fuse") else name
 
 
+def _up_id(configuration: Configuration) -> str:
+    """Return the id that masters and workers must report. Those of a shared cache have certificates instead."""
+    if configuration.text_or_none(addresses.RPC_ADDRESSES_FILE):
+        return ""
+    keys = (addresses.HOSTNAME, addresses.RPC_PORT, addresses.RPC_ADDRESSES, addresses.JOURNAL_ADDRESSES)
+    return up_cluster.expected_id(configuration, *keys)
+
+
 def channel_options(configuration: Configuration, *, streaming: bool = False, token: str = "") -> ChannelOptions:
     """Return the options of a channel to a master, or with `streaming` of one that carries block data.
 
@@ -80,5 +89,6 @@ def channel_options(configuration: Configuration, *, streaming: bool = False, to
         tls=tls,
         direct_calls=configuration.boolean("alluxio.network.direct.calls.enabled"),
         local_sockets=configuration.boolean("alluxio.user.short.circuit.enabled"),
+        up_id=_up_id(configuration),
         extra=(*_RECONNECT, (_CONNECT_TIMEOUT, connect_ms), *(_DATA if streaming else ())),
     )

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from pyalluxio import __version__
 from pyalluxio.client.masters.verification import verifier_of
-from pyalluxio.conf import Configuration
+from pyalluxio.conf import Configuration, up_cluster
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE
 from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.processes import proxy_address
@@ -117,9 +117,19 @@ async def serve_until(stop: asyncio.Event, plan: Plan, place: Place, on_serving:
             on_exit.push_async_callback(verifier.close)
             guard = Guard(users, plan.keys, verifier, check_interval_s(conf))
         info = partial(_info, conf, place)
+        up_id = conf.text_or_none(up_cluster.ID) or ""
         outage, checks_host = OutageCheck(users, conf), conf.boolean(hosts.CHECK)
         application = Application(
-            users, outage, plan.keys, plan.settings, file_calls, info, names, guard, checks_host=checks_host
+            users,
+            outage,
+            plan.keys,
+            plan.settings,
+            file_calls,
+            info,
+            names,
+            guard,
+            checks_host=checks_host,
+            up_id=up_id,
         )
         on_exit.callback(asyncio.create_task(users.stay_connected(), name="own-client").cancel)
         if users.is_personal:

@@ -33,7 +33,7 @@ ALL_ADDRESSES: Final = "0.0.0.0"
 STILL_RUNS: Final = "{host} still runs: run `alluxio leave` there, which saves its data, or shut it out with --force."
 TLS_FOLDER, TOKEN_FILE, MASTERS_FILE = "conf/tls", "conf/token", "conf/master-addresses"
 _OF_ONE_HOST: Final = re.compile(
-    r"tieredstore|ramdisk|locality|hostname|\.client\.cache\.|\.host$|\.port$|\.processes$|\.memory\.max$"
+    r"tieredstore|ramdisk|locality|hostname|\.client\.cache\.|\.host$|\.port$|\.processes$|\.memory\.max$|\.up\.id$"
 )
 
 

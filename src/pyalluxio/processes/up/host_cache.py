@@ -81,7 +81,7 @@ PROPERTIES = {
     "alluxio.security.authorization.permission.enabled": "false",
     PROXY_HOST: HOST,
 }
-ANNOUNCED = (up_cluster.HOSTNAME, up_cluster.RPC_PORT, "alluxio.master.web.port", PROXY_HOST, PROXY_PORT)
+ANNOUNCED = (up_cluster.HOSTNAME, up_cluster.RPC_PORT, "alluxio.master.web.port", PROXY_HOST, PROXY_PORT, up_cluster.ID)
 ANSWER_TIMEOUT_S = 20.0
 NETWORK_FILE_SYSTEMS = ("nfs", "cifs", "smb", "ceph", "lustre", "gpfs", "beegfs")
 EARLIER_FOLDERS_MAX = 100
@@ -357,6 +357,8 @@ class HostCache:
             self.folder.chmod(0o700)  # it gets copies of the user's data
             self.save()
         remembered = dict(self.properties)
+        if up_cluster.ID not in remembered and not self.running():  # clients would refuse a server that lacks it
+            properties = {**properties, up_cluster.ID: secrets.token_hex(16)}
         self.cluster = local_cluster.create_or_start(
             self.folder, None, None, properties, wait_s=0.0, report=self._report_unusual, warn=warn
         )
@@ -426,7 +428,7 @@ class HostCache:
         """Let this user's clients find the cluster; see `conf/up_cluster.py`."""
         known = self.existing.client_properties()
         text = up_cluster.Announcement(
-            str(self.folder), known if self.share else {key: known[key] for key in ANNOUNCED}
+            str(self.folder), known if self.share else {key: known[key] for key in ANNOUNCED if key in known}
         ).text()
         try:
             make_folder(Path(state_folder()))

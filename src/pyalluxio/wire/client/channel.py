@@ -87,6 +87,7 @@ class ChannelOptions(NamedTuple):
     token          returns the current token or JWT to log in with; it needs `tls`
     on_unlinked    gets the address of a worker whose read links keep failing
     local_sockets  whether links to a worker on this host may use a Unix socket in place of TLS
+    up_id          the id that the server has to report at a login; "": any server will do
     """
 
     user: str = "root"
@@ -104,6 +105,7 @@ class ChannelOptions(NamedTuple):
     token: Callable[[], str] | None = None
     on_unlinked: Callable[[str], None] | None = None
     local_sockets: bool = True
+    up_id: str = ""
 
     def plain_message(self) -> bytes:
         """Return the SASL message for a login. Raises ConfigurationError."""
@@ -249,10 +251,17 @@ class Channel:
             raise
         if reply is aio.EOF:
             raise await self._ended(stream)
+        success = sasl_pb2.SaslMessage.FromString(reply)
+        if options.up_id and success.upId != options.up_id:
+            stream.cancel()
+            raise LoginRefused(
+                f"Another cluster has taken the port of your cache, {self.address}. Run `alluxio up`, which moves the "
+                "cache to a free port, and start this program again. If you mean that cluster, run `alluxio down`."
+            )
         self._sasl, self._channel_id = stream, channel_id
         if options.token is not None:
             self._keep_renewing(stream)
-        self._take_offer(sasl_pb2.SaslMessage.FromString(reply))
+        self._take_offer(success)
 
     def _keep_renewing(self, stream: Any) -> None:
         """Answer the server's challenges as long as the login lasts, or until a program drops this channel."""

@@ -22,7 +22,7 @@ SIMPLE: ChannelAuthenticationScheme
 CUSTOM: ChannelAuthenticationScheme
 
 class SaslMessage(_message.Message):
-    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef", "directVersion", "directPort", "directSecret", "readPort", "callPort", "linkPort", "localKey", "rpcPort", "canRenew", "release")
+    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef", "directVersion", "directPort", "directSecret", "readPort", "callPort", "linkPort", "localKey", "rpcPort", "canRenew", "upId", "release")
     MESSAGETYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     CLIENTID_FIELD_NUMBER: _ClassVar[int]
@@ -37,6 +37,7 @@ class SaslMessage(_message.Message):
     LOCALKEY_FIELD_NUMBER: _ClassVar[int]
     RPCPORT_FIELD_NUMBER: _ClassVar[int]
     CANRENEW_FIELD_NUMBER: _ClassVar[int]
+    UPID_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
     messageType: SaslMessageType
     message: bytes
@@ -52,5 +53,6 @@ class SaslMessage(_message.Message):
     localKey: bytes
     rpcPort: int
     canRenew: bool
+    upId: str
     release: str
-    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ..., directVersion: _Optional[int] = ..., directPort: _Optional[int] = ..., directSecret: _Optional[bytes] = ..., readPort: _Optional[int] = ..., callPort: _Optional[int] = ..., linkPort: _Optional[int] = ..., localKey: _Optional[bytes] = ..., rpcPort: _Optional[int] = ..., canRenew: _Optional[bool] = ..., release: _Optional[str] = ...) -> None: ...
+    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ..., directVersion: _Optional[int] = ..., directPort: _Optional[int] = ..., directSecret: _Optional[bytes] = ..., readPort: _Optional[int] = ..., callPort: _Optional[int] = ..., linkPort: _Optional[int] = ..., localKey: _Optional[bytes] = ..., rpcPort: _Optional[int] = ..., canRenew: _Optional[bool] = ..., upId: _Optional[str] = ..., release: _Optional[str] = ...) -> None: ...

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyalluxio.conf import Configuration
+from pyalluxio.conf import Configuration, up_cluster
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.wire import budget
 from pyalluxio.wire.auth.groups import GroupMapping
@@ -67,7 +67,9 @@ def authenticator(conf: Configuration, groups: GroupMapping, verifier: Verifier 
         raise ConfigurationError(
             f"{SECURE} is true, but {PERMISSIONS} is false, so every user could use every file. Set it to true."
         )
-    return Authenticator(scheme, impersonation(conf), groups, is_secure, verifier)
+    return Authenticator(
+        scheme, impersonation(conf), groups, is_secure, verifier, up_id=conf.text_or_none(up_cluster.ID) or ""
+    )
 
 
 def impersonation(conf: Configuration) -> Impersonation:

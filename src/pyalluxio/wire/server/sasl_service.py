@@ -50,6 +50,7 @@ class Authenticator:
 
     verifier  None: this server knows neither tokens nor revoked certificates
     on_login  gets the first message of each accepted login, and returns the function to call at its end
+    up_id     of the cache that this server belongs to, which clients compare (`conf/up_cluster.py`)
     """
 
     scheme: str = "SIMPLE"
@@ -58,6 +59,7 @@ class Authenticator:
     is_secure: bool = False
     verifier: Verifier | None = None
     on_login: Callable[[sasl_pb2.SaslMessage, Caller | None], Callable[[], object]] | None = None
+    up_id: str = ""
 
     @property
     def is_enabled(self) -> bool:
@@ -219,7 +221,7 @@ class SaslService:
 
     def _success(self, first: Any) -> Any:
         # Without `message`: an official client treats even an empty one as a further challenge and fails.
-        reply = sasl_pb2.SaslMessage(messageType=sasl_pb2.SUCCESS)
+        reply = sasl_pb2.SaslMessage(messageType=sasl_pb2.SUCCESS, upId=self._authenticator.up_id or None)
         if self.offer is not None and first.directVersion == VERSION:
             reply.linkPort, reply.directSecret, reply.rpcPort, legacy_port = self.offer
             reply.directPort = legacy_port or self.offer.port
