@@ -21,13 +21,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import journal_addresses, split
-from pyalluxio.errors import AlluxioError, UfsError
+from pyalluxio.errors import AlluxioError, DiskFull, NotLeader, UfsError
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -58,6 +59,7 @@ class UnsharedRoot:
         self._root = files.settings.root_mount
         self._is_on_host_disk = False
         self._has_remote_masters = False
+        self._workers: dict[str, str] = {}  # a host for LOCAL_WORKER, and one for REMOTE_WORKER
         self._is_own_default = False  # the default folder, and no one has mounted or linked another one in its place
 
     async def start(self) -> None:
@@ -80,7 +82,7 @@ class UnsharedRoot:
         recorded = KnownFolder.of(self._attribute(FOLDER))
         now = await self._own_folder(recorded)
         self._is_own_default = now is not None and await in_thread(self._is_default, now)
-        attributes: dict[str, str] = {}
+        attributes = self._new_workers()
         if now is not None and self._has_remote_masters:
             is_unshared = is_unshared or self._is_own_default or (is_checked and self._is_another(now, recorded))
             if now.inode != MISSING and (recorded is None or recorded.path != now.path):
@@ -89,13 +91,20 @@ class UnsharedRoot:
         self._warn()
 
     async def note_worker(self, host: str) -> None:
-        """Note a worker that asks the leader for its id. Raises NotLeader; DiskFull."""
-        if not self._is_own_default:
+        """Note a worker that introduces itself. A running one does that as soon as this master has restarted."""
+        if not self._is_on_host_disk or self._conf.is_set_by_user(KEY):
             return
-        name = REMOTE_WORKER if await self._is_any_remote([host]) else LOCAL_WORKER
-        if not self._attribute(name):
-            await self._record({name: host})
-            self._warn()
+        self._workers.setdefault(REMOTE_WORKER if await self._is_any_remote([host]) else LOCAL_WORKER, host)
+        if self._files.pipeline.is_leading and (attributes := self._new_workers()):
+            with suppress(NotLeader, DiskFull):  # the next worker or leader tries again
+                await self._record(attributes)
+                self._warn()
+
+    def _new_workers(self) -> dict[str, str]:
+        """Return the attributes for workers that the root lacks."""
+        return {
+            name: host for name, host in self._workers.items() if self._is_own_default and not self._attribute(name)
+        }
 
     def client_defaults(self) -> Sequence[ConfigProperty]:
         """Return the properties that replace built-in defaults for clients."""

@@ -260,7 +260,7 @@ class BlockMasterWorkerService:
         """cluster_id   which workers store, to detect masters of other clusters; "" until there is one
         masters_version   changes whenever this leader learns of a master, to which workers then report, too
         has_appends  whether the journal has their feature level
-        note_host    gets the host of each worker, before that gets its id
+        note_host    gets the host of each worker that introduces itself
         """
         self._blocks = blocks
         self._metrics = metrics
@@ -283,6 +283,7 @@ class BlockMasterWorkerService:
     async def notify_worker_id(self, request: pb.NotifyWorkerIdPRequest, call: Call) -> pb.NotifyWorkerIdPResponse:
         """Record an id that the leader has given; workers that report to all masters send it to the standbys."""
         address = _address(request.workerNetAddress)
+        await self._note_host(address.host)
         self._blocks.registry.introduce(WorkerId(request.workerId), address, self._blocks.clock.now_ms())
         return pb.NotifyWorkerIdPResponse(
             clusterId=self._cluster_id(), awaitsDisks=request.hasNoDisk or None, masterRun=self._run

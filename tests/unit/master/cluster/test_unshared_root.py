@@ -48,11 +48,13 @@ class Hosts:
         return HostMount(point, self.mounts[point])
 
     @asynccontextmanager
-    async def leader(self) -> AsyncIterator[Harness]:
+    async def leader(self, *running_workers: str) -> AsyncIterator[Harness]:
         """Run a master as its process does. `disk.master()` is one that records nothing, like those of 0.6."""
         async with self.disk.master(leads=False) as leader:
             await leader.master.unshared_root.start()
             leader.master.prepare_with(leader.master.unshared_root.before_serving)
+            for host in running_workers:
+                await leader.master.unshared_root.note_worker(host)
             leader.journal.lead()
             await until(lambda: leader.master.is_serving)
             yield leader
@@ -159,6 +161,14 @@ async def test_a_later_worker_can_take_writes_until_a_storage_is_named(hosts: Ho
     hosts.disk.properties[WRITE_TYPE] = "THROUGH"
     async with hosts.leader() as leader:
         assert await write_type(service_of(leader)) == "THROUGH"
+
+
+async def test_workers_that_run_while_their_master_is_upgraded_count(hosts: Hosts) -> None:
+    """They keep their ids, and introduce themselves before it leads."""
+    async with hosts.disk.master() as leader:
+        await hosts.store(leader, "f")
+    async with hosts.leader("w1") as leader:
+        assert await write_type(service_of(leader)) == "ASYNC_THROUGH"
 
 
 async def test_python_clients_write_through_the_worker_beside_the_master(hosts: Hosts) -> None:
