@@ -48,8 +48,9 @@ def exposure(role: str, value_of: Callable[[str], str | None]) -> str:
     host = next((host for key in keys if not is_loopback(host := value_of(key) or "0.0.0.0")), None)
     if host is None:
         return ""
-    who = "has any certificate of its authority" if is_true(tls.ENABLED) and is_true(tls.MUTUAL) else "reaches it"
-    return f"The {role} listens on {host} and does not verify users: anyone who {who} can act as the superuser."
+    is_mutual = is_true(tls.ENABLED) and is_true(tls.MUTUAL)
+    who = "who has any certificate of its authority" if is_mutual else "in the networks that it admits"
+    return f"The {role} listens on {host} and does not verify users: anyone {who} can act as the superuser."
 
 
 def expiring_files(conf: Configuration) -> Iterator[str]:

@@ -193,8 +193,8 @@ def test_a_property_is_set_without_touching_the_others(before: str, after: str) 
 @pytest.mark.parametrize(
     ("properties", "who"),
     [
-        ({}, "anyone who reaches it"),
-        ({"alluxio.master.bind.host": "127.0.0.1"}, "anyone who reaches it"),  # the pages are still open
+        ({}, "anyone in the networks"),
+        ({"alluxio.master.bind.host": "127.0.0.1"}, "anyone in the networks"),  # the pages are still open
         ({tls.ENABLED: "true", tls.MUTUAL: "true"}, "anyone who has any certificate"),
         ({"alluxio.master.bind.host": "::1", "alluxio.master.web.bind.host": "localhost"}, ""),
         ({tls.SECURE: "true"}, ""),
