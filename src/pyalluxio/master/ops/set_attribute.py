@@ -117,7 +117,7 @@ def plan_in_pages(
     def visit(context: ReadContext, path: str, inode: Inode) -> None:
         if _is_pushed(request, inode):
             checks.check_ufs_mode(context, path, "Setting attributes")
-            steps.append(_step(context, request, path, inode))
+            steps.append(_step(context, request, path))
 
     def visit_below(context: ReadContext, path: str, inode: Inode) -> None:
         _check_below(context, request, path, inode, has_rights=has_rights, is_whole=is_whole)
@@ -370,13 +370,10 @@ def _is_pushed(request: SetAttributeRequest, inode: Inode) -> bool:
     return inode.persistence_state == PERSISTED and is_whole and request.changes_permissions
 
 
-def _step(context: ReadContext, request: SetAttributeRequest, path: str, inode: Inode) -> SetAttributes:
+def _step(context: ReadContext, request: SetAttributeRequest, path: str) -> SetAttributes:
+    """Name only what changes: the storage may not know the file's owner in the cluster."""
     ufs_path, mount = context.mounts.resolve(path)
-    owner = group = None
-    if request.owner is not None or request.group is not None:
-        owner = inode.owner if request.owner is None else request.owner
-        group = inode.group if request.group is None else request.group
-    return SetAttributes(path, ufs_path, mount.mount_id, owner, group, request.mode)
+    return SetAttributes(path, ufs_path, mount.mount_id, request.owner, request.group, request.mode)
 
 
 def _fingerprint(inode: Inode, result: StepResult) -> str | None:
