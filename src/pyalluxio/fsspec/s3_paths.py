@@ -26,6 +26,7 @@ import fsspec
 from fsspec.asyn import get_loop, sync, sync_wrapper
 from fsspec.spec import make_instance
 
+from pyalluxio.client import hidden_keys
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.object_attributes import open_to_copy
 from pyalluxio.client.read.fallback_scope import needs_master
@@ -456,10 +457,16 @@ class CachedS3FileSystem(WholeCopies):
     async def _delete(self, path: str, *, recursive: bool) -> None:
         """As in a bucket, a missing key is not an error, and a folder that has keys stays unless `recursive`."""
         client = await self._cluster.client()
-        with contextlib.suppress(NotFound, NotDirectory):
+        try:
             status = await shown_file(client, path) or await client.get_status(path)
             if recursive or not (status.is_directory and await self._has_keys(path)):
                 await client.delete(path, recursive=recursive, as_key=True)
+        except NotFound:
+            pass
+        except NotDirectory:  # a bucket can have `x/a` beside `x`
+            found = await hidden_keys.describe(client.context, path, for_change=True)
+            if found.HasField("length"):
+                await hidden_keys.delete(client.context, path, found.contentHash)
 
     async def _has_keys(self, folder: str) -> bool:
         """Return whether a folder of the cluster lists anything; its first page shows that."""

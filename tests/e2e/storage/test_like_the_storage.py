@@ -57,7 +57,10 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
         Step(OTHER, "write", "b"),
     ]
     empty_upload = [Step("endpoint", "begin", "a", number=1), Step("endpoint", "complete", "a", number=1)]
+    of_endpoint = [Step("endpoint", "write", "a", size=9), Step("mount", "chown", "a", number=1)]
     programs = [
+        Program("folder", of_endpoint),
+        Program("bucket", [listed, below._replace(by=OTHER), Step("cache_s3", "delete", "a/below", number=3)]),
         Program("bucket", [*empty_upload, Step("mount", "rename", "a", "b", number=2)]),
         Program("bucket", [*beside_empty, below._replace(number=3)]),
         Program("bucket", [written, tagged, Step("mount", "link", "a", "b", number=2)]),
