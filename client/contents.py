@@ -14,7 +14,7 @@ HERE = Path(__file__).resolve().parent
 # A source distribution has its own copy of the clone's files.
 ROOT = HERE if (HERE / "src").is_dir() else HERE.parent
 PACKAGE = ROOT / "src/pyalluxio"
-FOLDERS = ("client", "conf", "fairness", "fsspec", "hedging", "obs", "ufs", "wire")
+FOLDERS = ("client", "concurrency", "conf", "fairness", "fsspec", "hedging", "obs", "runtime", "ufs", "wire")
 SUFFIXES = (".py", ".pyi", ".tsv", ".typed")
 LEGAL = ("LICENSE", "NOTICE")
 

@@ -24,8 +24,8 @@ from tests.support.storage.tls_gateway import Cut, Refusal, tls_gateway
 from tests.support.waiting import until
 
 from pyalluxio import ufs
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import StorageMisconfigured, UfsAccessDenied, UfsError
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs import ABSENT, ConditionFailed
 from pyalluxio.ufs.objects import sender
 from pyalluxio.ufs.objects.dialing import dial

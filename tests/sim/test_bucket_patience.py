@@ -9,9 +9,9 @@ from random import Random
 import pytest
 from botocore.exceptions import ClientError
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import NotLeader
 from pyalluxio.master.namespace.storage.storage_health import StorageHealth
-from pyalluxio.retry import now_s
 from pyalluxio.ufs.limits import UNLIMITED, confirming
 from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.object_errors import follows_lost_reply

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import UfsAccessDenied, UfsError
 from pyalluxio.master.namespace.storage.storage_health import (
     LATE_WAIT_S,
@@ -16,7 +17,6 @@ from pyalluxio.master.namespace.storage.storage_health import (
     StorageFailed,
     StorageHealth,
 )
-from pyalluxio.retry import now_s
 from tests.sim.loop import VirtualLoop
 
 WAIT_S = 20.0

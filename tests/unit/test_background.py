@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 
 
 async def fail(error):

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 CALLS = st.tuples(st.sampled_from(["store", "setdefault", "update", "use", "get", "pop"]), st.integers(0, 7))
 

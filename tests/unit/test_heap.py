@@ -12,7 +12,7 @@ from functools import partial
 import pytest
 
 from pyalluxio.client.append import files
-from pyalluxio.heap import tracked_objects
+from pyalluxio.runtime.heap import tracked_objects
 from tests.support.soak.on_hosts import census
 
 

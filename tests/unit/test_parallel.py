@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from pyalluxio.parallel import finish_all, for_each
+from pyalluxio.concurrency.parallel import finish_all, for_each
 
 
 @pytest.mark.parametrize("count", [0, 2, 10])

@@ -7,8 +7,8 @@ import random
 
 import pytest
 
+from pyalluxio.concurrency.retry import RESTARTING, RETRYABLE, TRANSIENT, Retry, RetryPolicy, is_retryable
 from pyalluxio.errors import BY_STATUS, AlluxioError, NoLeader, NotFound, Status, TlsRefused, Unavailable, from_status
-from pyalluxio.retry import RESTARTING, RETRYABLE, TRANSIENT, Retry, RetryPolicy, is_retryable
 
 
 class Clock:

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio import shielding
-from pyalluxio.shielding import shield
+from pyalluxio.concurrency import shielding
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.ufs.blocking import to_the_end
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio import system_calls
+from pyalluxio.runtime import system_calls
 
 SOURCE = Path(system_calls.__file__).parent
 # What conda-forge's Python 3.11 lacks of Debian's.

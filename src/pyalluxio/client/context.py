@@ -13,12 +13,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from weakref import WeakSet, ref
 
-from pyalluxio import retry
-from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.options import Defaults
+from pyalluxio.concurrency import retry
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, Unavailable
-from pyalluxio.forks import cached_property
-from pyalluxio.shielding import shield
+from pyalluxio.runtime.forks import cached_property
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 
 if TYPE_CHECKING:

@@ -16,10 +16,10 @@ from collections.abc import AsyncGenerator
 from itertools import count
 from typing import Any
 
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, Status, Unavailable, from_status
 from pyalluxio.obs import log as log_settings
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.gen import copy_pb2 as pb
 from pyalluxio.wire.links.link_frames import Framing
 

@@ -9,8 +9,8 @@ from typing import Any
 
 from pyalluxio.client.copy.batch_copy import Batch, Order, Wanted
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.conf import Configuration
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.gen import copy_pb2 as pb
 
 # Files of all requests together, each with some buffers of 4 MB.

@@ -23,7 +23,7 @@ from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import own_machine
 from pyalluxio.errors import ConfigurationError, InvalidArgument, Unavailable
 from pyalluxio.passwords import MASK
-from pyalluxio.trust import verifying_context
+from pyalluxio.runtime.trust import verifying_context
 from pyalluxio.wire.auth import tls
 
 log = logging.getLogger(__name__)

@@ -38,12 +38,12 @@ from pyalluxio.client.masters.patience import DURATION, Patience
 from pyalluxio.client.path_calls import PathCalls, StrPath
 from pyalluxio.client.read.fallback_scope import falls_back_only_in
 from pyalluxio.client.tracebacks import end_at_caller
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import (
     AlluxioError,
     InvalidArgument,
 )
-from pyalluxio.forks import cached_property
-from pyalluxio.retry import now_s
+from pyalluxio.runtime.forks import cached_property
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 
 if TYPE_CHECKING:

@@ -28,12 +28,12 @@ from contextlib import AbstractContextManager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo, file_info
 from pyalluxio.client.file_version import FileVersion
 from pyalluxio.client.local_copies import UnreportedReads, allows_another_copy, request_copy
 from pyalluxio.client.ownership import owner, slot_of
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, DeadlineExceeded, FileDoesNotExist
 from pyalluxio.hedging.policy import SAMPLES_MAX, STORAGE_AFTER_S, STORAGE_BYTES_MAX
 from pyalluxio.wire.blocks.read_frames import (

@@ -16,9 +16,9 @@ from contextvars import ContextVar
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pyalluxio import portable
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.path import STICKY_XATTR
+from pyalluxio.runtime import portable
 from pyalluxio.wire.gen import common_pb2, journal_file_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 

@@ -29,6 +29,7 @@ from pyalluxio.client.read.routes import Routes
 from pyalluxio.client.read.scheduler import WantedFile
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.client.write.write_order import Change
+from pyalluxio.concurrency.retry import Retry
 from pyalluxio.errors import (
     AlreadyExists,
     DirectoryExists,
@@ -38,7 +39,6 @@ from pyalluxio.errors import (
     NotFound,
     OutOfRange,
 )
-from pyalluxio.retry import Retry
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import journal_file_pb2

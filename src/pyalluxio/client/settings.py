@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.client.options import Defaults
 from pyalluxio.client.policy import READ_POLICY, LocalFirst, Locality, Owner, Policy, policy_of
-from pyalluxio.portable import IS_LINUX
-from pyalluxio.retry import RetryPolicy
+from pyalluxio.concurrency.retry import RetryPolicy
+from pyalluxio.runtime.portable import IS_LINUX
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 
 if TYPE_CHECKING:

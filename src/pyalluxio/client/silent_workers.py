@@ -27,10 +27,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
+from pyalluxio.concurrency.shielding import cancel_and_wait, quiet_task, shield, wait_for
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, Unavailable
 from pyalluxio.hedging.policy import REPLICA_AFTER_S, SAMPLES_MAX, STORAGE_AFTER_S, Hedges, stuck_after_s
 from pyalluxio.hedging.waits import Wait, Watchdog
-from pyalluxio.shielding import cancel_and_wait, quiet_task, shield, wait_for
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.client.worker_probe import answers_probe
 

@@ -19,8 +19,8 @@ import threading
 from functools import lru_cache
 from typing import NamedTuple
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import BlockInfo, BlockLocation, FileInfo
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 # Of all statuses in a cache; one without blocks counts as one. That of a file of one block takes about 1 kB.
 BLOCKS_MAX = 100_000

@@ -22,8 +22,8 @@ from pyalluxio.client.copy.copy_plan import Plan
 from pyalluxio.client.copy.copying import Copier
 from pyalluxio.client.copy.file_copy import Advance
 from pyalluxio.client.read.prefetching import reading_many
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import InvalidArgument, InvalidPath, IsDirectory, NotDirectory, NotFound, PermissionDenied
-from pyalluxio.shielding import cancel_and_wait
 
 if TYPE_CHECKING:
     from pyalluxio.client.path_calls import PathCalls, StrPath

@@ -19,8 +19,8 @@ from pyalluxio.conf.problem import Problem
 from pyalluxio.conf.sources import Setting, Source, Written, layer
 from pyalluxio.conf.table import TABLE, Property, is_secret
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.forks import cached_property
 from pyalluxio.passwords import MASK
+from pyalluxio.runtime.forks import cached_property
 
 ROLE_SCOPES = {
     "master": "MASTER",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from pyalluxio.portable import IS_LINUX
+from pyalluxio.runtime.portable import IS_LINUX
 
 _ROOT = Path("/sys/fs/cgroup")
 

@@ -9,8 +9,8 @@ import getpass
 import os
 import socket
 
-from pyalluxio.forks import cached_property
-from pyalluxio.portable import IS_LINUX, IS_WINDOWS, cpu_count
+from pyalluxio.runtime.forks import cached_property
+from pyalluxio.runtime.portable import IS_LINUX, IS_WINDOWS, cpu_count
 
 # A memory file system smaller than this (containers often get 64 MB) cannot hold the few 64 MB blocks of one open
 # file, so a folder on disk serves better. The total is compared, not what is free: the choice must survive a restart.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from pyalluxio.forks import cached_property
+from pyalluxio.runtime.forks import cached_property
 
 
 class Problem:

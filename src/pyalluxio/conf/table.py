@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import NamedTuple
 
-from pyalluxio.forks import cached_property
+from pyalluxio.runtime.forks import cached_property
 
 COLUMNS = (
     "name",

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from pyalluxio.forks import cached_property
+from pyalluxio.runtime.forks import cached_property
 
 _NAME = r"[\w.-]+?"
 

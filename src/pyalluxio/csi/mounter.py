@@ -27,6 +27,7 @@ from pathlib import Path
 
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters import tokens
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf import Configuration
 from pyalluxio.csi.node import MOUNTER
 from pyalluxio.csi.server import Call, Operations, Services
@@ -40,7 +41,6 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.fuse.kernel import device, mount_table
-from pyalluxio.shielding import wait_for
 from pyalluxio.wire.gen import csi_pb2 as pb
 
 log = logging.getLogger(__name__)

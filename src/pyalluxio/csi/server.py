@@ -12,8 +12,8 @@ from typing import Any, NamedTuple, TypeVar
 import grpc
 
 from pyalluxio import __version__
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import Aborted, ConfigurationError
-from pyalluxio.shielding import shield
 from pyalluxio.wire import status
 from pyalluxio.wire.gen import csi_pb2 as pb
 

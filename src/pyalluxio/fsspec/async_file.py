@@ -15,7 +15,7 @@ from pyalluxio.client.write.discard_on_error import DiscardOnError
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.unclosed import Unclosed, end_unclosed, report_not_stored
 from pyalluxio.fsspec.details import details_of
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.portable import at_fork
 
 # A file is often dropped as the main coroutine returns, and `asyncio.run` would then cancel the task that stores it.
 STORE_AFTER_S = 0.05

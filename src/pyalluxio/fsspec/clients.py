@@ -20,11 +20,11 @@ from pyalluxio import conf
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.append.files import flush_unclosed
 from pyalluxio.client.write.unclosed import end_unclosed
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError
 from pyalluxio.fsspec.async_file import store_before_exit, store_before_loop_ends
-from pyalluxio.portable import at_fork
-from pyalluxio.shielding import quiet_task, shield
+from pyalluxio.runtime.portable import at_fork
 from pyalluxio.wire.client import channel, grpc_after_fork
 
 CLOSE_TIMEOUT_S = 5.0

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Generic, TypeVar
 
-from pyalluxio.untracked import untracked_dict
+from pyalluxio.runtime.untracked import untracked_dict
 
 V = TypeVar("V")
 

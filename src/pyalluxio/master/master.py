@@ -9,8 +9,9 @@ import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
-from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.admin.block_fetches import BlockFetches
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.shielding import end_tasks
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, NotLeader, Unavailable
 from pyalluxio.ids import file_id_of_block
@@ -89,7 +90,6 @@ from pyalluxio.master.state.effects import (
     UploadDeleted,
 )
 from pyalluxio.master.state.tx import BLOCKS, CLUSTER_ID, INODES, PATH_PROPERTIES, TEXTS, Store, View, WriteTx
-from pyalluxio.shielding import end_tasks
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import ChannelOptions

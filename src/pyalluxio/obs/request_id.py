@@ -12,7 +12,7 @@ import re
 from contextvars import ContextVar
 from typing import NamedTuple, Protocol
 
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.portable import at_fork
 
 # The header of gRPC that carries it. Official servers do not read it.
 HEADER = "pyalluxio-request-id"

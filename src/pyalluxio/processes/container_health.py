@@ -13,7 +13,7 @@ from pathlib import Path
 
 from pyalluxio.conf import Configuration, load
 from pyalluxio.errors import AlluxioError
-from pyalluxio.trust import verifying_context
+from pyalluxio.runtime.trust import verifying_context
 
 TIMEOUT_S = 4.0
 ANSWER_BYTES_MAX = 4096

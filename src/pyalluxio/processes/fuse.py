@@ -29,6 +29,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import impersonated_user
 from pyalluxio.client.masters.session import client_name
 from pyalluxio.client.read import fallback_rules
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailable
@@ -46,7 +47,6 @@ from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.mount_launch import Supervised
 from pyalluxio.processes.share import live_settings
-from pyalluxio.shielding import wait_for
 from pyalluxio.wire.auth import tls
 
 log = logging.getLogger(__name__)

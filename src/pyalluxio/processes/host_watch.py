@@ -14,12 +14,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.conf.up_cluster import pending_settings
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.obs import waits
 from pyalluxio.passwords import without_passwords
 from pyalluxio.processes.local import crashes, ready
-from pyalluxio.retry import now_s
 from pyalluxio.wire.auth import expiry
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.gen import problems_pb2 as pb

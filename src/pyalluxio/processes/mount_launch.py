@@ -14,11 +14,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from pyalluxio import system_calls
 from pyalluxio.errors import DeadlineExceeded, FailedPrecondition
 from pyalluxio.fuse.kernel import shared_memory
 from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.local import proc
+from pyalluxio.runtime import system_calls
 
 # After a crash, a new process waits at least so long for a leading master, as the calls of programs would.
 RESTART_CONNECT_S = 120.0

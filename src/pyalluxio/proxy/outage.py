@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 
 from pyalluxio.client.masters.patience import DURATION
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.proxy.users import Users
-from pyalluxio.shielding import quiet_task, shield
 
 CHECK_AFTER_S = 5.0
 WAIT_S = 15.0  # much longer than a fail-over

@@ -10,13 +10,13 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
 from functools import lru_cache
 from typing import NamedTuple
 
-from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.read.fallback import Gateway
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument, ResourceExhausted, Unauthenticated
-from pyalluxio.shielding import shield
 from pyalluxio.wire.auth import tls
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.auth.users import user_of

@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 
 import google_crc32c
 
-from pyalluxio.crc import joined
+from pyalluxio.runtime.crc import joined
 
 CRC32C, MD5 = "crc32c", "md5"
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 import google_crc32c
 
-from pyalluxio.crc import joined
+from pyalluxio.runtime.crc import joined
 from pyalluxio.ufs.interface import Condition, Ufs, UfsReader, UfsWriter
 
 READ_BYTES = 1 << 20

@@ -14,11 +14,11 @@ from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.obs import waits
 from pyalluxio.obs.read_counts import REQUEST_KINDS
 from pyalluxio.obs.request_id import current_user
-from pyalluxio.retry import now_s
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.passwords import shown_uri
-from pyalluxio.portable import IS_LINUX
+from pyalluxio.runtime.portable import IS_LINUX
 from pyalluxio.schemes import BUCKET_SCHEMES, is_bucket, scheme_of
 from pyalluxio.ufs import nowhere
 from pyalluxio.ufs.interface import Ufs

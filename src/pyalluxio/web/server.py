@@ -10,11 +10,11 @@ from typing import Any
 import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.proxy.credentials import CERTIFICATE_KEY
 from pyalluxio.proxy.refused import RefusedConnection
 from pyalluxio.proxy.slow_readers import PatientProtocol
-from pyalluxio.shielding import wait_for_event
 from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.wire.auth.tls import Tls, server_context
 from pyalluxio.wire.server import open_files

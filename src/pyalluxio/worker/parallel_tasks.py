@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from pyalluxio.shielding import end_tasks
+from pyalluxio.concurrency.shielding import end_tasks
 
 
 class ParallelTasks:

@@ -21,8 +21,8 @@ import pytest
 
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.write import placement
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
-from pyalluxio.retry import RetryPolicy
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
 from tests.support.e2e.workload import INTERRUPTED

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client import AsyncFileSystem
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.master.metastore import snapshot_fetch
 from pyalluxio.master.metastore.store_reserve import RESERVE_BYTES
-from pyalluxio.shielding import shield
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import raft_journal_pb2 as pb
 from pyalluxio.wire.gen.version_pb2 import RAFT_JOURNAL_SERVICE, GetServiceVersionPRequest

@@ -21,13 +21,13 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from pyalluxio.concurrency.retry import JITTER
 from pyalluxio.errors import AlluxioError, FileIncomplete, NotFound
 from pyalluxio.journal.options import JournalOptions
 from pyalluxio.master.master import Master
 from pyalluxio.master.state import features
 from pyalluxio.master.state.validate import validate
 from pyalluxio.raft.messages import Configuration, Message, PeerId
-from pyalluxio.retry import JITTER
 from tests.sim.checker import Violation, check
 from tests.sim.cluster import leaks, servers, system, transport
 from tests.sim.cluster.bucket import SCHEME, Bucket

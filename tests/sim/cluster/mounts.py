@@ -18,13 +18,13 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from pyalluxio import system_calls
 from pyalluxio.errors import FileIncomplete, NotFound
 from pyalluxio.fuse.kernel import callers, shared_memory
 from pyalluxio.fuse.kernel.protocol import ROOT_ID, Op
 from pyalluxio.fuse.read import holds
 from pyalluxio.fuse.rules import logs
 from pyalluxio.fuse.write import content, tail
+from pyalluxio.runtime import system_calls
 from tests.sim.checker import check
 from tests.sim.cluster import cluster as plain
 from tests.sim.cluster import faults, system

@@ -17,7 +17,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 from unittest.mock import NonCallableMock
 
-from pyalluxio import schemes, system_calls
+from pyalluxio import schemes
 from pyalluxio.client.masters import session
 from pyalluxio.client.ownership import PATH_SLOTS
 from pyalluxio.conf import Configuration
@@ -36,6 +36,7 @@ from pyalluxio.processes.master.master_services import Parts, handlers
 from pyalluxio.processes.worker import disks as worker_disks
 from pyalluxio.processes.worker import master_sync, worker_port
 from pyalluxio.processes.worker import worker as worker_process
+from pyalluxio.runtime import system_calls
 from pyalluxio.ufs import registry
 from pyalluxio.wire.auth import groups
 from pyalluxio.wire.client import channel, grpc_after_fork, tls_trouble

@@ -10,11 +10,11 @@ from typing import Any, NamedTuple
 import pytest
 
 from pyalluxio.client.masters.locks import LockKey
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.fuse.ops import locks
 from pyalluxio.fuse.ops.lock_table import Claim, LockTable
 from pyalluxio.fuse.ops.locks import Locks
 from pyalluxio.fuse.recovery import continuation
-from pyalluxio.shielding import quiet_task, shield
 from tests.sim.checker import Violation
 from tests.sim.cluster import system
 from tests.sim.cluster.mounted_locks import COUNTER, EXPIRED, GUARD, LockedMounts

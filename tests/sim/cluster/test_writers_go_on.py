@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import Unavailable
-from pyalluxio.retry import now_s
 from pyalluxio.ufs import registry
 from tests.sim.cluster import bucket
 from tests.sim.cluster.history import Content

@@ -22,8 +22,8 @@ from pyalluxio.client.masters.master_client import CONFIGURATION, FILES, MasterC
 from pyalluxio.client.options import Defaults
 from pyalluxio.client.policy import Locality
 from pyalluxio.client.settings import Settings
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, FileAlreadyExists, FileDoesNotExist, InvalidPath, NotLeader
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2, block_worker_pb2, common_pb2, meta_master_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as pb

@@ -89,7 +89,7 @@ def _import_grpc() -> Callable[[], None]:
     After a fork the program gives up its parent's gRPC and loads a copy, which a server that a user starts never does.
     So its handlers of forks are registered only in the child.
     """
-    portable, handlers = import_module("pyalluxio.portable"), []
+    portable, handlers = import_module("pyalluxio.runtime.portable"), []
     at_fork = portable.at_fork
 
     def postpone(**hooks: Callable[[], object]) -> None:

@@ -28,7 +28,7 @@ def source_of(commit: str, folder: Path, *further: str) -> Path:
         archives.unpack(archive, folder)
     _share_bytecode(folder / "src", ROOT / "build/bytecode" / commit)
     # Release 0.2 needs this name, which conda's Python lacks; with 0 its reads may only wait a little longer.
-    if not (folder / "src/pyalluxio/system_calls.py").exists():
+    if not any((folder / "src").rglob("system_calls.py")):
         (folder / "src/sitecustomize.py").write_text('import os\nvars(os).setdefault("RWF_NOWAIT", 0)\n')
     return folder / "src"
 

@@ -33,7 +33,7 @@ from zlib import crc32
 import msgspec
 from msgspec import Struct
 
-from pyalluxio import system_calls
+from pyalluxio.runtime import system_calls
 
 BUCKET = "generated"
 COUNTS_PATH = "/-counts"

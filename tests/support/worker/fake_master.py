@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, BlockInfoMissing, NotFound, Unavailable
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as blocks_pb
 from pyalluxio.wire.gen import common_pb2

@@ -78,7 +78,7 @@ fork_inside("tls.py", "_stamp", threading.Thread(target=read).start, lambda: rea
 """
 
 PACKAGE = """
-import pyalluxio.forks
+import pyalluxio.runtime.forks
 
 def use():
     import library
@@ -89,7 +89,7 @@ fork_inside("second.py", "<module>", threading.Thread(target=use).start, use)
 
 INSIDE_AN_IMPORT = """
 import os, sys, threading
-import pyalluxio.forks
+import pyalluxio.runtime.forks
 
 def fork():
     if not os.fork():

@@ -12,6 +12,7 @@ import pytest
 from pyalluxio.client.masters import master_client
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import FILES, MasterClient
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import (
     AlluxioError,
     Cancelled,
@@ -23,7 +24,6 @@ from pyalluxio.errors import (
     Unreachable,
     from_status,
 )
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import method

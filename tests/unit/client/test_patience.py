@@ -12,8 +12,8 @@ from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.masters.patience import Patience
 from pyalluxio.client.read.fallback_rules import is_same_service
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import Unavailable, unreachable
-from pyalluxio.retry import now_s
 from pyalluxio.wire.client.channel import ChannelOptions
 from tests.sim.loop import VirtualLoop
 

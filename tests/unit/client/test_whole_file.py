@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.write import placement, whole_file
+from pyalluxio.concurrency.retry import RESTARTING
 from pyalluxio.errors import AlluxioError, AlreadyExists, Cancelled, Unauthenticated, Unavailable
-from pyalluxio.retry import RESTARTING
 
 WORKERS = ("w1", "w2")
 

@@ -8,7 +8,6 @@ import sys
 
 import pytest
 
-from pyalluxio import system_calls
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.copies import Copy
@@ -16,6 +15,7 @@ from pyalluxio.fuse.kernel import shared_memory
 from pyalluxio.fuse.kernel.protocol import IN_HEADER, Op, Request
 from pyalluxio.fuse.recovery import continuation
 from pyalluxio.processes import mount_launch
+from pyalluxio.runtime import system_calls
 
 FIELDS_OF_FORMAT_1 = {
     Attributes: "file_id kind size_bytes mode owner group accessed_ms modified_ms is_complete ufs_fingerprint xattr",

@@ -15,13 +15,13 @@ from tests.support.journal.fake_member import STRANGER, FakeMember, served, stat
 from tests.support.waiting import until
 
 from pyalluxio import errors
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.journal.quorum.joining import ORDERED, Joining
 from pyalluxio.journal.quorum.who_may_join import WhoMayJoin
 from pyalluxio.journal.status import JournalStatus
 from pyalluxio.journal.transport.raft_wire import GROUP_ID
 from pyalluxio.journal.transport.ratis_services import ADMIN_SERVICE, STREAMS_MAX, RatisServices
 from pyalluxio.raft.messages import NO_PEER, Configuration, Peer, PeerId, Role
-from pyalluxio.shielding import shield
 from pyalluxio.wire.gen import ratis_pb2
 
 NEWCOMER = "n4:19200"

@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.worker import serving_pool
 from pyalluxio.processes.worker.serving_pool import PROCESSES, ServingPool, process_count
 from pyalluxio.processes.worker.worker_port import Port, Settings, claimed
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.serving import upkeep
 from pyalluxio.worker.serving.hit_sharing import SharedHits

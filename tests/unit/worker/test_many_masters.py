@@ -16,9 +16,9 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio.client.masters.leader import ClusterInfo, LeaderFinder, StandsBy
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import NotLeader, Unavailable, Unreachable
 from pyalluxio.processes.worker.master_sync import _reported_masters, _same_master
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2

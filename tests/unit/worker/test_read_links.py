@@ -19,9 +19,9 @@ from typing import Any
 
 import pytest
 
-from pyalluxio import system_calls
 from pyalluxio.errors import AccessDenied, AlluxioError, BlockDoesNotExist, OutOfSpace, Status
 from pyalluxio.ids import block_id
+from pyalluxio.runtime import system_calls
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.blocks import read_frames as frames

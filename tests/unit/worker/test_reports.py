@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvariantViolated, NotFound, Unavailable
 from pyalluxio.ids import block_id, file_id
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs import CreateOptions, Ufs, UfsWriter, fingerprint
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, persist_path

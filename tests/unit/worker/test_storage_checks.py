@@ -10,8 +10,8 @@ from contextlib import suppress
 
 import pytest
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, NoLeader, UfsAccessDenied, UfsError, WorkerOutOfUse, refusal_in
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.worker.ufs import storage_checks
 from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
 from tests.support.waiting import until

@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
-from pyalluxio import system_calls
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
 from pyalluxio.ids import block_id
+from pyalluxio.runtime import system_calls
 from pyalluxio.ufs.local import host_mounts
 from pyalluxio.ufs.local.known_folder import FolderWatch
 from pyalluxio.ufs.local.local import LocalUfs

@@ -22,10 +22,10 @@ from pyalluxio import conf
 from pyalluxio.cli.bench.loads import MB, File, Pass, Plan, Read, bytes_in
 from pyalluxio.cli.storage.opening import CLEANUP_TIMEOUT_S, new_folder
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import DeadlineExceeded, FailedPrecondition
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local.local_process import START_TIMEOUT_S, STOP_TIMEOUT_S
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.blocks.checksums import crc32c
 from pyalluxio.worker.metrics import BYTES_READ_PER_UFS
 

@@ -21,8 +21,8 @@ from pyalluxio.cli.cluster.formatting import yes_option
 from pyalluxio.cli.cluster.process import installed_process, report
 from pyalluxio.cli.confirmation import confirm
 from pyalluxio.cli.lazy import HELP_NAMES
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import AlluxioError, FailedPrecondition
-from pyalluxio.shielding import cancel_and_wait
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation

@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError
-from pyalluxio.retry import RetryPolicy
 
 if TYPE_CHECKING:
     from pyalluxio.processes.local.local_process import LocalProcess

@@ -9,8 +9,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlluxioError, NotFound
-from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

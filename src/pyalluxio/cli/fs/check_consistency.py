@@ -15,8 +15,8 @@ from pyalluxio.cli.forms import TEXT, form_options, listing, printable
 from pyalluxio.cli.fs.progress_line import progress_line
 from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
 from pyalluxio.cli.ignored_options import warn_if_given
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlluxioError, raise_all
-from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation

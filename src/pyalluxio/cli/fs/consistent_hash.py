@@ -16,8 +16,8 @@ import click
 
 from pyalluxio.cli.forms import form_options, show
 from pyalluxio.cli.fs.support import arity, fs_command, paths_argument, run
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlreadyExists, InvalidArgument, NotFound
-from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation

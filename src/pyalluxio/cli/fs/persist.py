@@ -9,8 +9,8 @@ import click
 from pyalluxio.cli.forms import TEXT, form_options, show
 from pyalluxio.cli.fs.support import arity, expand, fs_command, paths_argument, run
 from pyalluxio.cli.progress_bar import Amount, counted, progress_bar
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlluxioError, PermissionDenied, raise_all
-from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation

@@ -12,8 +12,8 @@ from pyalluxio.cli.forms import TEXT, printable, show
 from pyalluxio.cli.fs.progress_line import progress_line
 from pyalluxio.cli.jobs.output import failure_of, outcome_content, outcome_lines
 from pyalluxio.cli.progress_bar import Amount, counted, progress_bar
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlluxioError, Unknown, raise_all
-from pyalluxio.parallel import for_each
 
 if TYPE_CHECKING:
     from pyalluxio.client.admin.jobs import Jobs, Outcome, Progress

@@ -36,6 +36,7 @@ from pyalluxio.client.admin.workers import IN_SERVICE, SILENT_S, WorkerAdministr
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.masters.session import client_name
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.up_cluster import pending_settings
 from pyalluxio.errors import AlluxioError, Unimplemented
@@ -49,7 +50,6 @@ from pyalluxio.processes.security_warnings import expiring_files
 from pyalluxio.processes.up import supervisor
 from pyalluxio.processes.up.host_cache import WRITE_TYPE, HostCache, standard_folder
 from pyalluxio.processes.up.storage import AGES
-from pyalluxio.shielding import wait_for
 from pyalluxio.wire.auth.expiry import RENEW
 from pyalluxio.wire.gen import journal_master_pb2, meta_master_pb2, metric_master_pb2
 from pyalluxio.wire.gen.block_master_pb2 import GetUsedBytesPOptions

@@ -11,8 +11,8 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.client import options
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound, Unavailable
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import fscommon_pb2
 

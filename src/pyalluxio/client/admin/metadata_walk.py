@@ -11,8 +11,8 @@ import contextlib
 from typing import TYPE_CHECKING
 
 from pyalluxio.client import options
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied, Unavailable, raise_all
-from pyalluxio.shielding import cancel_and_wait
 
 if TYPE_CHECKING:
     from pyalluxio.client.masters.master_client import MasterClient

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from pyalluxio.client.masters.leader import is_unreachable
+from pyalluxio.concurrency.retry import is_retryable
 from pyalluxio.errors import (
     AlluxioError,
     DeadlineExceeded,
@@ -22,7 +23,6 @@ from pyalluxio.errors import (
     NotFound,
     Unreachable,
 )
-from pyalluxio.retry import is_retryable
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress

@@ -7,8 +7,8 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import AlluxioError
-from pyalluxio.parallel import in_parallel
 from pyalluxio.passwords import without_passwords
 from pyalluxio.schemes import scheme_of
 from pyalluxio.wire.gen.problems_pb2 import CheckStorageRequest

@@ -15,7 +15,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client import hard_links
 from pyalluxio.client import options as request_options
 from pyalluxio.client.append import marks
@@ -26,6 +25,7 @@ from pyalluxio.client.object_attributes import with_attributes
 from pyalluxio.client.options import WRITE_TYPES, one_of, with_condition
 from pyalluxio.client.write.attempt import WRITTEN_THROUGH, WriteOptions
 from pyalluxio.client.write.whole_file import write_whole
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import (
     Aborted,
     AlluxioError,
@@ -36,7 +36,7 @@ from pyalluxio.errors import (
     IsDirectory,
     NotFound,
 )
-from pyalluxio.retry import now_s
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, WorkerAddress

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.client.append import marks
 from pyalluxio.client.write.placement import RESTARTS
+from pyalluxio.concurrency.retry import Retry
 from pyalluxio.errors import (
     Aborted,
     AlluxioError,
@@ -17,7 +18,6 @@ from pyalluxio.errors import (
     ResourceExhausted,
     Unavailable,
 )
-from pyalluxio.retry import Retry
 
 if TYPE_CHECKING:
     from pyalluxio.client.append.extension import Extension

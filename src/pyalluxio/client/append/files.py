@@ -25,8 +25,8 @@ from pyalluxio.client.append.marks import NUMBER_BITS, Mark
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.client.write.exit_status import report_loss
 from pyalluxio.errors import AlluxioError
-from pyalluxio.heap import tracked_objects
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.heap import tracked_objects
+from pyalluxio.runtime.portable import at_fork
 
 if TYPE_CHECKING:
     from pyalluxio.client.append.appender import Appended

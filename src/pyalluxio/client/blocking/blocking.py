@@ -45,7 +45,7 @@ from pyalluxio.client.path_calls import StrPath
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.client.write.unclosed import end_unclosed
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.forks import ProcessLock
+from pyalluxio.runtime.forks import ProcessLock
 from pyalluxio.wire.client import grpc_after_fork
 
 if TYPE_CHECKING:

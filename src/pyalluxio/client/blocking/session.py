@@ -12,8 +12,8 @@ from typing import Any, ClassVar, Generic, TypeVar
 
 from pyalluxio.client.callers_thread import continued
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.forks import ProcessLock
-from pyalluxio.portable import IS_WINDOWS
+from pyalluxio.runtime.forks import ProcessLock
+from pyalluxio.runtime.portable import IS_WINDOWS
 from pyalluxio.wire.client import grpc_after_fork
 
 try:

@@ -22,6 +22,7 @@ from pyalluxio.client.copy.copying import copy_permissions, status_or_none
 from pyalluxio.client.copy.file_copy import Advance, ClusterFile, copy_to_cluster, no_progress
 from pyalluxio.client.object_attributes import open_to_copy
 from pyalluxio.client.read.file_reader import has_other_content
+from pyalluxio.concurrency.retry import TRANSIENT, is_retryable
 from pyalluxio.errors import (
     Aborted,
     AlluxioError,
@@ -32,7 +33,6 @@ from pyalluxio.errors import (
     NotFound,
     Status,
 )
-from pyalluxio.retry import TRANSIENT, is_retryable
 from pyalluxio.ufs.attributes import of_copy
 
 if TYPE_CHECKING:

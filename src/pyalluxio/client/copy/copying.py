@@ -25,9 +25,9 @@ from pyalluxio.client.copy.file_copy import (
 )
 from pyalluxio.client.copy.local_names import LOCAL_SCHEME, local_path, refused
 from pyalluxio.client.object_attributes import open_to_copy
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied, raise_all
-from pyalluxio.parallel import for_each
-from pyalluxio.portable import cpu_count
+from pyalluxio.runtime.portable import cpu_count
 from pyalluxio.ufs.attributes import of_copy
 
 if TYPE_CHECKING:

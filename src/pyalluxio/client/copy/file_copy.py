@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
 
 from pyalluxio.client.copy.local_names import unfinished_name
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidFileSize
-from pyalluxio.shielding import shield
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo

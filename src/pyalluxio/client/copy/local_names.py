@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 
 from pyalluxio.errors import AlluxioError, InvalidArgument
-from pyalluxio.portable import IS_WINDOWS
+from pyalluxio.runtime.portable import IS_WINDOWS
 
 LOCAL_SCHEME = "file://"
 

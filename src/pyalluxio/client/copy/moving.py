@@ -21,6 +21,7 @@ from pyalluxio.client.copy.file_copy import Advance, ClusterFile, copy_to_cluste
 from pyalluxio.client.left_out import require_none_left_out
 from pyalluxio.client.object_attributes import open_to_copy
 from pyalluxio.client.read.file_reader import has_other_content
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import (
     Aborted,
     AlluxioError,
@@ -32,7 +33,6 @@ from pyalluxio.errors import (
     from_status,
     raise_all,
 )
-from pyalluxio.parallel import for_each
 from pyalluxio.ufs.aliases import StoredPath, refuse_move_to_alias
 from pyalluxio.ufs.attributes import AS_OF, REQUESTED, of_copy
 

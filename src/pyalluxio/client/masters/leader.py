@@ -20,6 +20,8 @@ import random
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from pyalluxio.concurrency.retry import JITTER
+from pyalluxio.concurrency.shielding import cancel_and_wait, quiet_task, shield
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, masters_in
 from pyalluxio.errors import (
     AlluxioError,
@@ -31,8 +33,6 @@ from pyalluxio.errors import (
     Unavailable,
     Unreachable,
 )
-from pyalluxio.retry import JITTER
-from pyalluxio.shielding import cancel_and_wait, quiet_task, shield
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -15,12 +15,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
-from pyalluxio.background import BackgroundTasks
 from pyalluxio.client import file_info as info
 from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreachable
 from pyalluxio.client.masters.outage import Outage, Search
 from pyalluxio.client.masters.percentages import with_percentages
 from pyalluxio.client.masters.worker_list import WorkerList
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.retry import JITTER, Retry, RetryPolicy, now_s
+from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import (
     AlluxioError,
     ConnectionDropped,
@@ -33,11 +35,9 @@ from pyalluxio.errors import (
     Unavailable,
     Unimplemented,
 )
-from pyalluxio.forks import cached_property
 from pyalluxio.path import has_prefix
-from pyalluxio.retry import JITTER, Retry, RetryPolicy, now_s
+from pyalluxio.runtime.forks import cached_property
 from pyalluxio.schemes import is_bucket
-from pyalluxio.shielding import quiet_task
 from pyalluxio.wire import hidden_keys
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.client.channel import Channel, ChannelOptions

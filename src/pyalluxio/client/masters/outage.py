@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from pyalluxio.retry import now_s
+from pyalluxio.concurrency.retry import now_s
 
 # An attempt that a master worked on for longer than this was served; a failure after that is another outage.
 SERVED_AFTER_S = 5.0

@@ -14,8 +14,8 @@ import logging
 import math
 import os
 
+from pyalluxio.concurrency.retry import Retry, now_s
 from pyalluxio.errors import AlluxioError, ConnectionRefused, NoLeader, Status
-from pyalluxio.retry import Retry, now_s
 
 log = logging.getLogger(__name__)
 

@@ -12,8 +12,8 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
 
+from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import AlluxioError, StorageUnavailable, TlsRefused, Unavailable
-from pyalluxio.shielding import quiet_task
 
 if TYPE_CHECKING:
     from pyalluxio.client.masters.master_client import MasterClient

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from pyalluxio.client import options
+from pyalluxio.concurrency.retry import is_retryable
 from pyalluxio.errors import AlluxioError, NotFound
 from pyalluxio.path import is_temporary
-from pyalluxio.retry import is_retryable
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo

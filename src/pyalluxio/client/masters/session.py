@@ -19,8 +19,8 @@ from weakref import WeakKeyDictionary
 
 from pyalluxio.client.masters.locks import SessionLocks
 from pyalluxio.client.masters.renewals import Renewals
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError, Unimplemented
-from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire import holds
 from pyalluxio.wire.gen import session_pb2 as pb
 from pyalluxio.wire.methods import method

@@ -17,9 +17,9 @@ from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterable, I
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.options import READ_TYPES, one_of
 from pyalluxio.errors import AlluxioError, InvalidArgument
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 if TYPE_CHECKING:
     from pyalluxio.client.read.prefetching import Prefetcher

@@ -24,10 +24,10 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pyalluxio.background import BackgroundTasks
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.block_reader import LocalBlockReader
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, Unauthenticated
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.methods import method

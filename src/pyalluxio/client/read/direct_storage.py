@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import BlockInfo, FileInfo, MountPoint
 from pyalluxio.client.read import fallback_rules
 from pyalluxio.conf.masked import masked, passed_on, shown_option
@@ -32,6 +31,7 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.passwords import MASK
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import Ufs, UfsStatus, fingerprint, key_marks, registry
 from pyalluxio.ufs.interface import MODE_UNKNOWN, TreePage
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER

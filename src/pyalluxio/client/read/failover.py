@@ -23,7 +23,7 @@ from pyalluxio.hedging.waits import Overtaken
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import BlockInfo
-    from pyalluxio.retry import Retry
+    from pyalluxio.concurrency.retry import Retry
 
 
 class Sources(ABC):

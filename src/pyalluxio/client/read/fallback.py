@@ -16,8 +16,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.background import BackgroundTasks
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerInfo, mount_point
 from pyalluxio.client.key_page import Page
 from pyalluxio.client.masters.connection import login_user
@@ -28,8 +26,10 @@ from pyalluxio.client.read.direct_storage import DirectStorage, Mount, Saved
 from pyalluxio.client.read.fallback_scope import needs_master, only_reads
 from pyalluxio.client.read.fallback_sources import FallbackSources
 from pyalluxio.client.read.file_sources import FileSources
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.conf.masked import shown
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, Unavailable
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import registry
 from pyalluxio.wire.gen.fallback_pb2 import FallbackTerms
 from pyalluxio.wire.gen.file_system_master_pb2 import GetMountTablePRequest

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.file_info import BlockInfo, FileInfo
     from pyalluxio.client.read.direct_storage import DirectStorage
     from pyalluxio.client.read.failover import BlockRead
-    from pyalluxio.retry import Retry
+    from pyalluxio.concurrency.retry import Retry
 
 STORAGE = "the under storage"
 PIECE_BYTES = 4 << 20

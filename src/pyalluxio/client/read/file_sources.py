@@ -38,6 +38,8 @@ from pyalluxio.client.read.block_sources import (
 )
 from pyalluxio.client.read.failover import BlockRead, Sources
 from pyalluxio.client.silent_workers import Detour, WorkerWait
+from pyalluxio.concurrency.retry import RESTARTING, TRANSIENT, Retry
+from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import (
     AlluxioError,
     BlockHasNoCopy,
@@ -51,9 +53,7 @@ from pyalluxio.errors import (
     from_status,
 )
 from pyalluxio.hedging.policy import size_class
-from pyalluxio.retry import RESTARTING, TRANSIENT, Retry
 from pyalluxio.schemes import is_bucket
-from pyalluxio.shielding import quiet_task
 from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.blocks.small_blocks import (
     LOOKED_UP_BYTES_MAX,

@@ -18,7 +18,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.predictors.column_pattern import FILES_MAX, Columns
 from pyalluxio.client.read.predictors.interface import File, Guess, GuessedFiles, GuessedRanges, Predictor
 from pyalluxio.client.read.predictors.parquet_footer import chunks_in, footer_bytes
@@ -28,7 +27,8 @@ from pyalluxio.client.read.predictors.whole_reads import WholeReads
 from pyalluxio.client.read.routes import Routes
 from pyalluxio.client.read.scheduler import Scheduler, WantedFile
 from pyalluxio.client.read.watched_file import TAIL_BYTES, WatchedFile
-from pyalluxio.forks import cached_property
+from pyalluxio.runtime.bounded_map import BoundedMap
+from pyalluxio.runtime.forks import cached_property
 from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, LOOKED_UP_BYTES_MAX
 
 if TYPE_CHECKING:

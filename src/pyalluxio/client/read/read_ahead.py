@@ -27,9 +27,9 @@ from pyalluxio.client.read.failover import BlockRead
 from pyalluxio.client.read.file_sources import FileSources, is_cold
 from pyalluxio.client.read.predictors.file_pattern import FILE_BYTES_MIN, NEVER, SHARE_AFTER_JUMP, Coverage, Run
 from pyalluxio.client.read.unread import GRANTED_BYTES_MIN, UNREAD
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError
-from pyalluxio.forks import cached_property
-from pyalluxio.retry import now_s
+from pyalluxio.runtime.forks import cached_property
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 
 if TYPE_CHECKING:

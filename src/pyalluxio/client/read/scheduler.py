@@ -19,11 +19,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pyalluxio.background import BackgroundTasks
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.routes import Routes
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, Unimplemented
-from pyalluxio.forks import cached_property
+from pyalluxio.runtime.bounded_map import BoundedMap
+from pyalluxio.runtime.forks import cached_property
 from pyalluxio.wire.blocks.small_blocks import (
     AHEAD_BLOCK_BYTES_MAX,
     AHEAD_HELD_S,

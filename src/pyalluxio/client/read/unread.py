@@ -16,7 +16,7 @@ import threading
 from typing import Protocol
 from weakref import ref
 
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.portable import at_fork
 
 UNREAD_BYTES_MAX = 128 << 20
 GRANTED_BYTES_MIN = 256 << 10

@@ -11,8 +11,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.read.predictors.parquet_footer import MAGIC
+from pyalluxio.concurrency.background import BackgroundTasks
 
 if TYPE_CHECKING:
     from pyalluxio.client.read.file_sources import FileSources

@@ -21,10 +21,10 @@ from pyalluxio.client import options as request_options
 from pyalluxio.client.write.block_writer import WriteLimits, ufs_file_command
 from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.placement import PATIENCE_S, Placement
+from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, ResourceExhausted, Unavailable
 from pyalluxio.ids import ROOT_INODE_ID, first_block_id
 from pyalluxio.schemes import is_bucket
-from pyalluxio.shielding import quiet_task
 from pyalluxio.wire.blocks.small_blocks import LENGTH_AS_STORED
 
 if TYPE_CHECKING:

@@ -12,9 +12,9 @@ from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, InvalidArgument, NotFound, Unimplemented
 from pyalluxio.schemes import is_bucket
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.gen import block_link_pb2

@@ -16,8 +16,8 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
+from pyalluxio.concurrency.retry import RunningTimeout
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, DiskFull, Internal, Status, Unavailable
-from pyalluxio.retry import RunningTimeout
 from pyalluxio.wire.blocks import frames
 from pyalluxio.wire.blocks.checksums import STEP_BYTES, Checksums, crc32c
 from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER

@@ -31,7 +31,7 @@ from opcode import opmap
 from types import FrameType
 
 from pyalluxio.errors import InvalidArgument, Unimplemented
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.portable import at_fork
 
 log = logging.getLogger(__name__)
 

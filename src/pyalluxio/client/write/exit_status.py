@@ -13,7 +13,7 @@ import os
 import sys
 from typing import Any
 
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.portable import at_fork
 
 log = logging.getLogger(__name__)
 

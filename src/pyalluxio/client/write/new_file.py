@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio import path as paths
 from pyalluxio.client import options as request_options
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, Unimplemented
 from pyalluxio.ids import REQUESTED_OPTIONS
-from pyalluxio.shielding import shield
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

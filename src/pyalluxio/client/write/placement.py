@@ -19,6 +19,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from pyalluxio.client.policy import LocalFirst, PathOwner, Policy, worker_for_block
+from pyalluxio.concurrency.retry import RESTARTING, TRANSIENT, Retry, RetryPolicy, is_retryable
 from pyalluxio.errors import (
     AlluxioError,
     Status,
@@ -27,7 +28,6 @@ from pyalluxio.errors import (
     Unreachable,
     reworded,
 )
-from pyalluxio.retry import RESTARTING, TRANSIENT, Retry, RetryPolicy, is_retryable
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from pyalluxio.client import options as request_options
 from pyalluxio.client.write.block_writer import greet, put_block, put_file
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.errors import (
     AlluxioError,
     AlreadyExists,
@@ -30,7 +31,6 @@ from pyalluxio.errors import (
     UnlistedBlock,
 )
 from pyalluxio.ids import first_block_id
-from pyalluxio.shielding import quiet_task, shield
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockRequest
 
 if TYPE_CHECKING:

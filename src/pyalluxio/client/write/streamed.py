@@ -19,9 +19,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pyalluxio.client.write.block_writer import BlockWriter, LocalBlockWriter, RemoteWriter, Space, block_command
+from pyalluxio.concurrency.parallel import finish_all
 from pyalluxio.errors import AlluxioError, ResourceExhausted, Unavailable, Unimplemented
 from pyalluxio.ids import first_block_id
-from pyalluxio.parallel import finish_all
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress

@@ -35,7 +35,7 @@ from pyalluxio.client.write import unwinding
 from pyalluxio.client.write.discard_on_error import DiscardOnError, is_closing
 from pyalluxio.client.write.exit_status import report_loss
 from pyalluxio.client.write.write_order import Change
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.portable import at_fork
 
 # The collector may interrupt code that holds a lock which the client needs. So another thread stores the files that it
 # has found, and it waits only this long for that.

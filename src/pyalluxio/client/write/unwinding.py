@@ -35,8 +35,8 @@ from types import CodeType, FrameType
 from typing import Any
 
 from pyalluxio.client.write.discard_on_error import callers
-from pyalluxio.heap import tracked_objects
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.heap import tracked_objects
+from pyalluxio.runtime.portable import at_fork
 
 _RETURNS = frozenset(opmap[name] for name in ("RETURN_VALUE", "RETURN_CONST") if name in opmap)
 

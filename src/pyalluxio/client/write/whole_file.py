@@ -12,8 +12,8 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pyalluxio.client.write import placement
+from pyalluxio.concurrency.retry import Retry
 from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, NotFound, Unavailable
-from pyalluxio.retry import Retry
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo

@@ -14,9 +14,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.hits import Hit
 from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 OPENS_PER_GUESS = 8
 GUESSES_MAX = 32  # at a time, and wrong ones in a row

@@ -20,13 +20,13 @@ import stat
 from collections.abc import Iterable, Sequence
 from time import monotonic
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.errors import AlluxioError
 from pyalluxio.fuse.inodes.missing_names import KERNEL_LAG_S, MissingNames, Name
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.refusals import Refused
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 RETRY_S = 0.2
 # The last renewals of so many threads are kept, each for so long beyond the timeouts.

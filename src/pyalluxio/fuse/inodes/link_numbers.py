@@ -10,9 +10,9 @@ look like another name of the link. It gets the number that the link has left un
 
 from __future__ import annotations
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.fuse.inodes.attributes import Attributes, inode_number
 from pyalluxio.fuse.rules.versions import NO_FILE_ID
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 # A link takes up to three entries. Without them, a file keeps its number only until the kernel forgets its node.
 NUMBERS_MAX = 50_000

@@ -20,13 +20,13 @@ import hashlib
 from collections.abc import Callable, Sequence
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_sources import has_other_content
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, NotFound, OutOfRange, PermissionDenied
 from pyalluxio.fuse.inodes.attributes import SYMLINK
-from pyalluxio.parallel import for_each
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import attributes
 
 _HEAD_BYTES = 43

@@ -19,9 +19,9 @@ from contextvars import ContextVar
 from typing import NamedTuple
 
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.concurrency.shielding import retrieve_error, shield
 from pyalluxio.errors import Unauthenticated
 from pyalluxio.fuse.kernel.refusals import Refused
-from pyalluxio.shielding import retrieve_error, shield
 
 # Clients stay until the mount ends, since open files and drafts keep using them.
 USERS_MAX = 256

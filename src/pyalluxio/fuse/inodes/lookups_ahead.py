@@ -16,11 +16,11 @@ Reads no clock.
 
 from __future__ import annotations
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.status_cache import Kept, StatusCache
 from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 RUN_MIN = 8
 PAGE_ENTRIES_MIN, PAGE_ENTRIES_MAX = 16, 1000

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 NAMES_MAX = 10_000
 

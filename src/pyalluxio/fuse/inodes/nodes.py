@@ -25,7 +25,6 @@ from collections.abc import Iterable, Iterator
 from itertools import count, islice
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.fuse.inodes import linked_folders
 from pyalluxio.fuse.inodes.attributes import SYMLINK, Attributes, inode_number
 from pyalluxio.fuse.inodes.former_number import OPENED_WITHIN_S, FormerNumber
@@ -33,6 +32,7 @@ from pyalluxio.fuse.inodes.link_numbers import LinkNumbers
 from pyalluxio.fuse.inodes.linked_folders import FOLLOWED, is_linked, stored_name
 from pyalluxio.fuse.kernel.protocol import ROOT_ID
 from pyalluxio.fuse.kernel.refusals import stale
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 # So many names remember the node that they had last.
 FORMER_NODES_MAX = 1024

@@ -25,6 +25,7 @@ from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.status_cache import StatusCache, is_cached_file
+from pyalluxio.concurrency.shielding import quiet_task, shield, wait_for_event
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.fuse.inodes import owners
 from pyalluxio.fuse.inodes.attributes import GID, UID, Attributes
@@ -46,7 +47,6 @@ from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
 from pyalluxio.fuse.rules.logs import Mark
 from pyalluxio.fuse.rules.versions import NO_FILE_ID
-from pyalluxio.shielding import quiet_task, shield, wait_for_event
 from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX
 
 # A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups that reach

@@ -21,9 +21,9 @@ from collections.abc import Iterator, Sequence
 from struct import Struct
 from typing import NamedTuple
 
-from pyalluxio import system_calls
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.fuse.kernel.protocol import IN_HEADER, NUMBER, TRANSFER_BYTES_MAX, Request
+from pyalluxio.runtime import system_calls
 
 # Of this layout, of the records in `continuation`, and of the launch in `processes/mount_launch.py`.
 # Format 2 has the same layout. But its kernel leaves the umask to the mount, which a process of format 1 would ignore.

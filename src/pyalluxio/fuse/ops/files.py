@@ -28,6 +28,7 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirectory, NotFound
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.copies import Copy
@@ -50,7 +51,6 @@ from pyalluxio.fuse.write import admission, linked_files, rotation
 from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget
 from pyalluxio.fuse.write.draft import Draft
 from pyalluxio.fuse.write.staging import Staging
-from pyalluxio.shielding import quiet_task, shield
 
 log = logging.getLogger(__name__)
 

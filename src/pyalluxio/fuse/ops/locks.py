@@ -29,6 +29,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from pyalluxio.client.masters.locks import GUARD, Granted, LockKey, SessionLocks
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.errors import AlluxioError, NotFound, ResourceExhausted, Unimplemented
 from pyalluxio.fuse.inodes.kernel_cache import KernelCache
 from pyalluxio.fuse.inodes.nodes import Node
@@ -40,7 +41,6 @@ from pyalluxio.fuse.kernel.refusals import Refused
 from pyalluxio.fuse.ops.files import Files
 from pyalluxio.fuse.ops.lock_table import Claim, LockTable
 from pyalluxio.obs.log import once
-from pyalluxio.shielding import quiet_task, shield
 from pyalluxio.wire.sessions import LAST_BYTE, RANGES_MAX, Range, Ranges, common, covers, exclusive, with_range, without
 
 log = logging.getLogger(__name__)

@@ -19,6 +19,7 @@ from pyalluxio.client import hard_links
 from pyalluxio.client.object_attributes import with_attributes
 from pyalluxio.client.options import first_operation_id
 from pyalluxio.client.write.whole_file import MayHaveWon, write_whole
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.errors import Aborted, AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.fuse.inodes import links
 from pyalluxio.fuse.inodes.attributes import MTIME, REQUEST, SYMLINK, Attributes
@@ -34,7 +35,6 @@ from pyalluxio.fuse.rules import conditions
 from pyalluxio.fuse.write import changes, linked_files, rotation
 from pyalluxio.fuse.write.stale_reads import StaleReads
 from pyalluxio.obs.log import once
-from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.attributes import for_new_content, of_copy
 
 log = logging.getLogger(__name__)

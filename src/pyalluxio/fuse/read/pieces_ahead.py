@@ -14,12 +14,12 @@ from __future__ import annotations
 import asyncio
 from time import monotonic
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.read.unread import UNREAD
+from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.read.cached_reads import CachedReads
-from pyalluxio.shielding import quiet_task
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 PIECE_BYTES = TRANSFER_BYTES_MAX
 AHEAD_MAX = 3

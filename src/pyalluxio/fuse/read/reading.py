@@ -19,6 +19,7 @@ from pyalluxio.client.hits import Hit
 from pyalluxio.client.read.cached_blocks import KEPT_S, CachedBlocks
 from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.read.file_reader import AsyncFileReader
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.errors import (
     FINAL_IN_STORAGE,
     AlluxioError,
@@ -38,7 +39,6 @@ from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.read import holds
 from pyalluxio.fuse.read.cached_reads import THREAD_BYTES_MIN, CachedReads
 from pyalluxio.fuse.read.pieces_ahead import PiecesAhead
-from pyalluxio.shielding import quiet_task, shield
 
 # How often one read starts again with a file that was found elsewhere; concurrent reads replace each other's reader.
 FINDS_MAX = 3

@@ -24,7 +24,7 @@ from time import monotonic
 
 from msgspec import Struct, msgpack
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.copies import Copy

@@ -20,14 +20,14 @@ import struct
 from dataclasses import dataclass, field
 from functools import partial
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import protocol
 from pyalluxio.fuse.kernel.connection import Answering, Handler
 from pyalluxio.fuse.kernel.protocol import NUMBER, Op, Request, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
 from pyalluxio.fuse.ops.files import Files
-from pyalluxio.shielding import shield
 
 # The repetition may itself have waited for the cluster, to look up the directories of its path.
 REPEATED_WITHIN_S = 5.0

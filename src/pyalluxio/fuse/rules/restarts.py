@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 # The maximum age and number of remembered opens.
 RESTARTED_S, RESTARTED_MAX = 10.0, 1024

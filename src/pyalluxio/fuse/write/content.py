@@ -11,8 +11,8 @@ import os
 from collections.abc import AsyncIterator, Iterator
 from typing import TYPE_CHECKING
 
-from pyalluxio import system_calls
 from pyalluxio.fuse.write.staging import Staged, Staging
+from pyalluxio.runtime import system_calls
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo

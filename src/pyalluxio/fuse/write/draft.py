@@ -19,6 +19,7 @@ from copy import copy
 
 from pyalluxio.client.read.fallback_scope import masters_only
 from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import AlluxioError, NotFound, Unimplemented
 from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.inodes.local_users import acting_as
@@ -33,7 +34,6 @@ from pyalluxio.fuse.write.appender import Appender
 from pyalluxio.fuse.write.content import Budget, Local, Streamed
 from pyalluxio.fuse.write.tail import Tail
 from pyalluxio.fuse.write.working_copy import WorkingCopy
-from pyalluxio.shielding import quiet_task
 
 log = logging.getLogger(__name__)
 

@@ -11,11 +11,11 @@ import math
 import stat
 from time import monotonic, time
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.shown_status import shown_file
 from pyalluxio.errors import OtherVersionKept
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import fingerprint
 
 REFUSALS_MAX = 10_000

@@ -8,9 +8,9 @@ import os
 import tempfile
 from typing import Any
 
-from pyalluxio import system_calls
 from pyalluxio.fuse.write.content import FILE_BYTES_MAX, Budget
 from pyalluxio.fuse.write.staging import NoRoom
+from pyalluxio.runtime import system_calls
 
 
 class Tail:

@@ -25,12 +25,12 @@ from typing import Final, Protocol
 import grpc
 from grpc import aio
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, RemoteProtocolError
 from pyalluxio.journal.status import JournalStatus
 from pyalluxio.journal.transport.raft_wire import GROUP_ID
 from pyalluxio.journal.transport.ratis_services import CLIENT_SERVICE, REFUSED
 from pyalluxio.raft.messages import Peer
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.auth.tls import Tls, connect_async
 from pyalluxio.wire.gen import raft_journal_pb2, ratis_pb2
 from pyalluxio.wire.gen.common_pb2 import NetAddress

@@ -25,6 +25,7 @@ from collections.abc import Callable
 
 import grpc
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import (
     AlluxioError,
     ConfigurationError,
@@ -46,7 +47,6 @@ from pyalluxio.raft.messages import (
     StartLeaderElectionRequest,
     VoteRequest,
 )
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.tls_trouble import may_be_tls, why_refused
 
 log = logging.getLogger(__name__)

@@ -15,9 +15,9 @@ from collections.abc import Callable
 
 import grpc
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import Term
 from pyalluxio.raft.messages import NO_PEER, AppendReply, AppendRequest, PeerId
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 # Unanswered requests of one stream; Ratis allows a leader 128.
 PENDING_MAX = 1024

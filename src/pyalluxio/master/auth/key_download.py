@@ -22,7 +22,7 @@ from pyalluxio import __version__
 from pyalluxio.conf import text_file
 from pyalluxio.errors import ConfigurationError, Unavailable
 from pyalluxio.master.auth.issuers import Issuer, is_protected, is_url
-from pyalluxio.trust import verifying_context
+from pyalluxio.runtime.trust import verifying_context
 
 DISCOVERY: Final = "/.well-known/openid-configuration"
 TIMEOUT_S: Final = 5.0

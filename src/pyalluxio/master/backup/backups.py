@@ -23,11 +23,11 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument, Unavailable, reworded
 from pyalluxio.master.namespace.operations import root_mount
 from pyalluxio.master.state.mount_table import is_local, join_uri, split_uri
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.interface import CreateOptions, Ufs, UfsWriter
 from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.registry import open as open_ufs

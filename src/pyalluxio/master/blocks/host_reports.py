@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.gen.problems_pb2 import HostReport
 
 WORKERS_MAX = 10_000

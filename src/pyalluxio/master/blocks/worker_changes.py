@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import WorkerId
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 WORKERS_MAX = 10_000
 

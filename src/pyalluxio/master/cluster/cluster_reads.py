@@ -20,7 +20,6 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from msgspec import Struct
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.obs.read_counts import (
     NAME_CHARS_MAX,
     OTHER_USER,
@@ -34,6 +33,7 @@ from pyalluxio.obs.read_counts import (
     Origin,
     ReadCounts,
 )
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.leases import PATH_BYTES_MAX
 
 K = TypeVar("K", bound=Hashable)

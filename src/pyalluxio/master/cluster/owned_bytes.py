@@ -12,11 +12,11 @@ from typing import Any
 
 from msgspec import Struct, field
 
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.ids import WorkerId
 from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.blocks.workers import WorkerRegistry
 from pyalluxio.master.cluster.cluster_reads import ROWS_MAX
-from pyalluxio.parallel import for_each
 from pyalluxio.wire.gen.lease_pb2 import FolderSums, FolderSumsRequest
 
 LARGEST_COUNT = 2 * ROWS_MAX

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from pyalluxio import __version__
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.auth.callers import Caller, address_of
 from pyalluxio.wire.gen.sasl_pb2 import SaslMessage
 from pyalluxio.wire.releases import UNSTATED, is_release

@@ -15,6 +15,7 @@ from collections.abc import Callable, Sequence
 from itertools import islice
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.conf import Configuration
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.master.blocks.block_master import BlockMaster
@@ -28,7 +29,6 @@ from pyalluxio.master.state.mount_table import MountTable
 from pyalluxio.master.state.quotas import Holder, Kind, Quota, Quotas, stored_in
 from pyalluxio.master.state.tx import INODES, MOUNTS, PINNED, ReadTx, View
 from pyalluxio.obs.exposition import Samples
-from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen import quota_pb2 as pb
 

@@ -9,10 +9,10 @@ from typing import Any, Protocol
 
 from msgspec import Struct
 
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError, NoLeader
 from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
 from pyalluxio.master.cluster.level_rise import Progress
-from pyalluxio.shielding import wait_for_event
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import ConfigProperty, NetAddress

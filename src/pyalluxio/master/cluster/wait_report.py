@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.obs import waits
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.gen.problems_pb2 import HostReport, Wait
 
 OF_ONE_KIND_MAX = 3

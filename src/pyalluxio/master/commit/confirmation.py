@@ -14,11 +14,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Protocol, TypeVar
 
+from pyalluxio.concurrency.retry import now_s
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.errors import Busy, DiskFull, NoMajority, NotLeader
 from pyalluxio.ids import Index, Term
 from pyalluxio.master.commit.waits import Wait, waiting_for
-from pyalluxio.retry import now_s
-from pyalluxio.shielding import quiet_task, shield
 from pyalluxio.ufs.limits import confirming
 
 # How long a caller waits for the quorum's answer.

@@ -26,11 +26,11 @@ from itertools import count
 from operator import attrgetter
 from typing import Any
 
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import Busy, DeadlineExceeded
 from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.path import upwards
-from pyalluxio.shielding import shield
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 
 LOCKS_MAX = 10_000

@@ -40,7 +40,8 @@ from functools import partial
 from types import GeneratorType
 from typing import Any, Protocol, TypeVar
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, Busy, DiskFull, Internal, InvalidArgument, InvariantViolated, NotLeader
 from pyalluxio.fairness.queue import FairQueue
 from pyalluxio.ids import Index, Term
@@ -55,7 +56,6 @@ from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.state.apply import apply
 from pyalluxio.master.state.effects import Effect
 from pyalluxio.master.state.tx import COUNTERS, META, NEXT_SEQUENCE, Store, StoreFailed, WriteTx
-from pyalluxio.retry import RetryPolicy
 
 __all__ = ["Batch", "Journal", "Pipeline"]
 

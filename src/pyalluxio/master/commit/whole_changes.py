@@ -27,7 +27,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import (
     AlluxioError,
     Busy,

@@ -17,7 +17,8 @@ from typing import Any, Protocol, TypeVar
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.shielding import shield, wait_for_event
 from pyalluxio.errors import (
     AccessDenied,
     AlluxioError,
@@ -40,7 +41,6 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import checks, credentials
 from pyalluxio.master.ops.context import OpContext, ReadContext
-from pyalluxio.shielding import shield, wait_for_event
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.sasl import ANONYMOUS, Identity
 

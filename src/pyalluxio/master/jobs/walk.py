@@ -10,6 +10,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.retry import Retry, RetryPolicy
 from pyalluxio.errors import AlluxioError, NotLeader, Unavailable
 from pyalluxio.master.jobs.cursor import Cursor
 from pyalluxio.master.namespace.freshness.path_times import Descendants
@@ -17,7 +18,6 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.retry import Retry, RetryPolicy
 
 # Attempts to list a directory of the under storage, and the pauses between them.
 LIST_RETRIES = RetryPolicy.counted(4, 1_000, 15_000, growth=4).without_jitter()

@@ -13,8 +13,8 @@ from itertools import pairwise
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.path import upwards
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 MISSES_MIN = 4
 ROOT_MISSES_MIN = 16

@@ -9,14 +9,14 @@ import asyncio
 import math
 from collections.abc import Iterable, Mapping
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.parallel import for_each
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.ids import file_id_of_block, first_block_id
 from pyalluxio.master.leases.owner_calls import OwnerCalls
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
 from pyalluxio.master.namespace.sync.owners import Owners
-from pyalluxio.parallel import for_each
-from pyalluxio.retry import now_s
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.gen import lease_pb2 as pb
 
 ASK_AGAIN_S = 30.0  # its object may be cached by then

@@ -25,7 +25,6 @@ from posixpath import commonpath
 from msgspec import msgpack
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import ROOT_INODE_ID, SEQUENCE_MAX, sequence_number
 from pyalluxio.journal.entries import DeleteFileEntry, Entry, RenameEntry, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.state import tree_marks
@@ -35,6 +34,7 @@ from pyalluxio.master.state.intents import BYPASSED_TREES, LENT_TREES, REMOVED_T
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.mount_table import MountTable
 from pyalluxio.master.state.tx import INODES, MOUNTS, ReadTx
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 MOUNTS_MAX = 1000
 

@@ -28,11 +28,11 @@ from zlib import crc32
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import slot_of
 from pyalluxio.master.leases.loans import Claim, Loans
 from pyalluxio.master.leases.parking import PARKED_S, RECORDS, Lease, Parking
 from pyalluxio.path import upwards
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.leases import (
     IDLE_WAIT_S,
     LEASE_S,

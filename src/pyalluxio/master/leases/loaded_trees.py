@@ -22,6 +22,7 @@ from weakref import WeakSet
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, DiskFull
 from pyalluxio.ids import SEQUENCE_MAX, sequence_number
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -38,7 +39,6 @@ from pyalluxio.master.ops.listed_entries import ListedEntries
 from pyalluxio.master.state import name_sums
 from pyalluxio.master.state.inode_tree import children, inode_at
 from pyalluxio.master.state.name_sums import NameSum
-from pyalluxio.retry import now_s
 from pyalluxio.ufs import UfsStatus
 
 log = logging.getLogger(__name__)

@@ -13,9 +13,9 @@ import math
 from collections.abc import Iterable, Iterator
 from typing import Generic, NamedTuple, TypeVar
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import PATH_SLOTS
 from pyalluxio.path import is_below, upwards
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.leases import Trees, claim_of, joined_slots
 
 CLAIMS_MAX = 2048

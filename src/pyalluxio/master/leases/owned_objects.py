@@ -22,7 +22,6 @@ from typing import Any
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import slot_of
 from pyalluxio.errors import AlluxioError, DiskFull, InvalidPath
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -49,6 +48,7 @@ from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state import tree_marks
 from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import UfsStatus
 from pyalluxio.ufs.interface import PAGE_ENTRIES
 from pyalluxio.ufs.objects.objects import Permissions

@@ -10,7 +10,8 @@ import asyncio
 import logging
 from typing import Any
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.retry import now_s
+from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.blocks.workers import WorkerRegistry
@@ -18,8 +19,7 @@ from pyalluxio.master.leases.ledger import HOLDERS_MAX, MISSED_GRACE_S
 from pyalluxio.master.leases.loans import Claim
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
-from pyalluxio.retry import now_s
-from pyalluxio.shielding import quiet_task
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.lease_pb2 import OwnerResponse
 from pyalluxio.wire.leases import OWNERS, TREES_MAX

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import PERSISTED, LeaseEntry
@@ -39,7 +39,7 @@ from pyalluxio.master.state import features, inode_tree
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.path import upwards
-from pyalluxio.shielding import wait_for_event
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire import pace
 from pyalluxio.wire.leases import PATH_BYTES_MAX, REPORTED_MAX
 

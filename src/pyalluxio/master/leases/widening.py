@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from msgspec import Struct, field
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 CHILDREN_MIN, CHILDREN_MAX = 4, 64
 NAMES_PER_MISS = 1000

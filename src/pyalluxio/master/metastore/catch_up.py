@@ -18,13 +18,13 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, DataLoss
 from pyalluxio.ids import Index
 from pyalluxio.journal.node import LogPosition
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.snapshots import Snapshot
 from pyalluxio.raft.messages import Configuration
-from pyalluxio.retry import RetryPolicy
 
 log = logging.getLogger(__name__)
 

@@ -24,7 +24,8 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, DataLoss, FailedPrecondition
 from pyalluxio.ids import Index
 from pyalluxio.master.commit.applied import read_applied
@@ -35,7 +36,6 @@ from pyalluxio.master.metastore.store_marker import StoreMarker, Trust
 from pyalluxio.master.metastore.store_reserve import STEP_BYTES
 from pyalluxio.master.state import features
 from pyalluxio.raft.messages import LogPosition
-from pyalluxio.shielding import shield
 
 log = logging.getLogger(__name__)
 

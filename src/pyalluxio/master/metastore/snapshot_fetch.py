@@ -18,12 +18,12 @@ from typing import Any, Protocol
 
 from msgspec import Struct
 
+from pyalluxio.concurrency.retry import RetryPolicy
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, DataLoss, DiskFull, NotFound, Unavailable
 from pyalluxio.ids import Index, Term
 from pyalluxio.master.metastore.snapshots import FORMAT, Chunk, Receiving, Snapshot, Snapshots
 from pyalluxio.raft.messages import LogPosition
-from pyalluxio.retry import RetryPolicy
-from pyalluxio.shielding import shield
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import raft_journal_pb2 as pb
 from pyalluxio.wire.methods import method

@@ -27,13 +27,13 @@ from typing import Any, TypeVar
 
 import lmdb
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import DataLoss, InvariantViolated
 from pyalluxio.master.metastore.inode_codec import is_persisted_as, may_be_unpersisted
 from pyalluxio.master.metastore.store_reserve import StoreReserve
 from pyalluxio.master.metastore.table_codec import CODECS, TEXT_BYTES_MAX
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import COUNTERS, EDGES, INODES, MOUNTS, TABLES, StoreFailed, Table
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.server.open_files import using_reserve
 
 K = TypeVar("K")

@@ -28,7 +28,8 @@ from typing import Any, Protocol, TypeVar
 
 from msgspec.structs import replace
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, FileAlreadyExists, NotLeader
 from pyalluxio.ids import ROOT_MOUNT_ID, first_block_id
@@ -92,7 +93,6 @@ from pyalluxio.master.state.intents import NUMBER_BITS
 from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_uri
 from pyalluxio.master.state.tx import BLOCKS, INODES, WRITERS, Store
 from pyalluxio.path import has_prefix, is_temporary
-from pyalluxio.shielding import shield
 from pyalluxio.ufs import ConditionFailed
 from pyalluxio.ufs.registry import use_of_server_rights
 from pyalluxio.wire.auth.groups import GroupMapping

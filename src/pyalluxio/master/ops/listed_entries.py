@@ -12,9 +12,9 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import overload
 
 from pyalluxio import path as paths
-from pyalluxio.forks import cached_property
 from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
+from pyalluxio.runtime.forks import cached_property
 from pyalluxio.ufs.interface import Entries, UfsStatus
 from pyalluxio.ufs.key_order import END
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER

@@ -26,6 +26,7 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import (
     AccessDenied,
     AlluxioError,
@@ -41,7 +42,6 @@ from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state.features import Feature, is_on, why_off
 from pyalluxio.master.state.intents import BUCKET_UPLOAD
 from pyalluxio.master.state.tx import INODES
-from pyalluxio.retry import now_s
 from pyalluxio.ufs import attributes
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.passed_parts import BucketUpload, StillCompleting

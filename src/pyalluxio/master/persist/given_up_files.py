@@ -14,6 +14,8 @@ import asyncio
 import logging
 from functools import partial
 
+from pyalluxio.concurrency.retry import RetryPolicy
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader
 from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -21,8 +23,6 @@ from pyalluxio.master.ops import live_writers, ttl_expire
 from pyalluxio.master.ops.ttl_expire import Due
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.path import is_temporary
-from pyalluxio.retry import RetryPolicy
-from pyalluxio.shielding import wait_for_event
 
 log = logging.getLogger(__name__)
 

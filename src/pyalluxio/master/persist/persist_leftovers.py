@@ -17,12 +17,12 @@ import asyncio
 import logging
 from collections.abc import Callable
 
+from pyalluxio.concurrency.retry import RetryPolicy
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops.persist_done import cluster_id
 from pyalluxio.master.state.tx import INODES, TO_BE_PERSISTED
-from pyalluxio.retry import RetryPolicy
-from pyalluxio.shielding import wait_for_event
 from pyalluxio.ufs import Ufs, UfsStatus
 from pyalluxio.ufs.limits import confirming
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, file_id_of, persist_path

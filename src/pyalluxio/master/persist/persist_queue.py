@@ -20,9 +20,9 @@ from itertools import islice
 
 from msgspec import Struct
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.master.id_map import IdMap
 from pyalluxio.master.number_queue import NumberQueue
-from pyalluxio.retry import RetryPolicy
 
 ORDER_TIMEOUT_MS = 60_000
 # Extra time per byte for an assignment: 10 MB/s. A worker whose bucket is slower renews the assignment.

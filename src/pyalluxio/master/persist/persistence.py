@@ -26,7 +26,9 @@ from typing import Any, Protocol
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.parallel import finish_all
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import (
     REFUSALS,
     AlluxioError,
@@ -60,8 +62,6 @@ from pyalluxio.master.state.effects import FileGrew
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES, PUBLISHING, View
 from pyalluxio.master.state.tx import TO_BE_PERSISTED as WAITING
-from pyalluxio.parallel import finish_all
-from pyalluxio.shielding import wait_for_event
 from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.object_store import ObjectUfs

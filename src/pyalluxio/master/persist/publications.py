@@ -25,6 +25,8 @@ from typing import Any, TypeVar
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.retry import now_s
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, InvalidArgument, NotLeader
 from pyalluxio.journal.entries import PublicationEntry
 from pyalluxio.master.commit.confirmation import Fence
@@ -45,8 +47,6 @@ from pyalluxio.master.persist.bucket_uploads import BucketUploads
 from pyalluxio.master.persist.commit_delay import CommitDelay
 from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler, WaitingFiles, content_of
 from pyalluxio.master.state.inode_tree import inode_at
-from pyalluxio.retry import now_s
-from pyalluxio.shielding import shield
 from pyalluxio.ufs import Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.objects.lost_replies import Repetitions
 from pyalluxio.ufs.reserved_paths import overflowed_block_of

@@ -16,6 +16,8 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.parallel import in_parallel
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import REFUSALS, AlluxioError, FileDoesNotExist
 from pyalluxio.journal.entries import PERSISTED, PublicationEntry
 from pyalluxio.master.commit.path_locks import PathLock
@@ -32,8 +34,6 @@ from pyalluxio.master.persist.bucket_uploads import abort_completion, open_uploa
 from pyalluxio.master.persist.closer import Closer
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES, PUBLICATIONS
-from pyalluxio.parallel import in_parallel
-from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.digest import digest_of, start_of
 from pyalluxio.ufs.objects.object_store import ObjectUfs

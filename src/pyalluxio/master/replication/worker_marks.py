@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 BLOCKS_MAX = 10_000
 

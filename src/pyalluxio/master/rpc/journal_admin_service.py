@@ -16,7 +16,6 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Protocol
 
 from pyalluxio import __version__
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.admin.problems import Problem
 from pyalluxio.errors import (
     AlluxioError,
@@ -29,6 +28,7 @@ from pyalluxio.errors import (
 from pyalluxio.journal.status import JournalStatus, PeerStatus
 from pyalluxio.master.cluster.takeovers import Leadership
 from pyalluxio.raft.messages import Peer, Role
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
 from pyalluxio.wire.gen.common_pb2 import NetAddress

@@ -15,6 +15,7 @@ from functools import partial
 from itertools import islice
 from typing import Any, TypeVar
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader
 from pyalluxio.journal.entries import LockEntry, SessionEntry, WriterEntry
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -30,7 +31,6 @@ from pyalluxio.master.sessions.silence import ROUNDS, Silence
 from pyalluxio.master.sessions.waiters import Waiters
 from pyalluxio.master.state.sessions import epoch_of, locks_of
 from pyalluxio.master.state.tx import INODES, SESSIONS, WRITERS, Table
-from pyalluxio.retry import now_s
 from pyalluxio.wire.holds import RENEWAL_S
 
 log = logging.getLogger(__name__)

@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import InvariantViolated
 from pyalluxio.ids import SEQUENCE_MAX, block_id, container_id, file_id
 from pyalluxio.journal.entries import (
@@ -24,6 +23,7 @@ from pyalluxio.journal.entries import (
     InodeDirectoryIdGeneratorEntry,
 )
 from pyalluxio.master.state.tx import CONTAINER_LIMIT, COUNTERS, DIRECTORY_CONTAINER, DIRECTORY_SEQUENCE, INODES, ReadTx
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 CONTAINER_RESERVATION = 1000
 HANDED_OVER_MAX = 20_000

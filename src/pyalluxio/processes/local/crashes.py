@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from pyalluxio.retry import RetryPolicy
+from pyalluxio.concurrency.retry import RetryPolicy
 
 CRASHES_FILE = "run/crashes.json"
 PAUSES = RetryPolicy.endless(500, 60_000).without_jitter()

@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from pyalluxio import system_calls
+from pyalluxio.runtime import system_calls
 
 POLL_S = 0.02
 _LISTEN = "0A"

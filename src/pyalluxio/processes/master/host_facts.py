@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 
 from pyalluxio import __version__
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.journal.status import JournalStatus
 from pyalluxio.master.blocks.lost_file_watch import silent_workers
 from pyalluxio.master.blocks.workers import Worker, WorkerState
@@ -20,7 +21,6 @@ from pyalluxio.processes.host_watch import HostWatch
 from pyalluxio.processes.local_guards import is_loopback
 from pyalluxio.processes.master.peer_ports import UNREACHED_AFTER_S, PeerPorts
 from pyalluxio.processes.share import settings as share
-from pyalluxio.retry import now_s
 from pyalluxio.wire.gen.problems_pb2 import HostReport, Wait
 
 # The calls of the leader to a storage that lookups and listings wait for.

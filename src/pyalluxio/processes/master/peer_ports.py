@@ -11,9 +11,9 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.conf.addresses import split
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.retry import now_s
 
 INTERVAL_S: Final = 5.0
 FAILING_INTERVAL_S: Final = 1.0

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 
 from pyalluxio import __version__
 from pyalluxio.client.masters.master_client import MasterClient
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import split
 from pyalluxio.errors import FailedPrecondition, Unavailable
@@ -27,7 +28,6 @@ from pyalluxio.processes.setup.secure_files import CA_FILE
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.host_certificate import MASTER_NAME
 from pyalluxio.processes.share.join_token import JoinToken, pin_of
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import join_pb2 as pb

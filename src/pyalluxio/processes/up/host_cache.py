@@ -31,6 +31,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from pyalluxio import __version__, conf
 from pyalluxio import path as paths
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import (
@@ -62,7 +63,6 @@ from pyalluxio.processes.share.settings import MASTER, TLS_FOLDER, WORKER, Share
 from pyalluxio.processes.up import orphans, shared_cluster, spare_space, supervisor, write_types
 from pyalluxio.processes.up.settings import Plan, mount_options
 from pyalluxio.processes.up.storage import AGES, Storage
-from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import nowhere
 from pyalluxio.ufs.local.host_mounts import file_system_type
 from pyalluxio.wire.key_folders import BOOKKEEPING

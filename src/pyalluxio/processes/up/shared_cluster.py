@@ -13,6 +13,7 @@ from pyalluxio.client.admin import quorum
 from pyalluxio.client.admin.quorum import QuorumAdministration
 from pyalluxio.client.admin.workers import KnownWorker, WorkerAdministration, what_keeps
 from pyalluxio.client.masters.connection import channel_options
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.conf.masked import shown_option
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, LoginRefused, TlsRefused, Unavailable
@@ -20,7 +21,6 @@ from pyalluxio.passwords import MASK
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import LocalCluster, Member
 from pyalluxio.processes.share import settings
-from pyalluxio.shielding import wait_for
 from pyalluxio.wire.gen.journal_master_pb2 import AVAILABLE
 from pyalluxio.wire.methods import method
 

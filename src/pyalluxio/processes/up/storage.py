@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import urlsplit
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf.masked import shown_address, without_user
 from pyalluxio.conf.table import is_secret
 from pyalluxio.errors import (
@@ -31,7 +32,6 @@ from pyalluxio.passwords import without_passwords
 from pyalluxio.path import printable
 from pyalluxio.processes.up import environment
 from pyalluxio.schemes import is_bucket, scheme_of
-from pyalluxio.shielding import wait_for
 from pyalluxio.ufs import registry
 from pyalluxio.ufs.interface import UnsortedListing
 from pyalluxio.ufs.patience import briefly

@@ -18,13 +18,13 @@ import subprocess
 import sys
 from pathlib import Path
 
-from pyalluxio import portable
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.setup.secure_files import write_file
 from pyalluxio.processes.share.settings import CLIENT
 from pyalluxio.processes.up import environment, host_cache
 from pyalluxio.processes.up.host_cache import HostCache
+from pyalluxio.runtime import portable
 
 TIMEOUT_S = 630.0  # longer than the unit may take to start
 SAVED_FILE, OWN_FILE = "conf/shell-environment", "environment"

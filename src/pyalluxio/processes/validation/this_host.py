@@ -17,7 +17,6 @@ from pyalluxio.conf.addresses import (
 )
 from pyalluxio.conf.masked import masked
 from pyalluxio.errors import AlluxioError
-from pyalluxio.forks import cached_property
 from pyalluxio.processes import blocks_after_logout
 from pyalluxio.processes.hosts import host_files
 from pyalluxio.processes.hosts.host_files import Host
@@ -29,6 +28,7 @@ from pyalluxio.processes.validation import folders, names, startable
 from pyalluxio.processes.validation.plan import CHECKS, Finding, Plan
 from pyalluxio.processes.validation.ports import Listener, Target, unreachable
 from pyalluxio.processes.validation.storage import StorageCheck
+from pyalluxio.runtime.forks import cached_property
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -19,13 +19,14 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 
-from pyalluxio import __version__, system_calls
+from pyalluxio import __version__
+from pyalluxio.concurrency.retry import Retry, RetryPolicy
+from pyalluxio.concurrency.shielding import cancel_and_wait, wait_for_event
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local import handover, ready
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Settings
-from pyalluxio.retry import Retry, RetryPolicy
-from pyalluxio.shielding import cancel_and_wait, wait_for_event
+from pyalluxio.runtime import system_calls
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.disk.disk import in_own_thread

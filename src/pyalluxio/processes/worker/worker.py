@@ -25,6 +25,8 @@ from pyalluxio.client.admin import storage_checks
 from pyalluxio.client.copy_process import CopyProcess
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.concurrency.retry import RETRYABLE, Retry, RetryPolicy, is_retryable
+from pyalluxio.concurrency.shielding import cancel_and_wait, end_tasks
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses, worker_host
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status, Unavailable
@@ -41,8 +43,6 @@ from pyalluxio.processes.worker.master_sync import MasterSync
 from pyalluxio.processes.worker.serving_pool import ServingPool
 from pyalluxio.processes.worker.superusers import superusers_of_worker
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Port, Settings
-from pyalluxio.retry import RETRYABLE, Retry, RetryPolicy, is_retryable
-from pyalluxio.shielding import cancel_and_wait, end_tasks
 from pyalluxio.web import worker_app
 from pyalluxio.web.auth.access import Guard
 from pyalluxio.web.server import WebServer, bind

@@ -10,10 +10,10 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, FailedPrecondition, Internal, ResourceExhausted
 from pyalluxio.proxy.file_content import PIECE_BYTES
 from pyalluxio.proxy.users import Account, Users

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import lru_cache
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.read.fallback_scope import masters_only
@@ -22,6 +21,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents, etags
 from pyalluxio.proxy.s3.conditions import AskedRange, Verdict
 from pyalluxio.proxy.s3.request import Request, no_such_key
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import KEPT_HEADERS, OF_OBJECT, is_header_value
 

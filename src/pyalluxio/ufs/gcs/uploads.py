@@ -12,8 +12,8 @@ from functools import partial
 from typing import Protocol
 from xml.sax.saxutils import escape
 
-from pyalluxio.crc import joined
 from pyalluxio.errors import AlreadyExists, UfsError, UfsFileDoesNotExist
+from pyalluxio.runtime.crc import joined
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.gcs.requests import KMS_KEY, GcsRequests

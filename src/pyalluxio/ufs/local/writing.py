@@ -16,7 +16,7 @@ import socket
 import stat
 from collections.abc import Callable, Sequence
 
-from pyalluxio import system_calls
+from pyalluxio.concurrency.shielding import retrieve_error, shield
 from pyalluxio.errors import (
     AlluxioError,
     AlreadyExists,
@@ -24,7 +24,7 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.path import is_temporary
-from pyalluxio.shielding import retrieve_error, shield
+from pyalluxio.runtime import system_calls
 from pyalluxio.ufs.fingerprint import Rewrite, written_hash
 from pyalluxio.ufs.interface import (
     ABSENT,

@@ -24,7 +24,7 @@ import struct
 import time
 from typing import Any
 
-from pyalluxio.portable import IS_LINUX
+from pyalluxio.runtime.portable import IS_LINUX
 
 IDLE_S = 15.0  # Amazon closes an idle connection after about 20 s
 SILENT_S = IDLE_S

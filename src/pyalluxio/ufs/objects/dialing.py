@@ -16,7 +16,7 @@ import time
 from collections import deque
 from typing import Any
 
-from pyalluxio.portable import reset_on_close
+from pyalluxio.runtime.portable import reset_on_close
 from pyalluxio.ufs.objects.dead_connections import end_when_silent
 
 NEXT_ADDRESS_AFTER_S = 0.25

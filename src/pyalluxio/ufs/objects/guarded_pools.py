@@ -15,7 +15,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from pyalluxio.portable import IS_LINUX
+from pyalluxio.runtime.portable import IS_LINUX
 from pyalluxio.ufs.objects.dead_connections import LOOK_EVERY_S, SILENT_S, Progress, idle_max_s
 from pyalluxio.ufs.objects.dialing import dial
 from pyalluxio.ufs.objects.request_threads import is_head_start, stop_if_cancelled

@@ -9,7 +9,7 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 from xml.etree import ElementTree as ET
 
-from pyalluxio.trust import accept_private_authorities
+from pyalluxio.runtime.trust import accept_private_authorities
 from pyalluxio.ufs.objects.guarded_pools import guarded_pools
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, READ_TIMEOUT_S, Network
 

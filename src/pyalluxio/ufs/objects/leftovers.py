@@ -12,8 +12,8 @@ import logging
 from collections import deque
 from collections.abc import Awaitable, Callable
 
+from pyalluxio.concurrency.retry import Retry, RetryPolicy
 from pyalluxio.errors import AlluxioError, Status
-from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.objects.object_errors import code_of
 from pyalluxio.ufs.patience import briefly
 

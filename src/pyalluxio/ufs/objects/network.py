@@ -22,10 +22,10 @@ from typing import Any
 from urllib.parse import urlsplit
 from urllib.request import getproxies
 
-from pyalluxio import system_calls
 from pyalluxio.conf.masked import without_user
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.portable import IS_LINUX
+from pyalluxio.runtime import system_calls
+from pyalluxio.runtime.portable import IS_LINUX
 from pyalluxio.ufs.objects.dead_connections import idle_max_s
 
 CONNECT_TIMEOUT_S = 5.0

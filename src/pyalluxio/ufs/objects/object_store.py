@@ -32,6 +32,7 @@ from tempfile import SpooledTemporaryFile
 
 import msgspec
 
+from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import (
     REFUSALS,
     AlluxioError,
@@ -45,7 +46,6 @@ from pyalluxio.errors import (
     Unimplemented,
     reworded,
 )
-from pyalluxio.parallel import in_parallel
 from pyalluxio.path import is_temporary
 from pyalluxio.ufs import attributes
 from pyalluxio.ufs.interface import (

@@ -12,8 +12,8 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import Unimplemented
-from pyalluxio.parallel import in_parallel
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsReader, UfsWriter
 from pyalluxio.ufs.limits import UNLIMITED, Limiter

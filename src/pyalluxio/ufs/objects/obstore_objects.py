@@ -16,6 +16,9 @@ from typing import Any, TypeVar
 
 import obstore
 
+from pyalluxio.concurrency.parallel import in_parallel
+from pyalluxio.concurrency.retry import now_s
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import (
     AlreadyExists,
     ConfigurationError,
@@ -25,9 +28,6 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
     UfsRefused,
 )
-from pyalluxio.parallel import in_parallel
-from pyalluxio.retry import now_s
-from pyalluxio.shielding import shield
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.checksums import Checksum
 from pyalluxio.ufs.interface import ABSENT, Condition, UfsChecksums, UfsReader, warn_of_gap

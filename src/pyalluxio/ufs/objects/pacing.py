@@ -21,9 +21,9 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import NamedTuple, Protocol, runtime_checkable
 
+from pyalluxio.concurrency.retry import now_s
+from pyalluxio.concurrency.shielding import retrieve_error
 from pyalluxio.errors import AlluxioError, InvalidArgument, StorageRefused, UfsAccessDenied
-from pyalluxio.retry import now_s
-from pyalluxio.shielding import retrieve_error
 from pyalluxio.ufs.objects.lost_replies import Repetitions, note_repetition
 from pyalluxio.ufs.objects.object_errors import follows_lost_reply
 from pyalluxio.ufs.objects.parted_writer import PART_THREADS, PARTS_AT_ONCE_MAX, WHOLE_BYTES_MAX

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.ufs.interface import UfsWriter
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer

@@ -20,7 +20,7 @@ from contextvars import ContextVar
 from functools import partial
 from typing import TypeVar
 
-from pyalluxio.retry import RetryPolicy, now_s
+from pyalluxio.concurrency.retry import RetryPolicy, now_s
 from pyalluxio.ufs.limits import CONFIRMED_S, Limiter, confirm_again
 from pyalluxio.ufs.objects.hedged_requests import HedgedRequests, Kind
 from pyalluxio.ufs.objects.lost_replies import note_repetition

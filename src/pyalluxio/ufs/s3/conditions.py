@@ -25,9 +25,9 @@ import secrets
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
+from pyalluxio.concurrency.retry import Retry, RetryPolicy
+from pyalluxio.concurrency.shielding import retrieve_error, shield
 from pyalluxio.errors import AlluxioError, AlreadyExists, UfsAccessDenied, UfsError, UfsFileDoesNotExist
-from pyalluxio.retry import Retry, RetryPolicy
-from pyalluxio.shielding import retrieve_error, shield
 from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, warn_of_gap
 from pyalluxio.ufs.objects.lost_replies import OutcomeUnknown
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, follows_lost_reply

@@ -15,8 +15,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum
 from typing import Any
 
+from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import REFUSALS, AlluxioError, AlreadyExists, UfsError, UfsFileDoesNotExist
-from pyalluxio.parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Objects, Stored
 from pyalluxio.ufs.s3.conditions import probe_key

@@ -19,9 +19,9 @@ from types import SimpleNamespace
 from typing import Any
 from urllib.parse import quote, urlsplit
 
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.fairness.threads import FairThreads
-from pyalluxio.shielding import shield
-from pyalluxio.trust import verifying_context
+from pyalluxio.runtime.trust import verifying_context
 from pyalluxio.ufs.attributes import USER_PREFIX, Attributes
 from pyalluxio.ufs.checksums import offered_in
 from pyalluxio.ufs.interface import UfsChecksums

@@ -13,9 +13,9 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, InvalidArgument, UfsAccessDenied, UfsError, UfsFileDoesNotExist
-from pyalluxio.shielding import shield
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.object_options import AES256, BUCKET_KEY, ENCRYPTION, KMS_KEY, Options, has_kms, kept_in
 from pyalluxio.ufs.objects.object_errors import NotOffered

@@ -26,10 +26,10 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
-from pyalluxio.crc import joined
+from pyalluxio.concurrency.parallel import in_parallel
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
-from pyalluxio.parallel import in_parallel
-from pyalluxio.shielding import shield
+from pyalluxio.runtime.crc import joined
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, Original

@@ -19,6 +19,8 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
+from pyalluxio.concurrency.parallel import in_parallel
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import (
     REFUSALS,
     AlluxioError,
@@ -28,8 +30,6 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.fairness.threads import FairThreads
-from pyalluxio.parallel import in_parallel
-from pyalluxio.shielding import shield
 from pyalluxio.ufs import content_types
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.checksums import offered_in

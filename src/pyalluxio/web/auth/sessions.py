@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from msgspec import Struct, field
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.web.auth.accounts import Person
 
 SESSIONS_MAX = 1_000

@@ -18,7 +18,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
 from pyalluxio import path as paths
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.web.actions import job_actions
 from pyalluxio.web.actions.cluster_actions import CLUSTER_ACTIONS

@@ -14,10 +14,10 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
+from pyalluxio.concurrency.shielding import cancel_and_wait, shield
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ResourceExhausted
 from pyalluxio.master.metastore.paced_writes import Pace
-from pyalluxio.shielding import cancel_and_wait, shield
 from pyalluxio.web.auth.visitor import VISITOR
 from pyalluxio.wire.auth.users import text_of
 

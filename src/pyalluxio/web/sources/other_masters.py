@@ -13,7 +13,7 @@ from msgspec import Struct, field
 
 from pyalluxio.client.admin.problems import Problem, reported
 from pyalluxio.client.admin.quorum import VISITOR, QuorumAdministration, QuorumView, address_of
-from pyalluxio.shielding import cancel_and_wait
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.wire.client.channel import ChannelOptions
 
 REFRESH_S = 5.0

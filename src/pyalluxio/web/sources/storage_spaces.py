@@ -6,8 +6,8 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import AlluxioError
-from pyalluxio.shielding import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ import pwd
 import time
 from collections.abc import Callable, Collection
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 USERS_MAX = 10_000
 

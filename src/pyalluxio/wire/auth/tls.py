@@ -21,7 +21,7 @@ import grpc
 from grpc import aio
 
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.forks import ProcessLock
+from pyalluxio.runtime.forks import ProcessLock
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

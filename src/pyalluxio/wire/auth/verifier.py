@@ -25,9 +25,9 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.shielding import cancel_and_wait, shield
 from pyalluxio.errors import AlluxioError, ConfigurationError, Unauthenticated, Unavailable, from_status
-from pyalluxio.shielding import cancel_and_wait, shield
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.auth.credentials import Credential, check_form, hash_of, is_token, utc
 from pyalluxio.wire.auth.sasl import CERTIFICATE, JWT, TOKEN, Identity
 

@@ -6,7 +6,7 @@ import io
 from contextlib import suppress
 from typing import Any
 
-from pyalluxio.portable import IS_LINUX
+from pyalluxio.runtime.portable import IS_LINUX
 
 # glibc maps a buffer of this size anew each time, whereas it reuses the memory of smaller ones.
 HUGE_PAGES_FROM_BYTES = 32 << 20

@@ -27,9 +27,9 @@ from functools import cache
 
 from google_crc32c import extend
 
-from pyalluxio import system_calls
-from pyalluxio.crc import joined
 from pyalluxio.errors import DataLoss, Unavailable
+from pyalluxio.runtime import system_calls
+from pyalluxio.runtime.crc import joined
 
 PIECE_BYTES = 16 << 10
 SPAN_BYTES = 128 << 10  # workers and remote readers must agree on it

@@ -26,6 +26,7 @@ import grpc
 from grpc import aio
 
 from pyalluxio import __version__
+from pyalluxio.concurrency.retry import RunningTimeout
 from pyalluxio.errors import (
     AlluxioError,
     Cancelled,
@@ -36,8 +37,7 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.obs.request_id import HEADER, current_id, new_id
-from pyalluxio.portable import IS_WINDOWS
-from pyalluxio.retry import RunningTimeout
+from pyalluxio.runtime.portable import IS_WINDOWS
 from pyalluxio.wire.auth.sasl import CHANNEL_ID_HEADER, PASSWORD, build_plain
 from pyalluxio.wire.auth.tls import ENABLED, Tls, connect_async
 from pyalluxio.wire.client import grpc_after_fork

@@ -28,10 +28,10 @@ from weakref import ref
 
 from grpc import __version__ as _VERSION  # noqa: N812
 
-from pyalluxio import system_calls
 from pyalluxio.errors import FailedPrecondition
-from pyalluxio.forks import ProcessLock
-from pyalluxio.portable import IS_LINUX, at_fork
+from pyalluxio.runtime import system_calls
+from pyalluxio.runtime.forks import ProcessLock
+from pyalluxio.runtime.portable import IS_LINUX, at_fork
 from pyalluxio.wire.auth import tls
 
 _LIBRARY = "grpc._cython.cygrpc"

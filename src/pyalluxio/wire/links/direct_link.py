@@ -30,7 +30,7 @@ from pyalluxio.errors import (
     from_status,
     unreachable,
 )
-from pyalluxio.portable import IS_WINDOWS
+from pyalluxio.runtime.portable import IS_WINDOWS
 from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.links import call_frames
 from pyalluxio.wire.links.call_frames import FRAMING, Offer, frame

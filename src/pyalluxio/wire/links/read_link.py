@@ -18,7 +18,7 @@ from time import monotonic
 from google_crc32c import extend
 
 from pyalluxio.errors import DeadlineExceeded, Status, Unreachable, from_status
-from pyalluxio.portable import reset_on_close
+from pyalluxio.runtime.portable import reset_on_close
 from pyalluxio.wire.blocks import read_frames
 from pyalluxio.wire.blocks.buffers import blank
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES

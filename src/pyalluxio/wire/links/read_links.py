@@ -24,8 +24,8 @@ from contextlib import nullcontext, suppress
 from contextvars import Context
 from typing import Any
 
-from pyalluxio.background import BackgroundTasks
-from pyalluxio.portable import IS_LINUX, at_fork
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.runtime.portable import IS_LINUX, at_fork
 from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.blocks.read_frames import CALL_PREFACE, PREFACE
 from pyalluxio.wire.gen import sasl_pb2

@@ -17,8 +17,8 @@ from typing import Any
 import grpc
 from grpc import aio
 
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import Status
-from pyalluxio.shielding import shield
 from pyalluxio.wire.auth.sasl import ANONYMOUS, CHANNEL_ID_HEADER
 from pyalluxio.wire.methods import Method
 from pyalluxio.wire.server.dispatcher import Dispatcher, not_served

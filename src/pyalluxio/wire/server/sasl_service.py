@@ -13,8 +13,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
+from pyalluxio.concurrency.shielding import shield, wait_for
 from pyalluxio.errors import AlluxioError, Unauthenticated, Unavailable
-from pyalluxio.shielding import shield, wait_for
 from pyalluxio.wire.auth import tls, users
 from pyalluxio.wire.auth.callers import WORKER_NAME, Caller, certificate_of, common_name_of, is_node, names_of
 from pyalluxio.wire.auth.credentials import Credential

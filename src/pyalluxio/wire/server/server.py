@@ -12,7 +12,7 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import ConfigurationError, PermissionDenied
 from pyalluxio.fairness.turns import Turns
 from pyalluxio.wire.auth.callers import Caller

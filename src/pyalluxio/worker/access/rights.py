@@ -17,10 +17,10 @@ from collections.abc import Awaitable, Callable, Iterable
 from itertools import islice
 from typing import Any, NamedTuple
 
-from pyalluxio.background import BackgroundTasks
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, InvalidArgument, ResourceExhausted, Status, Unavailable, from_status
-from pyalluxio.shielding import shield
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.auth.grants import QUESTIONS_MAX, GrantKey, key_id_of
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.auth.users import holder_of

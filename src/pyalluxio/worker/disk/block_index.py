@@ -22,8 +22,8 @@ import struct
 from collections.abc import Sequence
 from typing import Final
 
-from pyalluxio import system_calls
 from pyalluxio.ids import SEQUENCE_BITS, SEQUENCE_MAX
+from pyalluxio.runtime import system_calls
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.store import CommittedBlock, Location, PartialBlock
 

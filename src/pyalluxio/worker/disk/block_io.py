@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import closing
 from typing import NamedTuple, TypeVar
 
-from pyalluxio import system_calls
 from pyalluxio.errors import (
     AlluxioError,
     DataLoss,
@@ -22,6 +21,7 @@ from pyalluxio.errors import (
     TooManyOpenFiles,
     Unavailable,
 )
+from pyalluxio.runtime import system_calls
 from pyalluxio.wire.blocks.buffers import blank
 from pyalluxio.wire.blocks.checksums import Checksums, Mismatch, chunk_checksum
 from pyalluxio.wire.blocks.frames import TRAILER_BYTES, read_response, read_response_header, read_response_trailer

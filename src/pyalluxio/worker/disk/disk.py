@@ -23,11 +23,11 @@ from functools import partial
 from queue import SimpleQueue
 from typing import Any, Generic, TypeVar
 
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import Unavailable
 from pyalluxio.fairness.threads import Backlog
 from pyalluxio.fairness.turns import current_name
 from pyalluxio.obs import waits
-from pyalluxio.shielding import shield
 
 log = logging.getLogger(__name__)
 

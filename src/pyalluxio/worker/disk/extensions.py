@@ -26,9 +26,9 @@ from itertools import groupby
 
 from msgspec import Struct
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import BlockDoesNotExist, FailedPrecondition
 from pyalluxio.ids import BlockId, InodeId, SessionId, block_id, container_id, file_id_of_block, sequence_number
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.blocks.checksums import ATTRIBUTE, Checksums, record_path
 from pyalluxio.worker.disk.block_io import write_all
 from pyalluxio.worker.disk.blocks import BlockFiles

@@ -20,8 +20,8 @@ from functools import partial
 
 from msgspec import DecodeError, msgpack
 
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.errors import AlluxioError, DataLoss
-from pyalluxio.shielding import wait_for
 from pyalluxio.worker.disk import found_blocks
 from pyalluxio.worker.disk.blocks import HISTORY_FILE, Stamp, stamp_of
 from pyalluxio.worker.disk.disk import Disk, in_own_thread

@@ -17,12 +17,12 @@ from functools import partial
 
 from msgspec import Struct
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import (
     DeadlineExceeded,
     Unavailable,
 )
 from pyalluxio.ids import BlockId, InodeId, file_id_of_block
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk.block_index import WrittenIndex
 from pyalluxio.worker.disk.block_io import Mend, ReadFile

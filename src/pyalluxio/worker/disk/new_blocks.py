@@ -16,6 +16,7 @@ from contextlib import closing, suppress
 from functools import partial
 from typing import TypeVar
 
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.errors import (
     AlluxioError,
     BlockDoesNotExist,
@@ -24,7 +25,6 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ids import BlockId, InodeId, SessionId, file_id_of_block
 from pyalluxio.obs.request_id import current_user
-from pyalluxio.shielding import wait_for
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.disk.block_io import checksums_of, despite_full_disk

@@ -18,8 +18,8 @@ import os
 import struct
 from typing import NamedTuple
 
-from pyalluxio import system_calls
 from pyalluxio.ids import BlockId
+from pyalluxio.runtime import system_calls
 from pyalluxio.wire.blocks import checksums as spans
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c
 from pyalluxio.worker.disk.block_io import write_all

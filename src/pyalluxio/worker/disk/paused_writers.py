@@ -11,9 +11,9 @@ import asyncio
 import logging
 from collections.abc import Callable, Collection
 
+from pyalluxio.concurrency.retry import now_s
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.obs.request_id import current_request, current_user
-from pyalluxio.retry import now_s
-from pyalluxio.shielding import wait_for_event
 
 log = logging.getLogger(__name__)
 

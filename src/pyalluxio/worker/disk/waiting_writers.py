@@ -24,10 +24,10 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import OutOfSpace
 from pyalluxio.ids import InodeId
 from pyalluxio.obs.request_id import current_user
-from pyalluxio.shielding import wait_for_event
 from pyalluxio.worker.disk.paused_writers import PausedWriters
 from pyalluxio.worker.store import BlockStore
 

@@ -18,8 +18,8 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from pyalluxio import system_calls
 from pyalluxio.errors import Unavailable
+from pyalluxio.runtime import system_calls
 from pyalluxio.wire.blocks.checksums import PIECE_BYTES, Checksums, stored_checksums
 from pyalluxio.worker.disk import page_file
 from pyalluxio.worker.disk.block_index import DIRECTORY_MASK, IS_PARTIAL, BlockIndex

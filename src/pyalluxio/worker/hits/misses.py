@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final, Protocol
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks import read_frames as frames

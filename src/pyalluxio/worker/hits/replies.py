@@ -23,9 +23,9 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from google.protobuf.message import DecodeError
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import InvalidArgument, NotFound, RemoteProtocolError, Unavailable
 from pyalluxio.ids import SEQUENCE_BITS
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks import read_frames as frames

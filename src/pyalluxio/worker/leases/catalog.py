@@ -23,10 +23,10 @@ from typing import Any
 from msgspec import Struct, field, msgpack
 from msgspec.structs import replace
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import BlockId, InodeId
 from pyalluxio.path import ROOT, parent, relative, upwards
-from pyalluxio.system_calls import memfd_create
+from pyalluxio.runtime.bounded_map import BoundedMap
+from pyalluxio.runtime.system_calls import memfd_create
 from pyalluxio.ufs.key_order import END
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import PATH_BYTES_MAX, RELEASE, Renewal, Trees, claimed_by, joined_slots

@@ -10,8 +10,8 @@ from __future__ import annotations
 import asyncio
 import logging
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError
-from pyalluxio.retry import now_s
 from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.blocks.read_frames import STORAGE_WAIT_S
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo

@@ -19,9 +19,9 @@ from functools import lru_cache
 from typing import Any
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import PATH_SLOTS, slot_of
-from pyalluxio.forks import cached_property
+from pyalluxio.runtime.bounded_map import BoundedMap
+from pyalluxio.runtime.forks import cached_property
 from pyalluxio.ufs.fingerprint import stable_id
 from pyalluxio.wire.id_filter import IdFilter
 from pyalluxio.wire.leases import claim_of, has_slot

@@ -18,9 +18,9 @@ from typing import Any, Final
 
 from msgspec import Struct, msgpack
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import slot_of
 from pyalluxio.ids import SEQUENCE_MAX, BlockId
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.stored_etag import ETAG, etag_of
 from pyalluxio.wire.gen import lease_pb2 as pb

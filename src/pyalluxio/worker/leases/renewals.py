@@ -19,7 +19,7 @@ import lmdb
 from msgspec import msgpack
 
 from pyalluxio.errors import AlluxioError, DataLoss, Status
-from pyalluxio.system_calls import memfd_create
+from pyalluxio.runtime.system_calls import memfd_create
 from pyalluxio.wire import pace
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, REPORTED_MAX, SERVICE, Renewal

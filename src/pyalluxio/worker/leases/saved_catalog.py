@@ -26,9 +26,9 @@ from google_crc32c import value as crc32c
 from msgspec import DecodeError, Struct, msgpack
 from msgspec.structs import replace
 
+from pyalluxio.concurrency.shielding import quiet_task, shield, wait_for_event
 from pyalluxio.errors import DataLoss, Unavailable
-from pyalluxio.shielding import quiet_task, shield, wait_for_event
-from pyalluxio.system_calls import memfd_create
+from pyalluxio.runtime.system_calls import memfd_create
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.disk.saved_folder import OBJECT_LOG, OBJECTS, SavedFolder
 from pyalluxio.worker.leases.catalog import SPARE_BYTES, Catalog, Change, State, apply

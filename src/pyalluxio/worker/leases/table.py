@@ -28,8 +28,8 @@ from zlib import crc32
 import lmdb
 from msgspec import Struct, msgpack
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import SEQUENCE_MAX
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import GrantKey
 from pyalluxio.wire.auth.sasl import Identity

@@ -14,7 +14,7 @@ from zlib import crc32
 
 from msgspec import Struct, msgpack
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.leases import PATH_BYTES_MAX, claimed_by, folder_of
 from pyalluxio.worker.leases import templates

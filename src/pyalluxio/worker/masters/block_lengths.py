@@ -21,10 +21,10 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
+from pyalluxio.concurrency.parallel import finish_all
+from pyalluxio.concurrency.retry import is_retryable
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
-from pyalluxio.parallel import finish_all
-from pyalluxio.retry import is_retryable
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.masters.master_link import BLOCK_CLIENTS

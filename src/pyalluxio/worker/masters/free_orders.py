@@ -13,7 +13,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
 from pyalluxio.worker import metrics as counters

@@ -24,9 +24,9 @@ from typing import Any
 from msgspec import Struct, field
 
 from pyalluxio import __version__
+from pyalluxio.concurrency.retry import Retry, RetryPolicy
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status
 from pyalluxio.ids import BlockId
-from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.wire import pace
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2, problems_pb2

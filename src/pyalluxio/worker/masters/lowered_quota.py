@@ -12,9 +12,9 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlluxioError, ConfigurationError, NotFound
 from pyalluxio.ids import BlockId, InodeId, file_id_of_block
-from pyalluxio.parallel import for_each
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.store import CommittedBlock, Location

@@ -15,10 +15,10 @@ from typing import Any
 
 from msgspec import Struct
 
-from pyalluxio.background import BackgroundTasks
 from pyalluxio.client.masters.leader import LeaderFinder, is_unreachable
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.retry import Retry, RetryPolicy, is_retryable
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
-from pyalluxio.retry import Retry, RetryPolicy, is_retryable
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.local.nested_mounts import mounts_of
 from pyalluxio.wire.client.channel import Channel, ChannelOptions, Stream

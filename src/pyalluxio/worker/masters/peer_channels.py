@@ -12,7 +12,7 @@ from collections import Counter, deque
 from collections.abc import AsyncIterator, Collection, Iterable
 from contextlib import asynccontextmanager
 
-from pyalluxio.retry import now_s
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.client.channel import Channel, ChannelOptions, Stream
 from pyalluxio.wire.client.worker_probe import answers_probe

@@ -23,6 +23,7 @@ from msgspec.structs import replace
 
 from pyalluxio.client.file_info import WorkerAddress
 from pyalluxio.client.read.server_reads import BlockPlaces
+from pyalluxio.concurrency.retry import RetryPolicy, is_retryable
 from pyalluxio.errors import (
     REFUSALS,
     AlluxioError,
@@ -38,7 +39,6 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for
-from pyalluxio.retry import RetryPolicy, is_retryable
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ConditionFailed, CreateOptions, attributes, fingerprint
 from pyalluxio.wire.appends import stored_part_of

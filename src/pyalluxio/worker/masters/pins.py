@@ -13,9 +13,9 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.ids import InodeId
-from pyalluxio.shielding import shield
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.masters.writers_pins import WritersPins

@@ -21,6 +21,7 @@ from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from typing import Any
 
+from pyalluxio.concurrency.shielding import end_tasks
 from pyalluxio.errors import (
     AlluxioError,
     AlreadyExists,
@@ -30,7 +31,6 @@ from pyalluxio.errors import (
     Status,
     Unavailable,
 )
-from pyalluxio.shielding import end_tasks
 from pyalluxio.wire import pace
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.worker.disk.identity import Identity

@@ -18,10 +18,10 @@ from collections.abc import Awaitable, Callable
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import ranked
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method

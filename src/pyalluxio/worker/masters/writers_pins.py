@@ -21,9 +21,9 @@ import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any, NamedTuple
 
+from pyalluxio.concurrency.parallel import finish_all
 from pyalluxio.errors import NotFound
 from pyalluxio.ids import InodeId
-from pyalluxio.parallel import finish_all
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink
 

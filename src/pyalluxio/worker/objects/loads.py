@@ -15,8 +15,8 @@ from contextlib import nullcontext
 from functools import partial
 from typing import Any
 
+from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, InvalidArgument
-from pyalluxio.parallel import in_parallel
 from pyalluxio.ufs.checksums import MD5
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.sasl import Identity

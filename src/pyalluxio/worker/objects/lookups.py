@@ -27,11 +27,11 @@ from typing import Any
 import lmdb
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.retry import Retry, RetryPolicy, now_s
+from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, Unavailable
 from pyalluxio.obs.request_id import count_for
-from pyalluxio.retry import Retry, RetryPolicy, now_s
-from pyalluxio.shielding import quiet_task
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.patience import briefly
 from pyalluxio.ufs.reserved_paths import is_backup
 from pyalluxio.wire.auth import users

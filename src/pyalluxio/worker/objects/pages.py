@@ -21,9 +21,9 @@ from typing import Any
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.ownership import slot_of
 from pyalluxio.errors import AlluxioError
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.key_order import END, just_before
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import has_slot

@@ -11,8 +11,8 @@ import logging
 import math
 from typing import Any
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, Status
-from pyalluxio.retry import now_s
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import IDS_PER_CALL, QUESTIONS_PER_CALL, SERVICE
 from pyalluxio.wire.methods import method

@@ -23,6 +23,7 @@ from typing import Any
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from pyalluxio.concurrency.shielding import retrieve_error, shield, wait_for
 from pyalluxio.errors import (
     AlluxioError,
     BlockAlreadyExists,
@@ -41,7 +42,6 @@ from pyalluxio.errors import (
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.obs.request_id import count_for, current_user
 from pyalluxio.schemes import is_bucket
-from pyalluxio.shielding import retrieve_error, shield, wait_for
 from pyalluxio.ufs.checksums import ALGORITHMS, CRC32C, MD5
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S

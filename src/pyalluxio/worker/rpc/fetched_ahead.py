@@ -15,12 +15,12 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.predictors.file_pattern import Ranges
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, InvalidArgument
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for, current_user
-from pyalluxio.retry import now_s
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, BATCH_BLOCKS_MAX
 from pyalluxio.wire.gen import small_block_pb2
 from pyalluxio.worker.rpc.sending import Source

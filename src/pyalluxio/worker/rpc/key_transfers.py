@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AccessDenied, Cancelled, FileReplaced, ResourceExhausted
-from pyalluxio.shielding import shield
 from pyalluxio.ufs import attributes, stored_etag
 from pyalluxio.ufs.interface import ABSENT, Condition
 from pyalluxio.ufs.raw_keys import RawKeys

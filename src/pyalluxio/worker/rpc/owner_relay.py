@@ -29,10 +29,10 @@ from pyalluxio.client.official_hashes import by_hash
 from pyalluxio.client.ownership import owner
 from pyalluxio.client.read.block_reader import ReadRange, RemoteBlockReader, UfsBlock
 from pyalluxio.client.read.block_sources import NOTHING
+from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.obs.request_id import current_user
 from pyalluxio.schemes import is_bucket
-from pyalluxio.shielding import quiet_task
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.wire.client.worker_probe import probe
 from pyalluxio.wire.gen import block_worker_pb2 as pb

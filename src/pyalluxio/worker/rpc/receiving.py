@@ -26,8 +26,8 @@ from typing import Any, Protocol, runtime_checkable
 
 from google.protobuf.message import DecodeError
 
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import AlluxioError, InvalidArgument, RemoteProtocolError
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.pacing import AnnouncedBody
 from pyalluxio.ufs.objects.passed_parts import KnownSums

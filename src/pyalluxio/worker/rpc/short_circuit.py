@@ -14,11 +14,11 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvalidArgument, ResourceExhausted
 from pyalluxio.ids import BlockId, InodeId, SessionId, file_id_of_block
 from pyalluxio.obs.request_id import current_user
-from pyalluxio.retry import now_s
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Collection
 from contextlib import closing, suppress
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.wire.auth.sasl import ANONYMOUS, NAME_LENGTH_MAX, ChannelRegistry, Identity
 from pyalluxio.wire.server.handlers import Call

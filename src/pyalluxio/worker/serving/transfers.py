@@ -27,7 +27,7 @@ from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.obs.request_id import count_for, current_user
 from pyalluxio.ufs import Condition

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from pyalluxio.ids import SEQUENCE_BITS, SEQUENCE_MAX, BlockId, InodeId
-from pyalluxio.untracked import untracked_dict
+from pyalluxio.runtime.untracked import untracked_dict
 from pyalluxio.worker.store.use_order import Entry
 
 PARTS = 1024

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from pyalluxio.ids import InodeId
-from pyalluxio.untracked import untracked_dict
+from pyalluxio.runtime.untracked import untracked_dict
 
 # A file's id is its container's, shifted by 24 bits, and containers are numbered as they are made.
 GROUP_BITS = 24 + 14

@@ -20,8 +20,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import SEQUENCE_BITS, SEQUENCE_MAX, BlockId
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.worker.store.block_table import CommittedBlock, PartialBlock
 from pyalluxio.worker.store.history import History, Record
 from pyalluxio.worker.store.policy import SimulatedCache

@@ -7,7 +7,7 @@ workers and the leader whatever its size. So a model is copied at its third load
 
 from __future__ import annotations
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 READS_PER_COPY = 2
 CALLS_BYTES = 16 << 20  # what the calls of a copy count as

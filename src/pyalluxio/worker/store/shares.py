@@ -27,8 +27,8 @@ from itertools import count
 
 from msgspec import Struct, field
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.ids import BlockId, InodeId, file_id_of_block
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.worker.store.accounts import Account, Pool, Priority, Ranking
 from pyalluxio.worker.store.block_table import Location
 from pyalluxio.worker.store.policy import Policy

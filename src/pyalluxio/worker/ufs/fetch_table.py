@@ -7,11 +7,11 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from pyalluxio.background import BackgroundTasks
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
-from pyalluxio.shielding import wait_for_event
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
 from pyalluxio.worker.disk.new_blocks import NewBlocks
 from pyalluxio.worker.disk.page_file import Pages

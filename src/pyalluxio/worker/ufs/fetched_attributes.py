@@ -12,8 +12,8 @@ from collections.abc import Awaitable, Callable
 from itertools import islice
 from typing import Any
 
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.errors import AlluxioError, Status
-from pyalluxio.shielding import wait_for
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.wire.gen.fetched_object_pb2 import ReportAttributesRequest

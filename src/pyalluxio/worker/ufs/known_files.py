@@ -18,10 +18,10 @@ from typing import Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, NotFound, UfsFileChanged, Unavailable
 from pyalluxio.ids import InodeId
-from pyalluxio.shielding import shield
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.fingerprint import is_other_inode, written_hash
 from pyalluxio.worker.ufs.ufs_mounts import is_same_path

@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Callable
 from typing import NamedTuple
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.interface import UfsChecksums
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of

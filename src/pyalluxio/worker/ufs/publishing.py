@@ -18,8 +18,8 @@ from typing import Any
 
 from msgspec import Struct
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, AlreadyExists, DeadlineExceeded, Unimplemented, UploadOvertaken
-from pyalluxio.retry import now_s
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.digest import Digest

@@ -21,11 +21,11 @@ import socket
 from contextvars import Context
 from typing import Final, NamedTuple, Protocol
 
-from pyalluxio.background import BackgroundTasks
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.retry import RetryPolicy, now_s
+from pyalluxio.concurrency.shielding import shield, wait_for_event
 from pyalluxio.errors import AlluxioError, StorageRefused, UfsAccessDenied, WorkerOutOfUse
-from pyalluxio.retry import RetryPolicy, now_s
-from pyalluxio.shielding import shield, wait_for_event
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.gen import problems_pb2 as pb
 
 log = logging.getLogger(__name__)

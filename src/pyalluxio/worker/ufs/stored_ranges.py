@@ -8,10 +8,10 @@ from functools import partial
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
-from pyalluxio import system_calls
+from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import UfsFileChanged
 from pyalluxio.ids import BlockId
-from pyalluxio.parallel import in_parallel
+from pyalluxio.runtime import system_calls
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import Extent, ReadFile, failed
 from pyalluxio.worker.disk.disk import Disk

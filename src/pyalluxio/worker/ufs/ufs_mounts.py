@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from pyalluxio import ufs
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, UfsError, Unavailable
 from pyalluxio.obs import waits
-from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.limited import limited
 from pyalluxio.ufs.limits import UNLIMITED, Limiter, limits_of, urgently

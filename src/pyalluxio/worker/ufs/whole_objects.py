@@ -25,11 +25,11 @@ from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import closing, suppress
 from typing import Any, NamedTuple
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.retry import now_s
+from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, DownloadDamaged
 from pyalluxio.ids import BlockId, InodeId, file_id_of_block
-from pyalluxio.retry import now_s
-from pyalluxio.shielding import shield
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.checksums import CRC32C, MD5, Checksum, RunningSum
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk.local_blocks import BlockReaders

@@ -14,12 +14,12 @@ import os
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing, suppress
 
-from pyalluxio.background import BackgroundTasks
-from pyalluxio.crc import joined
+from pyalluxio.concurrency.background import BackgroundTasks
+from pyalluxio.concurrency.retry import now_s
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId, file_id_of_block
-from pyalluxio.retry import now_s
-from pyalluxio.shielding import wait_for_event
+from pyalluxio.runtime.crc import joined
 from pyalluxio.ufs import CreateOptions, attributes
 from pyalluxio.ufs.objects.parted_writer import PART_BYTES
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo

@@ -12,8 +12,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.errors import AlluxioError
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.ufs import Condition, CreateOptions, Ufs, UfsWriter
 from pyalluxio.ufs.attributes import of_xattr
 from pyalluxio.ufs.digest import Digest, digest_of

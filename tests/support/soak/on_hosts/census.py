@@ -86,7 +86,7 @@ class _Marks:
 
 
 def take() -> Census:
-    from pyalluxio.heap import tracked_objects  # the hosts' other programs have no pyalluxio
+    from pyalluxio.runtime.heap import tracked_objects  # the hosts' other programs have no pyalluxio
 
     gc.collect()
     mallinfo = ctypes.CDLL(None).mallinfo2

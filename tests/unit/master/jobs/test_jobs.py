@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.journal.entries import LOST, FeatureLevelEntry, JobEntry, JobProgressEntry, JobState, UpdateInodeEntry
 from pyalluxio.master.jobs import jobs as jobs_module
@@ -18,7 +19,6 @@ from pyalluxio.master.jobs.on_master import persist_run, sync_run
 from pyalluxio.master.jobs.scheduling.task_queue import Failure, Refusal
 from pyalluxio.master.state.features import HIGHEST
 from pyalluxio.master.state.tx import JOB_PROGRESS, JOBS, LOAD_JOBS
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.loading_workers import Workers, ended, report, stored_files, submit, workers
 from tests.support.master.master_harness import OWNER, Disk, Harness, eventually, settle

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal.node import LogPosition
@@ -16,7 +17,6 @@ from pyalluxio.master.metastore.catch_up import CatchUp
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.snapshots import Snapshot
 from pyalluxio.raft.messages import Configuration
-from pyalluxio.retry import RetryPolicy
 from tests.support.master.snapshot_chunks import chunks
 from tests.support.master.stored_state import EVERYTHING, add_block, blocks, others_snapshot
 from tests.support.waiting import until

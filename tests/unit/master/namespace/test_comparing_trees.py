@@ -18,8 +18,8 @@ from pyalluxio.client.admin.metadata_walk import MetadataWalk
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.options import Defaults
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, FailedPrecondition, FileDoesNotExist, NotFound
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs.interface import TreePage
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.fscommon_pb2 import ONE

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.concurrency.retry import is_retryable
 from pyalluxio.errors import (
     FileDoesNotExist,
     StorageMisconfigured,
@@ -17,7 +18,6 @@ from pyalluxio.errors import (
     from_status,
 )
 from pyalluxio.master.namespace.storage.storage_health import StorageFailed
-from pyalluxio.retry import is_retryable
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.status import describe
 from tests.support.master.master_harness import ASYNC_THROUGH, OWNER, Disk, Harness

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AccessDenied, DirectoryNotEmpty, FileDoesNotExist
 from pyalluxio.master.ops.live_writers import SILENT_MS, TAKEOVER_MS, WITHOUT_RENEWAL_MS
 from pyalluxio.master.persist import given_up_files
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call

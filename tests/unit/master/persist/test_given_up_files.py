@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.master.periodic import TTL_ATTEMPTS_MAX
 from pyalluxio.master.persist import given_up_files, reconciler
-from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, THROUGH, Disk, Harness

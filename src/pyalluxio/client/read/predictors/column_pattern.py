@@ -18,10 +18,10 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.predictors.file_pattern import SHARE_AFTER_JUMP
 from pyalluxio.client.read.predictors.interface import File, Guess, GuessedRanges, GuessedTables
 from pyalluxio.client.read.predictors.parquet_footer import Chunk
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 NEXT_FILES_MAX = 12  # of one guess
 FILES_MAX = 64  # open and guessed ones together

@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from weakref import WeakKeyDictionary
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.client.read.predictors.interface import File, Guess, GuessedRanges
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 STEPPED_BYTES_MIN = 256 << 10  # up to this size, a file comes with its open
 EARNED_SHARE = 4

@@ -19,12 +19,12 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import RemoteProtocolError
 from pyalluxio.ids import Term
 from pyalluxio.journal.transport.direct import append_codec
 from pyalluxio.raft.messages import AppendReply, AppendRequest, Message, PeerId
-from pyalluxio.retry import RetryPolicy
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.links.link_frames import FrameReader, Framing
 
 FRAMING: Final = Framing(">I")

@@ -16,7 +16,7 @@ from contextlib import aclosing
 from functools import partial
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.master.jobs import cursor as cursors
 from pyalluxio.master.jobs.cursor import Cursor, Page
@@ -32,7 +32,7 @@ from pyalluxio.master.ops.list_children import NAMESPACE, Children, Folder, Unli
 from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.name_sums import is_summed, sum_of
-from pyalluxio.parallel import in_parallel
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 log = logging.getLogger(__name__)
 

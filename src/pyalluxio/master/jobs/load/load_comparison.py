@@ -16,6 +16,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol
 
+from pyalluxio.concurrency.parallel import in_parallel
+from pyalluxio.concurrency.retry import is_retryable
 from pyalluxio.errors import AlluxioError, NotLeader, Status
 from pyalluxio.fairness.token_bucket import TokenBucket
 from pyalluxio.journal.entries import PERSISTED
@@ -26,8 +28,6 @@ from pyalluxio.master.jobs.scheduling.dispatcher import address_of
 from pyalluxio.master.jobs.walk import leads_again
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.parallel import in_parallel
-from pyalluxio.retry import is_retryable
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.checksums import CRC32C, MD5, Checksum, RunningSum, can_be_joined
 from pyalluxio.ufs.objects.download_check import OBJECT_BYTES_MAX

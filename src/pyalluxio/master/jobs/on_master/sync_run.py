@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
+from pyalluxio.concurrency.retry import Retry, RetryPolicy
 from pyalluxio.errors import Busy, NotLeader
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry
 from pyalluxio.master.jobs.job import JobRequest
@@ -14,7 +15,6 @@ from pyalluxio.master.jobs.walk import leads_again
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.sync_tasks import check_sync
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, StorageFailed
-from pyalluxio.retry import Retry, RetryPolicy
 
 # While the storage does not answer: together, more than four minutes.
 RETRIES = RetryPolicy.counted(8, 1_000, 60_000, growth=4).without_jitter()

@@ -9,12 +9,12 @@ from typing import Any
 
 from msgspec import Struct
 
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.jobs.scheduling.scheduler import Batch, Limits, Scheduler
 from pyalluxio.master.jobs.scheduling.task_queue import Candidate, Refusal, Work
-from pyalluxio.shielding import wait_for_event
 
 log = logging.getLogger(__name__)
 

@@ -21,8 +21,8 @@ from typing import Generic, Protocol, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.fairness.token_bucket import TokenBucket
-from pyalluxio.retry import RetryPolicy
 
 # Pieces that a job has found and not finished; about 300 bytes each.
 PIECES_MAX = 2_000

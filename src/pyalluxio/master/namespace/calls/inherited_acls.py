@@ -19,6 +19,7 @@ from msgspec import msgpack
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import FailedPrecondition, FileDoesNotExist, Internal, InvalidArgument, InvalidPath
 from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.namespace.freshness.path_times import Descendants
@@ -32,7 +33,6 @@ from pyalluxio.master.state.acl import Acl, permits_more
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
 from pyalluxio.master.state.intents import LOADED_IN_DOUBT
-from pyalluxio.parallel import for_each
 
 STEP_NAMES = 2000
 

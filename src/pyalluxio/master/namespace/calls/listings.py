@@ -23,6 +23,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, DiskFull, FailedPrecondition, FileDoesNotExist, InvalidPath
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
@@ -42,7 +43,6 @@ from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.mount_table import MountInfo
-from pyalluxio.retry import now_s
 from pyalluxio.ufs.interface import PAGE_ENTRIES
 from pyalluxio.ufs.key_order import END, just_before
 from pyalluxio.ufs.objects.object_store import ObjectUfs

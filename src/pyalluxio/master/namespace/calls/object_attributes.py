@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, NotLeader, StorageUnavailable, UfsError
 from pyalluxio.journal.entries import TO_BE_PERSISTED, XAttrStrategy
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -21,7 +22,6 @@ from pyalluxio.master.state import loaded
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
-from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs, attributes, fingerprint
 from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE, HEADERS, TAGS, WRITTEN, as_of
 

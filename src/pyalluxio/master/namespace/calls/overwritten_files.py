@@ -18,7 +18,7 @@ from collections import defaultdict
 from contextlib import suppress
 from functools import partial
 
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -28,7 +28,7 @@ from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.path import is_temporary, parent
-from pyalluxio.retry import now_s
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 
 log = logging.getLogger(__name__)

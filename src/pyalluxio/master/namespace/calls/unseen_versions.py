@@ -22,7 +22,6 @@ from contextlib import asynccontextmanager, suppress
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, InvalidPath, OtherVersionKept
 from pyalluxio.journal.entries import OperationId
 from pyalluxio.master.namespace.freshness.max_ages import REUSE_S
@@ -38,6 +37,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.tx import LOADED
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import fingerprint
 
 log = logging.getLogger(__name__)

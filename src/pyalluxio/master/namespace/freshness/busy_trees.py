@@ -31,7 +31,7 @@ from zlib import crc32
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.key_order import END, just_before
 
 DENSE_SHARE = 1 / 30

@@ -21,12 +21,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.conf import Configuration
 from pyalluxio.journal.entries import AddMountPointEntry, Entry, LeaseEntry, RenameEntry
 from pyalluxio.master.namespace.freshness.path_times import NEVER_S, Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, Span, SyncTimes
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 _NO_HOLDER = 0
 

@@ -7,11 +7,11 @@ continue to write into its new output directory, although it asks for each name 
 
 from __future__ import annotations
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.loaded import has_forgotten
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 
 class KnownNames:

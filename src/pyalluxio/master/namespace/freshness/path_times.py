@@ -6,7 +6,7 @@ import math
 from enum import IntEnum
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 NEVER_S = -math.inf
 

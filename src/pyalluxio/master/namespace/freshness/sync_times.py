@@ -31,11 +31,11 @@ from operator import attrgetter
 from msgspec import Struct
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.master.namespace.freshness.path_times import NEVER_S as NEVER_S
 from pyalluxio.master.namespace.freshness.path_times import Descendants, Marks
 from pyalluxio.master.ops.listed_page import ListedPage
 from pyalluxio.master.ops.load_metadata import FoundStatus
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.key_order import END as END
 from pyalluxio.ufs.key_order import among_children
 

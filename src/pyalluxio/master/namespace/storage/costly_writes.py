@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 RECENT_S, REPORTED_S = 600.0, 3600.0
 FILES_MAX = 256

@@ -19,7 +19,7 @@ from functools import partial
 from msgspec import Struct
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import PERSISTED
@@ -31,7 +31,7 @@ from pyalluxio.master.ops.sync_metadata import Change, decide
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import EDGES, INODES
-from pyalluxio.shielding import wait_for
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
 
 log = logging.getLogger(__name__)

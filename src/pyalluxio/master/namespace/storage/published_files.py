@@ -10,13 +10,13 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Kind, Publication, State
 from pyalluxio.master.ops.ufs_steps import UfsStep
 from pyalluxio.path import has_prefix, upwards
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 OVERWRITING_MAX = 10_000
 FEW_TOPS = 8

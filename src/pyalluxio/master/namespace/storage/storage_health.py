@@ -17,6 +17,8 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from pyalluxio.concurrency.retry import RetryPolicy, now_s
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import (
     REFUSALS,
     AlluxioError,
@@ -26,8 +28,6 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
     refusal_in,
 )
-from pyalluxio.retry import RetryPolicy, now_s
-from pyalluxio.shielding import wait_for_event
 from pyalluxio.ufs.interface import UnsortedListing
 from pyalluxio.ufs.patience import MaybeThrottled, Throttled, briefly
 

@@ -13,6 +13,7 @@ from itertools import count
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import (
     REFUSALS,
@@ -44,7 +45,6 @@ from pyalluxio.master.ops.rename import StoredFile
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
 from pyalluxio.master.state.mount_table import MAY_BE_EMPTY, MountInfo
 from pyalluxio.path import is_temporary
-from pyalluxio.retry import now_s
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, fingerprint
 from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
 from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus

@@ -12,7 +12,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -22,6 +21,7 @@ from pyalluxio.master.namespace.sync.tree_sync import TreeSync
 from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import UfsStatus
 from pyalluxio.ufs.attributes import CONTENT_TYPE, dated
 from pyalluxio.ufs.objects.key_tree import directory_status

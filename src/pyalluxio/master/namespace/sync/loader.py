@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import DiskFull
 from pyalluxio.master.commit.path_locks import PathLock
@@ -27,7 +28,6 @@ from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.retry import now_s
 
 
 def load_options(conf: Configuration, *, is_secure: bool) -> Callable[[Wanted], LoadOptions]:

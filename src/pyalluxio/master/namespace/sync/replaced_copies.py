@@ -7,7 +7,7 @@ knows the new version, but has given it to nobody. `calls/unseen_versions.py` mu
 from __future__ import annotations
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
+from pyalluxio.runtime.bounded_map import BoundedMap
 
 PATHS_MAX = 100_000
 

@@ -19,7 +19,6 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -39,6 +38,7 @@ from pyalluxio.master.ops.forget_vanished import is_under_way
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.key_order import just_before
 from pyalluxio.wire.leases import OWNED_BYTES_MAX
 

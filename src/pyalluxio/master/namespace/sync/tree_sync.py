@@ -20,6 +20,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import AlluxioError, Busy, DiskFull, InvalidPath, NotLeader, UfsFileDoesNotExist
 from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry
 from pyalluxio.master.commit.touched_paths import TouchedPaths
@@ -44,7 +45,6 @@ from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES
-from pyalluxio.parallel import in_parallel
 from pyalluxio.ufs.interface import PAGE_ENTRIES, TreePage, Ufs, UnsortedListing
 from pyalluxio.ufs.key_order import among_children
 

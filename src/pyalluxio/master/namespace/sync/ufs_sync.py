@@ -13,6 +13,8 @@ from enum import Enum
 from functools import partial
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.parallel import for_each
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, InvalidPath, NotLeader
 from pyalluxio.journal.entries import PERSISTED
@@ -33,8 +35,6 @@ from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.loaded import has_forgotten
-from pyalluxio.parallel import for_each
-from pyalluxio.retry import now_s
 from pyalluxio.wire.key_folders import BOOKKEEPING
 
 __all__ = ["FirstSync", "Metadata", "Needs", "StorageFailed", "Wanted"]

@@ -14,6 +14,8 @@ import os
 from contextlib import suppress
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.parallel import in_parallel
+from pyalluxio.concurrency.shielding import cancel_and_wait
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, InvalidPath, NotLeader
 from pyalluxio.master.namespace.freshness.path_times import Descendants
@@ -22,8 +24,6 @@ from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, W
 from pyalluxio.master.namespace.sync.sync_portion import SyncPortion
 from pyalluxio.master.namespace.sync.ufs_sync import FirstSync, Metadata
 from pyalluxio.master.ops import sync_points
-from pyalluxio.parallel import in_parallel
-from pyalluxio.shielding import cancel_and_wait
 from pyalluxio.ufs.interface import PAGE_ENTRIES, Ufs
 from pyalluxio.ufs.local.folder_events import FolderEvents
 from pyalluxio.ufs.local.host_mounts import file_system_type

@@ -18,6 +18,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from itertools import islice
 
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.conf.masked import masked
 from pyalluxio.errors import AlluxioError
 from pyalluxio.journal.entries import PERSISTED, UfsMode
@@ -25,7 +26,6 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.state import inode_tree
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.master.state.tx import UFS_MODES
-from pyalluxio.retry import now_s
 from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.gen.fallback_pb2 import FallbackTerms
 

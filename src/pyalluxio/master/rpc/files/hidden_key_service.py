@@ -12,7 +12,6 @@ from functools import partial
 from typing import Final, TypeVar
 
 from pyalluxio import path as paths
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import FailedPrecondition, FileReplaced, InvalidArgument, UnknownTicket
 from pyalluxio.master.namespace.calls import hidden_listing, object_options
 from pyalluxio.master.namespace.freshness.path_times import NEVER_S, Descendants
@@ -24,6 +23,7 @@ from pyalluxio.master.ops import hidden_keys
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.hidden_keys import Place
 from pyalluxio.master.ops.load_metadata import FoundStatus
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import attributes, key_marks, stored_etag
 from pyalluxio.ufs.interface import UfsStatus
 from pyalluxio.ufs.raw_keys import RawKeys

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import file_info
 from pyalluxio.master.rpc.files.file_messages import file_info_message
 from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT
 from pyalluxio.passwords import shown_uri
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.blocks.frames import varint
 from pyalluxio.wire.gen.file_system_master_pb2 import GetStatusPResponse
 

@@ -12,6 +12,7 @@ from collections.abc import Sized
 from contextlib import suppress
 from typing import Any
 
+from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.errors import AlluxioError, DiskFull, InvalidArgument, InvalidPath, Unimplemented
 from pyalluxio.master.leases import statuses
 from pyalluxio.master.leases.pages import Pages
@@ -34,7 +35,6 @@ from pyalluxio.master.state.acl import READ
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.object_times import known_upto_ms
-from pyalluxio.shielding import wait_for
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.blocks.read_frames import FETCHES, KEEPS_ACCESS_TIME, OPENS, WITH_ATTRIBUTES
 from pyalluxio.wire.gen import lease_pb2 as pb

@@ -16,6 +16,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import FileDoesNotExist, InvalidPath
 from pyalluxio.fairness.turns import is_server_shared
 from pyalluxio.master.loop_budget import LoopBudget
@@ -45,7 +46,6 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
-from pyalluxio.retry import now_s
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from pyalluxio.bounded_map import BoundedMap
 from pyalluxio.errors import FileDoesNotExist
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.server.handlers import Call
 
 PATHS_MAX = 10_000

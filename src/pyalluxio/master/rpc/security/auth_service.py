@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Iterable
 from typing import Any, Final, TypeVar
 
+from pyalluxio.concurrency.retry import Retry, RetryPolicy
 from pyalluxio.errors import FailedPrecondition, InvalidArgument
 from pyalluxio.journal.entries import TokenEntry
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -13,7 +14,6 @@ from pyalluxio.master.ops import credentials
 from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.state.features import Feature, is_on
 from pyalluxio.master.state.tx import REVOKED_CERTIFICATES
-from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.wire.auth.auth_messages import identity_message, verdict_message
 from pyalluxio.wire.auth.credentials import Credential, id_of, parse_serial, utc
 from pyalluxio.wire.auth.sasl import Identity

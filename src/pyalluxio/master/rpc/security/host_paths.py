@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from pyalluxio import path as paths
-from pyalluxio.background import BackgroundTasks
+from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AccessDenied, AlluxioError
 from pyalluxio.master.backup.backups import Backups

@@ -18,7 +18,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.portable import at_fork
 
 T = TypeVar("T")
 

@@ -12,7 +12,7 @@ from collections.abc import Coroutine, Iterator
 from contextvars import Context
 from typing import Any, TypeVar
 
-from pyalluxio.shielding import end_tasks
+from pyalluxio.concurrency.shielding import end_tasks
 
 log = logging.getLogger(__name__)
 

@@ -39,7 +39,7 @@ from types import TracebackType
 from typing import NamedTuple, TypeVar
 
 from pyalluxio.errors import AlluxioError, LoginRefused, NoLeader, Status, TlsRefused
-from pyalluxio.portable import at_fork
+from pyalluxio.runtime.portable import at_fork
 
 T = TypeVar("T")
 

@@ -1,0 +1,4 @@
+"""What the program needs beyond the standard library, and what differs between Pythons and operating systems.
+
+It has calls of Linux, forks, certificates, checksums, and containers that bound memory. Nothing here knows Alluxio.
+"""
