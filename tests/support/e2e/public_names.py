@@ -1,11 +1,11 @@
-"""A program that prints the names that users' programs rely on, one on each line. It runs with every release.
+"""A program that prints the names that users' programs rely on, one on each line. It also runs with the last release.
 
 Its argument is the root of that version's files, of which it reads the reference pages and the chart.
 """
 
 from __future__ import annotations
 
-import dataclasses
+import ast
 import importlib
 import inspect
 import re
@@ -19,6 +19,9 @@ import yaml
 
 import pyalluxio
 from pyalluxio.cli.main import program
+from pyalluxio.errors import InvalidArgument
+
+MODULES = ("pyalluxio", "pyalluxio.client", "pyalluxio.errors", "pyalluxio.fsspec")
 
 
 def commands(command: Any, name: str) -> Iterator[str]:
@@ -46,15 +49,29 @@ def python_names(value: Any, name: str) -> Iterator[str]:
 
 def keys(values: Any, name: str) -> Iterator[str]:
     yield name
-    for key, value in values.items() if isinstance(values, dict) else ():
-        yield from keys(value, f"{name}.{key}")
+    # `properties` takes every property, whichever of them the chart sets by default.
+    if isinstance(values, dict) and not name.endswith(".properties"):
+        for key, value in values.items():
+            yield from keys(value, f"{name}.{key}")
+
+
+def mount_options(options: Any) -> Iterator[str]:
+    """Yield the words in the module of mount options that its parser knows, whichever table they are in."""
+    for node in ast.walk(ast.parse(inspect.getsource(options))):
+        if isinstance(node, ast.Constant) and isinstance(node.value, str) and re.fullmatch(r"\w+", node.value):
+            try:
+                options.parse([node.value])
+            except InvalidArgument as refusal:
+                if str(refusal).startswith("Unknown mount option"):
+                    continue
+            yield f"mount {node.value}"
 
 
 def names(root: Path) -> Iterator[str]:
     package = Path(pyalluxio.__file__).parent
     assert package.is_relative_to(root)
     yield from commands(program(), "command alluxio")
-    for module in map(importlib.import_module, ("pyalluxio", "pyalluxio.client", "pyalluxio.errors")):
+    for module in map(importlib.import_module, MODULES):
         classes = [name for name, value in vars(module).items() if getattr(value, "__module__", "") == module.__name__]
         for name in getattr(module, "__all__", [name for name in classes if name[0].isupper()]):
             yield from python_names(getattr(module, name), f"python {module.__name__}.{name}")
@@ -66,10 +83,8 @@ def names(root: Path) -> Iterator[str]:
     yield from (f"metric {name}" for name in re.findall(r"(?m)^\| `([^`…]+)`", offered))
     yield from (f"route {name}" for name in re.findall(r"(?m)^\| `([^`]*/[^`]*)`", routes))
     for file in package.glob("fuse/**/options.py"):
-        options = importlib.import_module(".".join(file.relative_to(package.parent).with_suffix("").parts))
-        undoing = getattr(options, "_UNDOING", ())
-        fields = [field.name for field in dataclasses.fields(options.MountOptions)]
-        yield from (f"mount {name}" for name in (*fields, *options.KERNEL_FLAGS, *options._WITHOUT_EFFECT, *undoing))
+        module_name = ".".join(file.relative_to(package.parent).with_suffix("").parts)
+        yield from mount_options(importlib.import_module(module_name))
     for file in root.glob("deploy/helm/alluxio/values.yaml"):
         yield from keys(yaml.safe_load(file.read_text()), "chart values")
 
