@@ -32,10 +32,14 @@ def endpoint_of(storage: Mapping[str, Any]) -> str:
 
 
 def properties_of(storage: Mapping[str, Any]) -> dict[str, str]:
-    """Return the client's properties: the keys serve for direct reads."""
+    """Return the client's properties: a written object is in its bucket, and the keys serve for direct reads.
+
+    A program with `s3://` URLs expects that of a bucket, also in a cluster whose default write type is another one.
+    """
+    properties = {"alluxio.user.file.writetype.default": "CACHE_THROUGH"}
     if storage.get("key") and storage.get("secret") and not storage.get("token"):
-        return {"s3a.accessKeyId": storage["key"], "s3a.secretKey": storage["secret"]}
-    return {}
+        properties |= {"s3a.accessKeyId": storage["key"], "s3a.secretKey": storage["secret"]}
+    return properties
 
 
 def why_direct(storage: Mapping[str, Any]) -> str:

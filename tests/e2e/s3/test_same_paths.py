@@ -496,6 +496,18 @@ def test_the_name_of_one_file_is_not_a_pattern(cluster: Cluster, fs: FileSystem,
     assert s3.keys(name) == ["a1"]
 
 
+def test_s3_urls_are_written_through_whatever_the_default_is(
+    cluster: Cluster, fs: FileSystem, s3: S3Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The next step of a pipeline reads the bucket itself, and would miss an object that is only cached."""
+    name = s3.new_bucket()
+    fs.mount(f"/{name}", f"s3://{name}", properties=s3.options)
+    monkeypatch.setenv("ALLUXIO_USER_FILE_WRITETYPE_DEFAULT", "MUST_CACHE")
+    with cache_s3(properties=cluster.client):
+        fsspec.filesystem("s3", key=KEY_ID, secret=SECRET, endpoint_url=s3.endpoint).pipe(f"{name}/result", b"x")
+    assert s3.keys(name) == ["result"]
+
+
 def test_a_bucket_of_another_service_is_not_taken_for_the_mounted_one(
     cluster: Cluster, bucket: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
