@@ -183,11 +183,12 @@ class FileSystemMaster:
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
         times = LeaderTimes(conf, self.inode_at, on_listed, recalls.send)
         self.freshness = Freshness(conf, times, clock.monotonic_s)
+        self.folder_records = FolderRecords(store, pipeline, self.mount_by_id)
         self.under_storages = UnderStorages(
             conf,
             self.mount_by_id,
             self._parents_of,
-            FolderRecords(store, pipeline, self.mount_by_id).of_mount,
+            self.folder_records.of_mount,
             self.published,
             self._known_by,
             CurrentNames(self.view, locks, self.freshness.is_young, self.freshness.listed_after),

@@ -52,6 +52,11 @@ def inode_at(tx: ReadTx, path: str) -> Inode | None:
         return None
 
 
+def mount_point_at(tx: ReadTx, path: str) -> Inode | None:
+    """Return the inode of a mount point; None if it was removed, or if the namespace is still empty."""
+    return None if tx.get(INODES, ROOT_INODE_ID) is None else lookup(tx, path).inode
+
+
 def lookup(tx: ReadTx, path: str) -> Lookup:
     """Walk a canonical path from the root as far as it exists.
 

@@ -33,8 +33,8 @@ LENT_TREES, REMOVED_TREES = f"{FOLDER}.lent-trees", f"{FOLDER}.removed-trees"
 HIDDEN_KEYS = f"{FOLDER}.hidden-keys"
 # Set on the root: where buckets were asked while a worker may have been away (`leases/history.py`).
 BYPASSED_TREES = f"{FOLDER}.bypassed-trees"
-# Set on the root: its folder, if the masters have different ones (`cluster/unshared_root.py`).
-UNSHARED_ROOT = f"{FOLDER}.unshared-root"
+# Set on mount points: the folder, if the masters have different ones (`cluster/unshared_folders.py`).
+UNSHARED = f"{FOLDER}.unshared"
 # Set on the root while it is the default folder: the first worker on the leader's host, and the first on another one.
 LOCAL_WORKER, REMOTE_WORKER = f"{FOLDER}.local-worker", f"{FOLDER}.remote-worker"
 # Set on the root of a shared cache: the properties of all its hosts (`ops/cache_settings.py`).

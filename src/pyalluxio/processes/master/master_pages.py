@@ -298,6 +298,7 @@ class MasterPages:
             lost_version_paths=version_paths,
             has_open_mounts=has_open_mounts,
             unshared_root=master.unshared_root.problem(),
+            unshared_folders=master.unshared_root.folders.problem(),
             age_costs=[cache_use.age_cost(cost) for cost in age_costs],
             slow_clients=master.metrics.slow_clients.recent(now_ms),
             unlinked_peers=self._unlinked_peers(),

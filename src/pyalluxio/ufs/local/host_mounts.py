@@ -110,6 +110,11 @@ def mount_points() -> Mapping[str, str]:
     return _mount_points.kinds()
 
 
+def listed_type(path: str) -> str:
+    """Like `file_system_type`, but from the table alone: it follows no links, and never waits for a file system."""
+    return mount_points().get(_mount_point_of(path), "")
+
+
 def is_same_mount(path: str, other: str) -> bool:
     """Return whether two paths lead into one mount; two bind mounts of one disk are different ones."""
     return _mount_point_of(os.path.realpath(path)) == _mount_point_of(os.path.realpath(other))

@@ -11,15 +11,17 @@ from __future__ import annotations
 
 import json
 import os
+from pathlib import Path
 
 from msgspec import Struct
 
 from pyalluxio.path import is_below
-from pyalluxio.ufs.local.host_mounts import is_mount_point, mount_of
+from pyalluxio.ufs.local.host_mounts import is_mount_point, listed_type, mount_of
 from pyalluxio.ufs.local.shared_folder import OWN_DISKS
 
 # The disks of a host, and the file system of a container. They may be below a mount point.
 HOST_DISKS = OWN_DISKS | {"overlay"}
+LINKS_MAX = 40  # as in the kernel
 
 
 class KnownFolder(Struct, frozen=True):
@@ -91,6 +93,20 @@ def look_at(path: str) -> KnownFolder:
     _, inode = number_of(path)
     mount = mount_of(f"{path}/.")
     return KnownFolder(path, inode, mount.point, mount.kind)
+
+
+def is_on_host_disk(path: Path) -> bool:
+    """Return whether a path leads to one of HOST_DISKS. Blocks, but asks no other file system, which might hang.
+
+    Raises:  OSError.
+    """
+    for _ in range(LINKS_MAX):
+        on_disks = (each for each in (*reversed(path.parents), path) if listed_type(str(each)) in HOST_DISKS)
+        link = next(filter(Path.is_symlink, on_disks), None)
+        if link is None:
+            return listed_type(str(path)) in HOST_DISKS
+        path = Path(os.path.normpath(link.parent / link.readlink() / path.relative_to(link)))
+    return False
 
 
 def is_unmounted(known: KnownFolder, now: KnownFolder) -> bool:

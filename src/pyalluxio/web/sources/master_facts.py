@@ -63,6 +63,7 @@ class MasterFacts(Struct, frozen=True):
     lost_version_paths  the hidden paths of some of these lost versions, as far as the reader may see them
     has_open_mounts  every user may mount with the servers' rights, since the cluster is older than that rule
     unshared_root    what follows from a root folder that each host has for itself, and the next step
+    unshared_folders  the same for the folders that are mounted below the root
     slow_clients     hosts that cannot open links, each with the address of such a worker
     unlinked_peers   the journals of the masters to which this one cannot open a link
     journal_disk     None while it does not respond
@@ -130,6 +131,7 @@ class MasterFacts(Struct, frozen=True):
     certificates: Sequence[ExpiringCertificate] = ()
     open_ports: tuple[str, str] | None = None
     unshared_root: tuple[str, str] | None = None
+    unshared_folders: tuple[str, str] | None = None
 
     @property
     def rpc_addresses_by_id(self) -> Mapping[str, str]:

@@ -322,6 +322,8 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
         )
     if facts.unshared_root is not None:
         yield Problem("unshared-root", WARNING, *facts.unshared_root)
+    if facts.unshared_folders is not None:
+        yield Problem("unshared-folder", WARNING, *facts.unshared_folders)
     if facts.has_open_mounts:
         yield Problem(
             "open-mounts",

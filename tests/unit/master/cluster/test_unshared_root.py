@@ -1,4 +1,4 @@
-"""A root folder that each host has for itself, as after the installation guide: the defaults lose no file there."""
+"""Folders that each host has for itself, as the root after the installation guide: the defaults lose no file there."""
 
 from __future__ import annotations
 
@@ -8,11 +8,14 @@ from pathlib import Path
 
 import pytest
 
+from pyalluxio.errors import AlluxioError
 from pyalluxio.journal.entries import UpdateInodeEntry
-from pyalluxio.master.cluster.unshared_root import KEY, WRITE_TYPE
+from pyalluxio.master.cluster import unshared_folders
+from pyalluxio.master.cluster.unshared_folders import ROOT_KEY as KEY
+from pyalluxio.master.cluster.unshared_root import WRITE_TYPE
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY
 from pyalluxio.master.rpc.configuration_service import MetaMasterConfigurationService
-from pyalluxio.ufs.local import known_folder
+from pyalluxio.ufs.local import host_mounts, known_folder
 from pyalluxio.ufs.local.host_mounts import HostMount
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.gen import meta_master_pb2 as pb
@@ -69,6 +72,7 @@ class Hosts:
 def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:
     hosts = Hosts(tmp_path)
     monkeypatch.setattr(known_folder, "mount_of", hosts.mount_of)
+    monkeypatch.setattr(host_mounts, "mount_points", lambda: hosts.mounts)
     monkeypatch.setattr(known_folder, "is_mount_point", lambda path: path in hosts.mounts)
     monkeypatch.setattr(ImaginedMachine, "is_local", lambda machine, host: host == "localhost")
     return hosts
@@ -214,3 +218,84 @@ async def test_a_file_that_an_official_worker_stored_on_its_own_host_stays(hosts
         assert await names_later(leader) == ["/elsewhere"]
         leader.clock.ms += HOUR_MS
         assert await leader.exists("/elsewhere")
+
+
+@pytest.fixture
+def attached(hosts: Hosts, tmp_path: Path) -> Path:
+    """A folder on the disk of the first of three masters, whose root is shared."""
+    hosts.disk.properties |= THREE_HOSTS
+    hosts.mounts[str(hosts.root)] = "nfs4"
+    (tmp_path / "disk/data").mkdir(parents=True)
+    return tmp_path / "disk/data"
+
+
+async def store_in(leader: Harness, folder: Path, name: str) -> None:
+    await leader.create(f"/data/{name}", write_type=CACHE_THROUGH)
+    (folder / name).write_bytes(b"12345")
+    await leader.complete(f"/data/{name}", ufsLength=5)
+
+
+@pytest.mark.parametrize("case", ["at /", "on a disk", "only the second is on a disk", "missing", "upgrade"])
+async def test_a_new_leader_keeps_the_files_of_an_attached_folder(hosts: Hosts, attached: Path, case: str) -> None:
+    """A minute after the fail-over, it dropped them with their cached blocks."""
+    disk = {str(attached.parent): "xfs"}
+    hosts.mounts |= disk if case == "on a disk" else {}
+    async with hosts.disk.master() if case == "upgrade" else hosts.leader() as leader:
+        await leader.mount("/data", str(attached))
+        await store_in(leader, attached, "first")
+    attached.rename(attached.with_name("of-h1"))
+    hosts.mounts |= disk if case == "only the second is on a disk" else {}
+    if case == "missing":
+        async with hosts.leader() as leader:
+            leader.clock.ms += HOUR_MS
+            with pytest.raises(AlluxioError, match="make the folder"):
+                await leader.names("/data")
+    attached.mkdir()
+    for _ in range(2):
+        async with hosts.leader() as leader:
+            leader.clock.ms += HOUR_MS
+            assert await leader.names("/data") == ["/data/first"]
+            assert await leader.exists("/data/first")
+            assert str(attached) in str(leader.master.unshared_root.folders.problem())
+            assert leader.master.unshared_root.problem() is None
+    hosts.disk.check()
+
+
+@pytest.mark.parametrize("case", ["the same disk", "NFS", "read-only", "one host", "the advice"])
+async def test_other_attached_folders_keep_their_maximum_age(hosts: Hosts, attached: Path, case: str) -> None:
+    """After a false alarm, the changes of other programs would never appear."""
+    hosts.mounts |= {str(attached): "nfs4"} if case == "NFS" else {}
+    if case == "one host":
+        del hosts.disk.properties["alluxio.master.embedded.journal.addresses"]
+    (attached / "erased").touch()
+    async with hosts.leader() as leader:
+        await leader.mount("/data", str(attached), readOnly=case == "read-only")
+        assert await leader.names("/data") == ["/data/erased"]
+    if case != "the same disk":
+        attached.rename(attached.with_name("before"))
+        attached.mkdir()
+    (attached / "erased").unlink(missing_ok=True)
+    if case == "the advice":
+        async with hosts.leader() as leader:
+            assert CHECK_KEY in str(leader.master.unshared_root.folders.problem())
+    for is_checked in ("false", "true") if case == "the advice" else ("true",):
+        hosts.disk.properties[CHECK_KEY] = is_checked
+        (attached / "added").touch()
+        async with hosts.leader() as leader:
+            leader.clock.ms += HOUR_MS
+            assert await leader.names("/data") == ["/data/added"]
+            assert leader.master.unshared_root.folders.problem() is None
+
+
+async def test_a_fail_over_asks_no_network_file_system(
+    hosts: Hosts, attached: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its server may be the host that has just failed, and no storage would be served until that is back."""
+    (tmp_path / "link").symlink_to("disk")
+    hosts.mounts[str(attached.parent)] = "nfs4"
+    async with hosts.leader() as leader:
+        await leader.mount("/data", str(tmp_path / "link/data"))
+    asked: list[str] = []
+    monkeypatch.setattr(unshared_folders, "look_at", asked.append)
+    async with hosts.leader():
+        assert asked == []

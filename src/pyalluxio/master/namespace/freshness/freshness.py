@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import InvalidPath
-from pyalluxio.ids import ROOT_INODE_ID, SEQUENCE_MAX, sequence_number
+from pyalluxio.ids import SEQUENCE_MAX, sequence_number
 from pyalluxio.journal.entries import AddMountPointEntry, DeleteFileEntry, Entry, LeaseEntry, RenameEntry
 from pyalluxio.master.namespace.freshness.inheritance import LeaderTimes
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, UNSET_INTERVAL_MS, Ages, MaxAges
@@ -24,10 +24,10 @@ from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S
 from pyalluxio.master.namespace.storage.storage_findings import Loading, Wanted
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.intents import UNSHARED_ROOT, text_at
-from pyalluxio.master.state.mount_table import MountTable
-from pyalluxio.master.state.tx import INODES, PATH_PROPERTIES
+from pyalluxio.master.state.inode_tree import lookup, mount_point_at
+from pyalluxio.master.state.intents import UNSHARED, text_at
+from pyalluxio.master.state.mount_table import MountTable, is_local
+from pyalluxio.master.state.tx import PATH_PROPERTIES
 from pyalluxio.ufs.interface import PAGE_ENTRIES
 
 
@@ -64,8 +64,12 @@ class Freshness:
             for path in before.keys() | mounts.mounts.keys() if before else ():
                 if before.get(path) != mounts.mounts.get(path):
                     self.times.remounted(path, self._monotonic_s())
-            unshared_root = text_at(context.tx.get(INODES, ROOT_INODE_ID), UNSHARED_ROOT)
-            self.rules = MaxAges(self._conf, mounts, dict(context.tx.scan(PATH_PROPERTIES)), unshared_root)
+            unshared = {
+                path
+                for path, mount in mounts.mounts.items()
+                if is_local(mount.ufs_uri) and text_at(mount_point_at(context.tx, path), UNSHARED) == mount.ufs_uri
+            }
+            self.rules = MaxAges(self._conf, mounts, dict(context.tx.scan(PATH_PROPERTIES)), unshared)
         return self.rules
 
     def is_uniform(self, directory: str) -> bool:

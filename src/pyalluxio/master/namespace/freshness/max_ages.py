@@ -2,13 +2,13 @@
 
 A sync interval that is set anywhere wins, in the order call, path, master. Without one, the maximum age applies that is
 set nearest to the path: for the path or a directory above it, for its mount, or for the cluster. If none is set, the
-default applies, except in a root folder that each master has for itself: a new leader would miss the files there.
+default applies, except in a folder that each master has for itself: a new leader would miss the files there.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 
 from msgspec import Struct
@@ -91,7 +91,7 @@ IMMUTABLE = Ages(math.inf, math.inf, math.inf, is_interval=True, may_reuse=True)
 class MaxAges:
     """The rules for one mount table and one set of path properties.
 
-    unshared_root  the address of a root that each master has for itself, or ""
+    unshared  the mount points of folders that each master has for itself
     """
 
     def __init__(
@@ -99,10 +99,10 @@ class MaxAges:
         conf: Configuration,
         mounts: MountTable,
         path_properties: Mapping[str, Mapping[str, str]],
-        unshared_root: str,
+        unshared: Collection[str],
     ) -> None:
         self.mounts = mounts
-        self._unshared_root = unshared_root
+        self._unshared = unshared
         names = (MAX_AGE, LISTING_AGE, SYNC_INTERVAL)
         self._of_cluster = {name: text for name in names if (text := conf.text_or_none(name)) is not None}
         self._of_paths = {
@@ -156,7 +156,7 @@ class MaxAges:
             return Ages.of_interval(interval_ms), mount.path
         age_s = _last(layers, MAX_AGE, parse_age_s, -1)
         if age_s < 0:
-            age_s = math.inf if mount.ufs_uri == self._unshared_root else DEFAULT_AGE_S
+            age_s = math.inf if mount.path in self._unshared else DEFAULT_AGE_S
         return _ages(age_s, _last(layers, LISTING_AGE, parse_age_s, -1)), mount.path
 
 

@@ -8,16 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.commit.pipeline import Batch, Pipeline
 from pyalluxio.master.namespace.storage.mounted_folder import FolderRecord
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.inode_tree import mount_point_at
 from pyalluxio.master.state.intents import FOLDER
 from pyalluxio.master.state.mount_table import MountInfo
-from pyalluxio.master.state.tx import INODES, ReadTx, Store
+from pyalluxio.master.state.tx import ReadTx, Store
 from pyalluxio.ufs.local.known_folder import KnownFolder
 from pyalluxio.ufs.local.nested_mounts import KnownMount, mounts_of, text_of
 
@@ -33,15 +32,17 @@ class FolderRecords:
         self._pipeline = pipeline
         self._mount_by_id = mount_by_id
         self._are_stamps_on = False
+        self.has_remote_masters = False
 
     def of_mount(self, mount_id: int) -> FolderRecord:
         return FolderRecord(
             known=lambda: self._known(mount_id),
-            record=lambda folder: self._record(mount_id, FOLDER, folder.text()),
+            record=lambda folder: self.record(mount_id, FOLDER, folder.text()),
             mounts=lambda: self._mounts(mount_id),
-            record_mounts=lambda mounts: self._record(mount_id, _INSIDE, text_of(mounts)),
+            record_mounts=lambda mounts: self.record(mount_id, _INSIDE, text_of(mounts)),
             term=lambda: self._pipeline.term,
             has_stamps=self._has_stamps,
+            has_remote_masters=lambda: self.has_remote_masters,
         )
 
     def _has_stamps(self) -> bool:
@@ -63,7 +64,8 @@ class FolderRecords:
         value = None if inode is None else (inode.xattr or {}).get(key)
         return None if value is None else value.decode("utf-8", "replace")
 
-    async def _record(self, mount_id: int, key: str, text: str) -> bool:
+    async def record(self, mount_id: int, key: str, text: str) -> bool:
+        """Journal an attribute of a mount point; False if there is no such mount."""
         xattr = {key: text.encode("utf-8", "replace")}
 
         def emit(batch: Batch) -> bool:
@@ -76,8 +78,5 @@ class FolderRecords:
         return await self._pipeline.submit(emit)
 
     def _mount_point(self, tx: ReadTx, mount_id: int) -> Inode | None:
-        """Return the inode of a mount point; None if it was removed, or if the namespace is still empty."""
         mount = self._mount_by_id(mount_id)
-        if mount is None or tx.get(INODES, ROOT_INODE_ID) is None:
-            return None
-        return lookup(tx, mount.path).inode
+        return None if mount is None else mount_point_at(tx, mount.path)

@@ -58,6 +58,7 @@ class FolderRecord(Struct, frozen=True):
     mounts  the mounts inside the folder
     term    the current term: other masters may have changed the record before
     has_stamps  whether fingerprints may have stamps and links
+    has_remote_masters  whether a later leader may be on another host
     """
 
     known: Callable[[], KnownFolder | None]
@@ -66,6 +67,7 @@ class FolderRecord(Struct, frozen=True):
     record_mounts: Callable[[Sequence[KnownMount]], Awaitable[bool]]
     term: Callable[[], int]
     has_stamps: Callable[[], bool] = lambda: True
+    has_remote_masters: Callable[[], bool] = lambda: False
 
 
 class MountedFolder(LocalUfs):
@@ -207,9 +209,9 @@ class MountedFolder(LocalUfs):
     async def _remember(self, now: KnownFolder, recorded: KnownFolder | None) -> bool:
         """Record a folder for later leaders if needed; False if it has to be tried again.
 
-        The root of a host is always mounted, so it cannot be missing.
+        The root of a host is always mounted, so it cannot be missing. But another host has another one.
         """
-        if recorded is None and now.mount_point in ("", "/"):
+        if recorded is None and now.mount_point in ("", "/") and not self._record.has_remote_masters():
             return True
         # Hosts may mount the same folder at different paths; the first record is sufficient.
         if recorded is not None and (recorded.path, recorded.inode) == (now.path, now.inode):

@@ -92,7 +92,7 @@ class LeaseService:
         )
         self._cluster_id = 0, ""  # with the leadership that has read it
         own = master.settings
-        # A start without the check gives a root folder its default age again; see `unshared_root.py`.
+        # A start without the check gives a folder its default age again; see `unshared_folders.py`.
         ages = [conf.text_or_none(name) for name in (MAX_AGE, LISTING_AGE, SYNC_INTERVAL, CHECK_KEY)]
         root = [(name, text) for name, text in sorted(own.root_mount.properties) if name in (MAX_AGE, LISTING_AGE)]
         access = own.permission_enabled, own.is_secure, own.supergroup, master.access_times.due_ms(0)
