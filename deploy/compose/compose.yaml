@@ -6,8 +6,6 @@ x-properties: &properties
   ALLUXIO_MASTER_EMBEDDED_JOURNAL_ADDRESSES: master1:19200,master2:19200,master3:19200
   ALLUXIO_MASTER_MOUNT_TABLE_ROOT_UFS: /mnt/ufs
   ALLUXIO_USER_SHORT_CIRCUIT_ENABLED: "false"
-  # The ports are published on loopback, where any web site could reach them through a browser.
-  ALLUXIO_WEB_HOST_CHECK_ENABLED: "true"
   # A container that returns with a new address leaves silent connections behind.
   ALLUXIO_USER_NETWORK_STREAMING_KEEPALIVE_TIME: 15s
   ALLUXIO_USER_NETWORK_STREAMING_KEEPALIVE_TIMEOUT: 10s
@@ -66,6 +64,8 @@ services:
     hostname: proxy
     environment:
       <<: *properties
+      # The port is published on loopback, where any web site could reach it through a browser.
+      ALLUXIO_PROXY_WEB_HOST_CHECK_ENABLED: "true"
       S3_ACCESS_KEY: ${ALLUXIO_S3_ACCESS_KEY:-alluxio}
       S3_SECRET_KEY: ${ALLUXIO_S3_SECRET_KEY:-}
     entrypoint: [tini, --, sh, -ec]

@@ -10,6 +10,7 @@ import pytest
 
 from pyalluxio import __version__
 from pyalluxio.conf import validate
+from pyalluxio.web.pages import own_names
 from pyalluxio.worker.disk.tier_config import tier_directories
 from tests.peer import helm
 from tests.peer.helm import ROOT_UFS, Manifest, Refused
@@ -174,6 +175,18 @@ def test_the_servers_admit_the_named_networks_too(everything: dict[str, Manifest
     assert found == ["10.0.0.0/16", "10.0.0.0/16", "10.0.0.0/16,*"]
 
 
+@pytest.mark.parametrize("role", ["master", "worker"])
+def test_pages_answer_at_the_names_of_services_pods_and_an_ingress(role: str, tmp_path: Path) -> None:
+    """Naming an ingress must not shut out Prometheus and the hooks."""
+    objects = helm.render(helm.merged(LEAST, {"properties": {own_names.PROPERTY: "cache.example.org"}}))
+    names = own_names.OwnNames(configuration(objects, f"alluxio-{role}", tmp_path))
+    for domain in ("", f".{helm.NAMESPACE}", f".{helm.NAMESPACE}.svc", f".{helm.NAMESPACE}.svc.cluster.local"):
+        assert names.refusal(f"alluxio-{role}{domain}:19999") is None
+        assert names.refusal(f"alluxio-{role}-1.alluxio-{role}{domain}") is None
+    assert not any(map(names.refusal, ("cache.example.org", "localhost:8080", "10.1.2.3:19999")))
+    assert names.refusal("site.example") and names.refusal(f"alluxio-{role}.site.example")
+
+
 def test_hooks_and_the_driver_call_from_the_own_namespace() -> None:
     """On the node's network, or in another namespace, the policy would shut them out."""
     objects = helm.render(WITH_CSI)
@@ -304,7 +317,7 @@ def test_the_compose_file_opens_ports_to_this_machine_only() -> None:
     services = helm.compose_services()
     assert {port["host_ip"] for each in services.values() for port in each.get("ports", ())} == {"127.0.0.1"}
     assert all(each["read_only"] and each["hostname"] == name for name, each in services.items())
-    assert all(each["environment"]["ALLUXIO_WEB_HOST_CHECK_ENABLED"] == "true" for each in services.values())
+    assert services["proxy"]["environment"]["ALLUXIO_PROXY_WEB_HOST_CHECK_ENABLED"] == "true"
 
 
 @helm.needs("docker-compose")

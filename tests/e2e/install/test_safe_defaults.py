@@ -52,7 +52,7 @@ def test_defaults_and_guards(way: str) -> None:
             changes_of_the_storage_appear,
             only_its_own_user_names_paths_of_its_hosts,
             public_addresses_are_refused,
-            a_private_cluster_answers_no_web_site,
+            the_pages_answer_no_web_site,
             a_backup_has_no_keys,
         ):
             print(check.__name__)
@@ -107,12 +107,12 @@ def public_addresses_are_refused(site: Site, cluster: Installation) -> None:
         assert bool(ports) != cluster.variables.endswith(("up/conf", "local/conf"))
 
 
-def a_private_cluster_answers_no_web_site(site: Site, cluster: Installation) -> None:
-    """A site can point its own name at 127.0.0.1, and then read from a visitor's browser."""
+def the_pages_answer_no_web_site(site: Site, cluster: Installation) -> None:
+    """A site can point its own name at a server, and then read from a visitor's browser."""
     status = f"curl -s -o /dev/null -w '%{{http_code}}' http://{cluster.pages}/"
     assert typed(site, cluster, status) == "200"
-    if cluster.is_private:
-        assert typed(site, cluster, f"{status} -H 'Host: site.example'") == "403"
+    assert typed(site, cluster, f"{status} -H 'Host: site.example'") == "403"
+    assert "alluxio.web.allowed.hosts" in typed(site, cluster, f"curl -s -H 'Host: site.example' {cluster.pages}")
 
 
 def a_backup_has_no_keys(site: Site, cluster: Installation) -> None:

@@ -550,11 +550,13 @@ def test_without_keys_only_local_programs_are_served(servers: Cluster, tmp_path:
 
 def test_with_keys_the_checks_of_host_and_origin_can_stay(servers: Cluster, tmp_path: Path) -> None:
     """Compose has keys only so that it can listen in its container; its port is on the user's loopback."""
-    with proxy.running(tmp_path, servers.client, properties={"alluxio.web.host.check.enabled": "true"}) as endpoint:
+    with proxy.running(
+        tmp_path, servers.client, properties={"alluxio.proxy.web.host.check.enabled": "true"}
+    ) as endpoint:
         assert (endpoint.call("GET", "/").status, endpoint.send("GET", "/").status) == (200, 403)
         for headers in ({"Origin": "https://example.org"}, {"Host": "example.org"}):
             answer = endpoint.send("GET", "/", headers=endpoint.signed("GET", "/", headers=headers))
-            assert answer.status == 403 and b"alluxio.web.host.check.enabled" in answer.body
+            assert answer.status == 403 and b"alluxio.proxy.web.host.check.enabled" in answer.body
 
 
 # --- the file calls of 2.9 -------------------------------------------------------------------------------------------

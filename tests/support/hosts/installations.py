@@ -26,14 +26,12 @@ class Installation(NamedTuple):
     variables   with which a program finds the cluster
     path        of FOLDER in the cluster
     pages       their address on the first host
-    is_private  it is meant for the user of one machine
     """
 
     hosts: Sequence[str]
     variables: str
     path: str
     pages: str
-    is_private: bool
 
 
 def by_up(site: Site) -> Installation:
@@ -51,7 +49,7 @@ def _local(site: Site, folder: str, path: str) -> Installation:
     variables = f"ALLUXIO_CONF_DIR={folder}/conf"
     program = "import json, sys; print(json.load(sys.stdin)['webPort'])"
     port = site.run("h1", f'{variables} alluxio info report | python -c "{program}"').strip()
-    return Installation(["h1"], variables, path, f"127.0.0.1:{port}", is_private=True)
+    return Installation(["h1"], variables, path, f"127.0.0.1:{port}")
 
 
 def by_guide(site: Site) -> Installation:
@@ -61,7 +59,7 @@ def by_guide(site: Site) -> Installation:
     site.run("h1", f"mkdir conf && printf '%s\\n' {lines} > conf/alluxio-site.properties")
     for words in ("init format --yes", "process start master", "process start worker", "process start proxy"):
         site.run("h1", f"{variables} alluxio {words}")
-    return Installation(["h1"], variables, "", "h1:19999", is_private=False)
+    return Installation(["h1"], variables, "", "h1:19999")
 
 
 def by_compose(site: Site) -> Installation:
@@ -73,7 +71,7 @@ def by_compose(site: Site) -> Installation:
         entry = service.get("entrypoint") or ["tini", "--", "alluxio"]
         _start_container(site, name, service["environment"], [[*entry[2:], *service["command"]]])
     variables = _exported(services["worker1"]["environment"])
-    return _in_containers(site, Installation(list(services), variables, "/data", "127.0.0.1:19999", is_private=True))
+    return _in_containers(site, Installation(list(services), variables, "/data", "127.0.0.1:19999"))
 
 
 def by_chart(site: Site) -> Installation:
@@ -107,7 +105,7 @@ def by_chart(site: Site) -> Installation:
         _start_container(site, role, environment, [each.get("command") or ["alluxio", *each["args"]] for each in steps])
     master = f"alluxio-master-0.alluxio-master.{helm.NAMESPACE}.svc.cluster.local"
     variables = f"ALLUXIO_MASTER_RPC_ADDRESSES={master}:19998"
-    return _in_containers(site, Installation(roles, variables, "", f"{master}:19999", is_private=False))
+    return _in_containers(site, Installation(roles, variables, "", f"{master}:19999"))
 
 
 def _exported(environment: Mapping[str, str]) -> str:

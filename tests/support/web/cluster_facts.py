@@ -40,7 +40,7 @@ from tests.support.master.dict_store import DictStore
 NOW_MS = 1_800_000_000_000
 JOURNALS = ("h1:19200", "h2:19200", "h3:19200")
 GB = 1 << 30
-HOST = "h1:19999"
+HOST = "localhost:19999"
 
 
 def journal(own: int = 0, leader: int | None = 0, *, reason: str = "", silent: Sequence[int] = ()) -> JournalStatus:

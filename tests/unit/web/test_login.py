@@ -50,16 +50,34 @@ async def test_no_one_may_log_in_by_default() -> None:
         assert (await browser.post(path, {"path": "/"})).status == 404
 
 
-async def test_the_pages_of_a_container_answer_only_at_its_own_names() -> None:
-    """Compose publishes them on loopback, to which any web site can point its name."""
-    conf = facts().conf.with_overrides({"alluxio.web.host.check.enabled": "true"})
+OWN = {"alluxio.master.embedded.journal.addresses": "h1:19200,M2.example.org:19200"}
+
+
+@pytest.mark.parametrize(
+    ("properties", "admitted", "refused"),
+    [
+        (OWN, "h1 m2.example.org m2 M2.example.org. localhost 10.0.0.7 [::1]", "site.example h1.site.example other"),
+        ({"alluxio.web.allowed.hosts": "Cache.example.org,*.lan"}, "h1 cache.example.org a.b.lan", "example.org plan"),
+        ({"alluxio.web.allowed.hosts": "*"}, "site.example", ""),
+        ({"alluxio.network.tls.enabled": "true"}, "site.example", ""),
+        ({"alluxio.security.own.user.only": "true"}, "localhost 127.0.0.1", "site.example h1"),
+    ],
+)
+async def test_pages_answer_only_at_their_own_names(properties: dict[str, str], admitted: str, refused: str) -> None:
+    """A web site can point its name at a master, and read the files in the browser of anyone who reaches that."""
+    conf = facts().conf.with_overrides(properties)
 
     async def read() -> Any:
         return facts(conf=conf)
 
-    names = ("site.example", "127.0.0.1", "localhost", conf.machine.host_name)
-    answers = [await visit(pages(conf, read), "/", headers={"host": f"{name}:19999"}) for name in names]
-    assert [each.status for each in answers] == [403, 200, 200, 200]
+    site = pages(conf, read)
+    for name in admitted.split():
+        assert (await visit(site, "/", headers={"host": f"{name}:19999"})).status == 200, name
+    for name in refused.split():
+        for path in ("/", "/browse", "/metrics", "/api/v1/master/info"):
+            answer = await visit(site, path, headers={"host": f"{name}:19999"})
+            assert answer.status == 403 and "alluxio.web.allowed.hosts" in answer.text
+        assert (await visit(site, "/leader", headers={"host": name})).status == 200
 
 
 async def test_an_unfinished_form_does_not_keep_its_connection_busy(

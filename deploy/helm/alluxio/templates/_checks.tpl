@@ -38,7 +38,7 @@ journal.volumeType is {{ .Values.journal.volumeType }}, which would lose the nam
 
 {{- define "alluxio.checkProperties" -}}
 {{- range $role := list "master" "worker" "proxy" }}
-{{- $fixed := include "alluxio.fixedProperties" (list $ $role) | fromJson }}
+{{- $fixed := omit (include "alluxio.fixedProperties" (list $ $role) | fromJson) "alluxio.web.allowed.hosts" }}
 {{- range $key, $_ := include "alluxio.givenProperties" (list $ $role) | fromJson }}
 {{- if regexMatch "^alluxio\\.worker\\.(ramdisk\\.size|memory\\.size|tieredstore\\.level(s|[0-9]\\.(alias|dirs\\..*)))$" $key }}
 The property {{ $key }} is set by the chart. Remove it, and describe the cache in tieredstore.levels.

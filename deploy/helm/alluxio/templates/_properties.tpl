@@ -1,6 +1,6 @@
 {{/* The configuration files of the processes. */}}
 
-{{/* The properties that follow from the chart's values, as JSON. Users cannot set these. */}}
+{{/* The properties that follow from the chart's values, as JSON. Users cannot set these, but add to the allowed hosts. */}}
 {{- define "alluxio.fixedProperties" -}}
 {{- $ := index . 0 -}}
 {{- $role := index . 1 -}}
@@ -23,6 +23,16 @@
 {{- end -}}
 {{- if and $networks (not (hasKey $given "alluxio.security.allowed.networks")) -}}
 {{- $_ := set $fixed "alluxio.security.allowed.networks" (join "," $networks) -}}
+{{- end -}}
+{{- if has $role (list "master" "worker") -}}
+{{- /* The pages answer at each name of the service and its pods, beside those that the user lists. */ -}}
+{{- $service := printf "%s-%s" (include "alluxio.name" $) $role -}}
+{{- $inNamespace := printf "%s.%s" $service $.Release.Namespace -}}
+{{- $names := compact (list (get $given "alluxio.web.allowed.hosts")) -}}
+{{- range list $service $inNamespace (print $inNamespace ".svc") (include "alluxio.domain" .) -}}
+{{- $names = concat $names (list . (print "*." .)) -}}
+{{- end -}}
+{{- $_ := set $fixed "alluxio.web.allowed.hosts" (join "," $names) -}}
 {{- end -}}
 {{- if eq $role "master" -}}
 {{- $_ := set $fixed "alluxio.master.rpc.port" $ports.rpc -}}
@@ -102,8 +112,9 @@
 {{- define "alluxio.files" -}}
 {{- $ := index . 0 -}}
 {{- $lines := "" -}}
-{{- range $properties := list (include "alluxio.givenProperties" .) (include "alluxio.fixedProperties" .) -}}
-{{- range $key, $value := fromJson $properties -}}
+{{- $given := omit (include "alluxio.givenProperties" . | fromJson) "alluxio.web.allowed.hosts" -}}
+{{- range $properties := list $given (include "alluxio.fixedProperties" . | fromJson) -}}
+{{- range $key, $value := $properties -}}
 {{- $text := include "alluxio.text" $value | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" | replace "#" "\\#" -}}
 {{- $lines = printf "%s%s=%s\n" $lines $key $text -}}
 {{- end -}}

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable
 from pyalluxio.errors import ConfigurationError
 
 DOMAINS = "alluxio.proxy.s3.virtual.host.domains"
-CHECK = "alluxio.web.host.check.enabled"
+CHECK = "alluxio.proxy.web.host.check.enabled"
 _DOMAIN = re.compile(r"([a-z0-9_-]+\.)*(?!\d+$)[a-z0-9_-]+")
 
 

@@ -25,18 +25,18 @@ from starlette.staticfiles import StaticFiles
 
 from pyalluxio import __version__
 from pyalluxio.conf import Configuration
-from pyalluxio.conf.addresses import own_machine
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.proxy.s3 import hosts
 from pyalluxio.web.auth.access import Guard
 from pyalluxio.web.auth.forms import session_of, verified_person
 from pyalluxio.web.auth.login import Login, login_link
+from pyalluxio.web.pages.own_names import OwnNames
 from pyalluxio.wire.auth.tls import ENABLED, SECURE
-from pyalluxio.wire.server import own_user
 
 if TYPE_CHECKING:
     from jinja2 import Environment
 
+# Load balancers ask these under names of their own.
+HEALTH_CHECKS = ("/health/live", "/health/ready", "/leader")
 HEADERS = {
     "content-security-policy": "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'",
     "x-content-type-options": "nosniff",
@@ -69,8 +69,7 @@ class Site:
         self._navigation = navigation
         self._refresh_s = max(1, conf.duration_ms("alluxio.web.refresh.interval") // 1000)
         self._has_pages = conf.boolean(PAGES)
-        self._host_check = next(filter(conf.boolean, (own_user.PROPERTY, hosts.CHECK)), "")
-        self._own_name = own_machine(conf).lower() if self._host_check == hosts.CHECK else "localhost"
+        self._own_names = OwnNames(conf)
         # None: logins are disabled, and nothing can be changed here.
         self.login = Login.of(conf, guard) if self._has_pages else None
 
@@ -129,7 +128,7 @@ class Site:
             routes=routes,
             exception_handlers={HTTPException: self._refused, Exception: self._failed},
         )
-        return Application(application, self.login, self._host_check, self._own_name)
+        return Application(application, self.login, self._own_names)
 
     async def _refused(self, request: Request, error: Exception) -> Response:
         assert isinstance(error, HTTPException)
@@ -178,12 +177,8 @@ def compiled() -> Environment:
 class Application:
     """Passes the user to the pages, and adds the security headers to every answer, including errors."""
 
-    def __init__(self, application: Starlette, login: Login | None, host_check: str, own_name: str) -> None:
-        """host_check  the property that refuses other names than `own_name`, if any. A site could point its own name
-        at this host, and then read the pages in the user's browser.
-        """
-        self._host_check = host_check
-        self._own_names = ("localhost", own_name)
+    def __init__(self, application: Starlette, login: Login | None, own_names: OwnNames) -> None:
+        self._own_names = own_names
         self.routes = application.routes
         self._application = application
         self._login = login
@@ -195,12 +190,10 @@ class Application:
                 message = {**message, "headers": [*message["headers"], *self._added]}
             await send(message)
 
-        if self._host_check:
-            name = hosts.name_of(Request(scope).headers.get("host", "localhost"))
-            if name not in self._own_names and not hosts.is_address(name):
-                text = f"With {self._host_check}, these pages answer only at 127.0.0.1 or localhost."
-                await PlainTextResponse(text, 403)(scope, receive, send_with_headers)
-                return
+        refusal = self._own_names.refusal(Request(scope).headers.get("host", "localhost"))
+        if refusal is not None and scope["path"] not in HEALTH_CHECKS:
+            await PlainTextResponse(refusal, 403)(scope, receive, send_with_headers)
+            return
         if self._login is not None:
             await self._login.recognise(scope)
         await self._application(scope, receive, send_with_headers)
