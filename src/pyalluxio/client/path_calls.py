@@ -772,7 +772,7 @@ class PathCalls:
         if_file_id:  compare-and-swap: replace the file with this `file_id`, whatever `overwrite` is. If the path has
                      another file or none, now or when the writer is closed, Aborted is raised and nothing is changed.
         Raises:      AlreadyExists: unless `overwrite`.  NotFound: no parent, without `recursive`.
-                     Unimplemented: `if_file_id`, with official masters or below feature level 3.
+                     Unimplemented: `if_file_id`, with official masters or below feature level 8.
         """
         from pyalluxio.client.write.attempt import WriteOptions
         from pyalluxio.client.write.file_writer import AsyncFileWriter

@@ -219,7 +219,7 @@ def test_a_conditional_write_is_refused_and_changes_nothing(fs: pyalluxio.FileSy
     """These masters ignore the condition, and delete a file as soon as a client begins to overwrite it."""
     fs.write_bytes(f"{folder}/f", b"old")
     file_id = fs.get_status(f"{folder}/f").file_id
-    with pytest.raises(errors.Unimplemented, match="feature level 3"):
+    with pytest.raises(errors.Unimplemented, match="feature level 8"):
         fs.write_bytes(f"{folder}/f", b"new", overwrite=True, if_file_id=file_id)
     with pytest.raises(errors.Aborted):
         fs.write_bytes(f"{folder}/free", b"new", if_file_id=file_id)

@@ -13,9 +13,11 @@ import math
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 from unittest.mock import NonCallableMock
+
+import pytest
 
 from pyalluxio import schemes
 from pyalluxio.client.masters import session
@@ -30,6 +32,7 @@ from pyalluxio.master.leases.path_owners import Ring
 from pyalluxio.master.master import Master
 from pyalluxio.master.rpc.meta_service import MasterStatus
 from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
+from pyalluxio.master.state import features
 from pyalluxio.obs import request_id
 from pyalluxio.path import ROOT
 from pyalluxio.processes.master.master_services import Parts, handlers
@@ -387,3 +390,9 @@ class ServingMaster:
     @property
     def applied_index(self) -> Index:
         return self.pipeline.applied_index
+
+
+def stay_at_level_0(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the masters of the next cluster work as they do in a quorum with official ones."""
+    monkeypatch.setattr(features, "HIGHEST", 0)
+    monkeypatch.setattr(f"{__name__}.LevelRise", partial(LevelRise, supported=0))

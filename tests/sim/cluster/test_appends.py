@@ -21,11 +21,11 @@ from pyalluxio.errors import (
     PermissionDenied,
     Unimplemented,
 )
-from pyalluxio.master.state import features
 from pyalluxio.wire.server.own_cluster import WITH_GROWN_FILES
 from pyalluxio.worker.rpc.extending import Extending
 from tests.sim.cluster.bucket import SimObjects
 from tests.sim.cluster.cluster import Cluster
+from tests.sim.cluster.servers import stay_at_level_0
 from tests.sim.cluster.workload import Client, key_of
 from tests.support.scale import sample
 
@@ -226,18 +226,11 @@ def test_the_old_part_may_be_evicted_or_on_a_dead_worker() -> None:
     Growing(script, worker_count=2).run()
 
 
-@pytest.mark.parametrize("older", ["workers", "masters"])
-def test_appends_work_during_an_upgrade(older: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_appends_work_with_workers_that_cannot_extend_blocks(monkeypatch: pytest.MonkeyPatch) -> None:
     async def unknown(*_: object) -> None:
         raise Unimplemented("Method not found.")
 
-    is_on = features.is_on
-    if older == "workers":
-        monkeypatch.setattr(Extending, "extend_blocks", unknown)
-    else:
-        monkeypatch.setattr(
-            features, "is_on", lambda tx, each: each is not features.Feature.APPENDS and is_on(tx, each)
-        )
+    monkeypatch.setattr(Extending, "extend_blocks", unknown)
 
     async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
         await cluster.grow(fs, 300_000, xattr={"user.a": b"1"})
@@ -250,21 +243,14 @@ def test_appends_work_during_an_upgrade(older: str, monkeypatch: pytest.MonkeyPa
     Growing(script).run()
 
 
-def test_no_file_outgrows_its_block_while_a_downgrade_is_possible(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A worker of 0.3 would delete that block, which may be the only copy."""
-
-    async def refuse(*_: object) -> None:
-        raise PermissionDenied("Refused.")
-
-    is_on = features.is_on
-    monkeypatch.setattr(features, "is_on", lambda tx, each: each is not features.Feature.APPENDS and is_on(tx, each))
+def test_no_file_outgrows_its_block_at_feature_level_0(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An official worker would delete that block, which may be the only copy."""
+    stay_at_level_0(monkeypatch)
 
     async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
-        for length in (300_000, 10, 10):
-            await cluster.grow(fs, length, "MUST_CACHE")
-        with monkeypatch.context() as patch, pytest.raises(PermissionDenied):
-            patch.setattr(Attempt, "complete", refuse)
-            await cluster.grow(fs, 500, "MUST_CACHE")
+        await cluster.grow(fs, 300_000, "MUST_CACHE")
+        with pytest.raises(Unimplemented, match="feature level 8"):
+            await cluster.grow(fs, 10, "MUST_CACHE")
         folder, last = cluster.workers["w1"].disk.path / "alluxioworker", (await fs.get_status(LOG)).blocks[-1]
         assert (folder / str(last.block_id)).stat().st_size == last.length
         assert WITH_GROWN_FILES not in (folder / ".worker").read_text()

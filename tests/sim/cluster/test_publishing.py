@@ -9,9 +9,8 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from functools import partial
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -19,13 +18,21 @@ from pyalluxio.client.write.attempt import Attempt
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.small import SmallWrite
 from pyalluxio.errors import AlluxioError, AlreadyExists, FailedPrecondition, UfsAccessDenied, UfsError, Unavailable
-from pyalluxio.journal.entries import FeatureLevelEntry, PublicationClosedEntry, PublicationEntry
+from pyalluxio.journal.entries import (
+    FeatureLevelEntry,
+    PublicationClosedEntry,
+    PublicationEntry,
+    UpdateInodeEntry,
+    UpdateInodeFileEntry,
+    XAttrStrategy,
+)
 from pyalluxio.master.blocks.unknown_blocks import PATIENCE_MS
-from pyalluxio.master.cluster.level_rise import LevelRise
 from pyalluxio.master.master import StoreBlockMetadata
 from pyalluxio.master.ops import publish, write_through
+from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.persist import reconciler
 from pyalluxio.master.state import apply, features
+from pyalluxio.master.state.intents import PUBLISHED
 from pyalluxio.ufs import ConditionFailed
 from pyalluxio.ufs.objects.lost_replies import note_repetition
 from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX, overflowed_block_of
@@ -38,6 +45,7 @@ from tests.sim.cluster.faults import PERIODIC
 from tests.sim.cluster.history import Content
 from tests.sim.cluster.process import current
 from tests.sim.cluster.scripted import KEY, PATH, Scripted
+from tests.sim.cluster.servers import stay_at_level_0
 from tests.sim.cluster.system import Change, changed
 from tests.sim.cluster.workload import Client, key_of
 
@@ -245,46 +253,67 @@ def test_the_key_of_a_deleted_file_is_settled_before_it_is_used(then: str) -> No
     Scripted(script).run()
 
 
-def test_below_feature_level_4_the_inodes_are_enough(monkeypatch: pytest.MonkeyPatch) -> None:
-    """During a rolling upgrade, a new kind of entry would stop the older masters, and writes have to go on."""
-    monkeypatch.setattr(features, "HIGHEST", 3)
-    monkeypatch.setattr("tests.sim.cluster.servers.LevelRise", partial(LevelRise, supported=3))
+def test_at_feature_level_0_no_publication_is_journaled(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Such an entry would stop official masters, and writes have to go on."""
+    stay_at_level_0(monkeypatch)
     for entry in (PublicationEntry, PublicationClosedEntry):
         monkeypatch.delitem(apply._HANDLERS, entry)
 
     async def script(cluster: Scripted, admin: Client) -> None:
         for write_type in ("CACHE_THROUGH", "CACHE_THROUGH", "ASYNC_THROUGH"):
+            if write_type == "ASYNC_THROUGH":  # at this level, such an overwrite deletes the old object first
+                await admin.delete(PATH)
             cluster.when_stored = cluster.kill_leader
             data = await cluster.write(admin, write_type)
             await admin.fs.persist(PATH, wait_s=60)
             assert await admin.read_whole(PATH) == cluster.bucket.content(KEY) == data
         await admin.delete(PATH)
-        cluster.when_stored = cluster.lose_reply
-        await cluster.write(admin, "ASYNC_THROUGH")
-        await until(lambda: cluster.bucket.is_away)
-        await admin.delete(PATH)
-        await until(lambda: KEY not in cluster.bucket.objects)
         await overflow(cluster, admin)
         await admin.fs.delete("/b/large")
 
     Scripted(script).run()
 
 
+def test_a_publication_that_a_leader_of_0_3_has_granted_is_settled(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only its inode has a record. The next leader has to know the object by that, and need no second upload."""
+
+    def save_in_inode(context: OpContext, entry: PublicationEntry) -> None:
+        xattr = {PUBLISHED: f"{entry.length} {entry.content_hash}".encode()}
+        context.emit(UpdateInodeFileEntry(id=entry.file_id, temp_ufs_path=context.mounts.resolve(entry.path).ufs_path))
+        context.emit(UpdateInodeEntry(id=entry.file_id, xattr=xattr, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        def upgrade() -> None:
+            monkeypatch.setattr(publish, "save", save)
+            cluster.kill_leader()
+            cluster.after(0.0, cluster.faults.kill_worker, cluster.workers["w1"])
+
+        save = publish.save
+        monkeypatch.setattr(publish, "save", save_in_inode)
+        cluster.when_stored = upgrade
+        data = await cluster.write(admin, "ASYNC_THROUGH")
+        await until(lambda: KEY in cluster.bucket.objects)
+        monkeypatch.setattr(cluster.bucket, "upload", uploads := AsyncMock(wraps=cluster.bucket.upload))
+        await admin.fs.persist(PATH, wait_s=60)
+        assert (cluster.bucket.content(KEY), uploads.call_count) == (data, 0)
+
+    Scripted(script).run()
+
+
 @pytest.mark.parametrize(
-    ("write_type", "replaces"), [("CACHE_THROUGH", False), ("CACHE_THROUGH", True), ("ASYNC_THROUGH", True)]
+    ("write_type", "replaces"), [("CACHE_THROUGH", False), ("CACHE_THROUGH", True), ("ASYNC_THROUGH", False)]
 )
 def test_the_level_rises_during_a_write(write_type: str, replaces: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It was granted without a journal entry, and ends under the rules of level 4."""
-    monkeypatch.setattr(features, "HIGHEST", 3)
-    monkeypatch.setattr("tests.sim.cluster.servers.LevelRise", partial(LevelRise, supported=3))
+    """It was granted without a journal entry, and ends under the rules of level 8."""
+    stay_at_level_0(monkeypatch)
 
     async def script(cluster: Scripted, admin: Client) -> None:
         async def rise_first(effect: Callable[[], object]) -> object:
             del cluster.bucket.upload
-            monkeypatch.setattr(features, "HIGHEST", 4)
+            monkeypatch.setattr(features, "HIGHEST", 8)
             leader = cluster.serving_master()
             assert leader is not None
-            await cluster.leader().process.spawn(leader.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(4))))
+            await cluster.leader().process.spawn(leader.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(8))))
             return await cluster.bucket.upload(effect)
 
         if replaces:
@@ -548,10 +577,9 @@ def test_a_watch_does_not_read_a_later_version() -> None:
     Scripted(script).run()
 
 
-def test_below_feature_level_8_no_watch_is_journaled(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A leader of 0.5 would delete the object of a private file that only leaves the namespace."""
-    monkeypatch.setattr(features, "HIGHEST", 6)
-    monkeypatch.setattr("tests.sim.cluster.servers.LevelRise", partial(LevelRise, supported=6))
+def test_at_feature_level_0_no_watch_is_begun(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The journal could not hold it."""
+    stay_at_level_0(monkeypatch)
 
     async def script(cluster: Scripted, admin: Client) -> None:
         await write_repeated(cluster, admin, "CACHE_THROUGH")

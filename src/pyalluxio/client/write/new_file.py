@@ -80,7 +80,7 @@ class NewFile(NamedTuple):
                 raise
             raise Unimplemented(
                 f'"{path}" was not replaced: these masters cannot check which file it is. That needs pyalluxio masters '
-                "with feature level 3; `alluxio quorum info` shows theirs."
+                "with feature level 8; `alluxio quorum info` shows theirs."
             ) from None
         file = cls(
             created,

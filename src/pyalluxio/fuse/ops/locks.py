@@ -46,7 +46,7 @@ from pyalluxio.wire.sessions import LAST_BYTE, RANGES_MAX, Range, Ranges, common
 log = logging.getLogger(__name__)
 
 _ONLY_LOCAL = (
-    "Locks exclude only the programs of this mount. Locks across hosts need pyalluxio masters with feature level 5; "
+    "Locks exclude only the programs of this mount. Locks across hosts need pyalluxio masters with feature level 8; "
     "`alluxio quorum info` shows theirs."
 )
 

@@ -31,7 +31,7 @@ log = logging.getLogger(__name__)
 UPLOADS_MAX, RACES_MAX = 2, 8
 _WITHOUT_CONDITIONS = (
     "The masters cannot replace a file conditionally, so this mount takes a lock, which only mounts of this version "
-    "respect. Conditions need pyalluxio masters with feature level 3; `alluxio quorum info` shows theirs."
+    "respect. Conditions need pyalluxio masters with feature level 8; `alluxio quorum info` shows theirs."
 )
 
 

@@ -25,7 +25,7 @@ class EvidenceMessages:
     def after(self, position: int) -> pb.EvidenceBatch:
         """Return the leader's next batch for a standby."""
         with self._view() as tx:
-            if not features.is_on(tx, features.Feature.INHERITED_AGES):
+            if not features.is_on(tx, features.Feature.EXTENSIONS):
                 return pb.EvidenceBatch()
         pieces, position, has_more = self._inheritance.after(position, PIECES_MAX)
         batch, now_s = pb.EvidenceBatch(position=position, hasMore=has_more), self.now_s()

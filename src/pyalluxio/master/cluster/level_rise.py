@@ -10,6 +10,9 @@ Rule 2: an upgrade can be undone until the level has risen. So it rises only aft
 Rule 3: a member that returns with an older version after the level has risen is refused: the entry is repeated, and the
         older version ends there and names it. This must not cost the majority: then it is only reported.
 Rule 4: the leader's property `alluxio.master.feature.level.rise.enabled` can keep the level where it is.
+Rule 5: a leader cannot serve at the levels 1 to 7 of earlier releases. It first raises them to the level of 0.6, to
+        which the cluster can still return; rules 1, 2 and 4 do not apply. If older members would then end and leave no
+        majority, it ends instead.
 """
 
 from __future__ import annotations
@@ -21,7 +24,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple, Protocol
 
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, DiskFull
+from pyalluxio.errors import AlluxioError, ConfigurationError, DiskFull
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import FeatureLevelEntry
 from pyalluxio.journal.status import JournalStatus, PeerStatus
@@ -119,10 +122,23 @@ class LevelRise:
     async def before_serving(self) -> None:
         """Take a new leader's first look. A cluster that is stopped before its first rise would count as upgraded.
 
-        Raises:   NotLeader, …: it was not raised.
+        Raises:   NotLeader, …: it was not raised; ConfigurationError: other masters are too old for this one to lead.
         """
+        if self.level() not in features.LEVELS:
+            await self._leave_earlier_level()
         with suppress(DiskFull):  # a leader with a full disk still serves reads and deletions
             await self._raise_if_due()
+
+    async def _leave_earlier_level(self) -> None:
+        before, level = self.level(), features.Feature.EXTENSIONS.level
+        older = self._older_than(level)
+        if older and not self._has_majority(level):
+            raise ConfigurationError(
+                f"This master cannot lead at feature level {before}, and the masters at {', '.join(sorted(older))} "
+                f"do not support level {level}. Stop all masters and start them with this version, or use 0.6 first."
+            )
+        await self._submit(lambda batch: batch.emit(FeatureLevelEntry(level)))
+        log.info("The feature level has risen from %d to %d. Versions before 0.6 cannot join.", before, level)
 
     async def _raise_if_due(self) -> None:
         levels = [_level_of(peer) for peer in self._others()]
@@ -136,7 +152,7 @@ class LevelRise:
 
     def _count_time(self, levels: Sequence[int | None]) -> None:
         now_s, have_all_answered = self._clock.monotonic_s(), None not in levels
-        common = min([self._supported, *(level for level in levels if level is not None)])
+        common = features.usable(min([self._supported, *(level for level in levels if level is not None)]))
         if common < self.progress.level or (have_all_answered and common > self.progress.level):
             self.progress = Progress(common)
         elif have_all_answered and self._is_counting:
@@ -150,15 +166,24 @@ class LevelRise:
             batch.emit(FeatureLevelEntry(level))
 
     async def _refuse_older(self) -> None:
-        level, others = self.level(), self._others()
-        older = {peer.address for peer in others if (known := _level_of(peer)) is not None and known < level}
-        fit = 1 + sum((_level_of(peer) or 0) >= level for peer in others)
-        if older - self._refused and 2 * fit > 1 + len(others):
+        level = self.level()
+        older = self._older_than(level)
+        if older - self._refused and self._has_majority(level):
             log.warning("%s", self.outlook())
             await self._submit(lambda batch: batch.emit(FeatureLevelEntry(level)))
             self._refused = older
         # One that has ended may return.
         self._refused &= older
+
+    def _older_than(self, level: int) -> set[str]:
+        """Return the addresses of the members that answer, and do not support a level."""
+        return {peer.address for peer in self._others() if (known := _level_of(peer)) is not None and known < level}
+
+    def _has_majority(self, level: int) -> bool:
+        """Return whether most members are known to support a level."""
+        others = self._others()
+        fit = 1 + sum((_level_of(peer) or 0) >= level for peer in others)
+        return 2 * fit > 1 + len(others)
 
     def _wait_s(self) -> float | None:
         """Return in how many seconds the level rises; None: not as long as nothing changes."""

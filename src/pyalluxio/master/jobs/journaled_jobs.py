@@ -1,4 +1,4 @@
-"""Reads and writes jobs in the journal. Below the level of `Feature.JOBS`, these are the entries of 2.9 for loads."""
+"""Reads and writes jobs in the journal. At feature level 0, these are the entries of 2.9 for loads."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def request_of(record: JobEntry) -> JobRequest:
 
 def are_on(context: ReadContext) -> bool:
     """Return whether the journal can have jobs with their progress."""
-    return features.is_on(context.tx, Feature.JOBS)
+    return features.is_on(context.tx, Feature.EXTENSIONS)
 
 
 def write(context: OpContext, record: JobEntry, progress: JobProgressEntry | None = None) -> None:
@@ -69,7 +69,7 @@ def write(context: OpContext, record: JobEntry, progress: JobProgressEntry | Non
         return
     load = as_load_job(record)
     if load is None:
-        raise FailedPrecondition(features.why_off(Feature.JOBS))
+        raise FailedPrecondition(features.why_off(Feature.EXTENSIONS))
     context.emit(load)
 
 

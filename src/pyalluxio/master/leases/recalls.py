@@ -26,7 +26,7 @@ from pyalluxio.master.leases.changes import (
 from pyalluxio.master.leases.history import History
 from pyalluxio.master.leases.ledger import Ledger, Recall
 from pyalluxio.master.leases.moved_ids import MovedIds
-from pyalluxio.master.state import features, name_sums
+from pyalluxio.master.state import name_sums
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, LEASES, NEXT_SEQUENCE, Store
 
@@ -243,9 +243,7 @@ class Recalls:
         ledger = self.ledger
         if holder not in ledger.holders:
             return False
-        with self._store.read() as tx:
-            is_possible = holder in ledger.trees and features.is_on(tx, features.Feature.PARKED_HOLDERS)
-        if is_possible and (leadership == ledger.leadership or sequence <= self.first_sequence):
+        if holder in ledger.trees and (leadership == ledger.leadership or sequence <= self.first_sequence):
             ledger.park(holder)
             ledger.absence_count += 1
         else:

@@ -435,7 +435,7 @@ class Supply:
 
     async def _journal(self, entries: list[LeaseEntry]) -> None:
         def emit(context: OpContext) -> None:
-            if features.is_on(context.tx, Feature.LEASES):
+            if features.is_on(context.tx, Feature.EXTENSIONS):
                 for entry in entries[:LEASES_PER_COMMIT]:
                     context.emit(entry)
 

@@ -82,8 +82,7 @@ def plan(context: ReadContext, request: CompleteFileRequest) -> tuple[UfsStep, .
 
 def _check_published(context: ReadContext, inode: Inode, path: str, length: int) -> None:
     """Refuse a file that no worker has stored: its writer would get whatever the under storage has at its path."""
-    recording = Feature.TEMPORARY_CONTENT if paths.is_temporary(path) else Feature.PUBLISHED_CONTENT
-    if checks.is_superuser(context) or not is_on(context.tx, recording):
+    if checks.is_superuser(context) or not is_on(context.tx, Feature.EXTENSIONS):
         return
     record = write_through.published(inode)
     if record is None or record[0] != length:

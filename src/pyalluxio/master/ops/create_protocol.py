@@ -57,7 +57,7 @@ def supports_conditions(context: ReadContext) -> bool:
     While an older master may become the leader, this one ignores the condition, as that one does. The client then gets
     the same refusal from both.
     """
-    return features.is_on(context.tx, features.Feature.CONDITIONAL_REPLACE)
+    return features.is_on(context.tx, features.Feature.EXTENSIONS)
 
 
 def choose(

@@ -86,7 +86,7 @@ def gets_blocks(context: ReadContext, request: CreateFileRequest, length_bytes: 
     """Return whether a file of this length gets its blocks when it is created."""
     length_max = BLOCKS_AT_ONCE_MAX * request.block_size_bytes if all_blocks else request.block_size_bytes - 1
     fits = request.operation_id is not None and 0 < length_bytes <= length_max
-    return fits and features.is_on(context.tx, features.Feature.SMALL_FILES)
+    return fits and features.is_on(context.tx, features.Feature.EXTENSIONS)
 
 
 def has_early_lengths(context: ReadContext, file_id: int) -> bool:

@@ -267,7 +267,7 @@ def lineage(context: ReadContext, caller: Identity) -> tuple[str, ...]:
     he has created for a second.
     """
     found: dict[str, str] = {}
-    name = _as_parent(caller) if is_on(context.tx, Feature.CREDENTIALS) else ""
+    name = _as_parent(caller) if is_on(context.tx, Feature.EXTENSIONS) else ""
     while name.startswith(f"{TOKEN}:") and name not in found:
         token = find(context.tx, name.partition(":")[2])
         found[name] = f"{name}:{caller.expires_ms if token is None else token.expires_ms}"
@@ -299,8 +299,8 @@ def _check_is_own(caller: Identity) -> None:
 def _check_may_change(context: OpContext, caller: Identity) -> None:
     """Check the caller's credential again: its login lasts a few seconds longer, in which it could replace itself."""
     _check_is_own(caller)
-    if not is_on(context.tx, Feature.CREDENTIALS):
-        raise FailedPrecondition(why_off(Feature.CREDENTIALS))
+    if not is_on(context.tx, Feature.EXTENSIONS):
+        raise FailedPrecondition(why_off(Feature.EXTENSIONS))
     if caller.has_certificate:
         is_revoked = context.tx.get(REVOKED_CERTIFICATES, caller.credential) is not None
     else:

@@ -612,7 +612,7 @@ def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
 def _may_give_up(context: ReadContext, path: str, inode: Inode) -> bool:
     """Return whether the caller may drop a version that belongs to another user, as its writer has to.
 
-    A temporary name is never loaded. But below feature level 6, the next file of that name could get its object.
+    A temporary name is never loaded. But at feature level 0, the next file of that name could get its object.
     """
     is_version = paths.is_temporary(path) and not inode.is_directory and not older_version.is_guarded(context, inode)
     return is_version and not checks.is_closed(context, inode.acl)

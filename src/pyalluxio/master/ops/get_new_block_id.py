@@ -54,7 +54,7 @@ def run(
     if operation_id is not None:
         context.remember(operation_ids.with_block(operation_id, added), inode.id)
     is_only = file_id is not None and not inode.block_ids and 0 < length_bytes < inode.block_size_bytes
-    if is_only and features.is_on(context.tx, features.Feature.SMALL_FILES):
+    if is_only and features.is_on(context.tx, features.Feature.EXTENSIONS):
         create_small_file.record_lengths(context, inode.id, (length_bytes,))
     return added
 

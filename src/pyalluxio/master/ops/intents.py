@@ -116,7 +116,7 @@ def begin(tx: ReadTx, emit: Callable[[Entry], None], intent: Intent, number: int
     if isinstance(intent.request, SetAttributeRequest | SetAclRequest):
         # The path stays locked from the check on, and older masters do not know the condition.
         intent = replace(intent, request=replace(intent.request, if_origin_id=None))
-    if not features.is_on(tx, features.Feature.PERMISSION_OPTIONS):
+    if not features.is_on(tx, features.Feature.EXTENSIONS):
         unset = {name: value for name, value in _WITHOUT_PERMISSION_OPTIONS.items() if hasattr(intent.request, name)}
         intent = replace(intent, request=replace(intent.request, **unset))
     emit(intents.entry_of_begin(inode, number, encode(intent)))

@@ -250,7 +250,7 @@ def add(context: OpContext, parent: Inode, path: str, status: FoundStatus, optio
         if parent.pinned and context.pins.is_on:
             pin_quotas.keep_if_allowed(context, path, inode_id, pin_quotas.pinner_below(context, parent))
     # Without a hash, a reader could not tell whether a file that is loaded again is the one that it has opened.
-    if (status.is_directory or status.content_hash) and features.is_on(context.tx, features.Feature.FORGETTING):
+    if (status.is_directory or status.content_hash) and features.is_on(context.tx, features.Feature.EXTENSIONS):
         stable_id = new_stable_id(context, inode_of(context.tx, inode_id))
         if not context.tx.get(MOVED_IDS, stable_id):
             context.emit(LoadedEntry(inode_id, stable_id))

@@ -17,7 +17,6 @@ from pyalluxio.journal.entries import (
     NOT_PERSISTED,
     PERSISTED,
     TO_BE_PERSISTED,
-    PublicationEntry,
     UpdateInodeEntry,
     UpdateInodeFileEntry,
     XAttrStrategy,
@@ -32,7 +31,6 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsResults,
     UfsStep,
 )
-from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import NO_PERSIST_JOB, Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import lookup, path_of
@@ -53,21 +51,8 @@ def begin(context: OpContext, inode_ids: Iterable[int]) -> None:
             context.emit(UpdateInodeFileEntry(id=inode_id, temp_ufs_path=temp_ufs_path))
 
 
-def announce(context: OpContext, inode: Inode, entry: PublicationEntry) -> str:
-    """Record the object that a waiting file is about to get under its own key; return the hash that it may replace.
-
-    Raises:  AccessDenied: the under storage is under maintenance.
-    """
-    checks.check_ufs_mode(context, entry.path, "Persisting a file")
-    if not features.is_on(context.tx, features.Feature.PUBLICATIONS):
-        xattr = {PUBLISHED: f"{entry.length} {entry.content_hash}".encode()}
-        context.emit(UpdateInodeFileEntry(id=inode.id, temp_ufs_path=context.mounts.resolve(entry.path).ufs_path))
-        context.emit(UpdateInodeEntry(id=inode.id, xattr=xattr, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
-    return older_version.hash_in(older_version.fingerprint_of(inode))
-
-
 def forget_announced(context: OpContext, inode: Inode) -> None:
-    """Remove the records of `begin` and `announce`."""
+    """Remove the record of `begin`, and the one that 0.3 made for a file under its own key."""
     context.emit(UpdateInodeFileEntry(id=inode.id, persist_job_id=NO_PERSIST_JOB, temp_ufs_path=""))
     if PUBLISHED in (inode.xattr or ()):
         strategy = XAttrStrategy.DELETE_KEYS

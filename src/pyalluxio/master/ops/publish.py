@@ -23,7 +23,6 @@ from pyalluxio.master.ops import (
     live_writers,
     load_metadata,
     older_version,
-    persist_done,
     sync_metadata,
     target_write,
     write_through,
@@ -42,8 +41,8 @@ from pyalluxio.wire import appends
 
 
 def is_journaled(context: ReadContext) -> bool:
-    """Return whether publications outlive their leader. Otherwise only the records in their inodes do."""
-    return features.is_on(context.tx, features.Feature.PUBLICATIONS)
+    """Return whether publications outlive their leader. At level 0 they are only in its memory."""
+    return features.is_on(context.tx, features.Feature.EXTENSIONS)
 
 
 def save(context: OpContext, entry: PublicationEntry) -> None:
@@ -97,12 +96,13 @@ def grant(
 
     seen_hash  of an object that the file may replace, "" for none; None: the namespace knows best
 
-    Raises:    like `file_of`, `target_write.begin` and `persist_done.announce`.
+    Raises:    like `file_of` and `target_write.begin`; AccessDenied: the under storage is under maintenance.
     """
     inode = file_of(context, entry, write)
     live_writers.check_file(context, inode.id, entry.path)
     if entry.kind == Kind.PERSISTED:
-        entry = replace(entry, replaced_hash=persist_done.announce(context, inode, entry))
+        checks.check_ufs_mode(context, entry.path, "Persisting a file")
+        entry = replace(entry, replaced_hash=older_version.hash_in(older_version.fingerprint_of(inode)))
     elif entry.kind == Kind.HIDDEN:
         entry = target_write.begin(context, write, entry)
     if seen_hash is not None and (entry.may_overwrite or entry.kind == Kind.IN_PLACE):
@@ -121,9 +121,6 @@ def grant(
     )
     if is_bucket or not is_temporary:  # in a folder no request is late, and a temporary object goes with its file
         save(context, entry)
-    is_new = entry.kind == Kind.IN_PLACE and entry.may_overwrite and entry.content_hash not in ("", entry.replaced_hash)
-    if is_new and not is_temporary and not is_journaled(context):
-        write_through.record_published(context, inode.id, entry.length, entry.content_hash)
     return entry
 
 

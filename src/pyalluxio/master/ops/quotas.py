@@ -23,8 +23,8 @@ def change(context: OpContext, holder: Holder, values: Mapping[str, Any]) -> Non
     Raises:  AccessDenied; FileDoesNotExist; InvalidPath: not a folder; FailedPrecondition: old masters, or too many.
     """
     checks.check_superuser(context)
-    if not features.is_on(context.tx, features.Feature.QUOTAS):
-        raise FailedPrecondition(features.why_off(features.Feature.QUOTAS))
+    if not features.is_on(context.tx, features.Feature.EXTENSIONS):
+        raise FailedPrecondition(features.why_off(features.Feature.EXTENSIONS))
     quotas = Quotas(stored_in(context.tx)).by_holder
     before = quotas.get(holder, NO_QUOTA)
     if holder not in quotas:

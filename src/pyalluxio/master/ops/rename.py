@@ -230,7 +230,7 @@ def _kept_version(context: ReadContext, checked: _Checked, request: RenameReques
     """Return the fingerprint of the overwritten file if it stays in the under storage for now, else ""."""
     if checked.replaced is None or not request.replaces_file or older_version.fingerprint_of(checked.inode):
         return ""
-    if not features.is_on(context.tx, Feature.OLDER_VERSIONS):
+    if not features.is_on(context.tx, Feature.EXTENSIONS):
         return ""
     return "" if _would_expose(context, checked) else older_version.kept_for(checked.replaced, checked.inode)
 
@@ -247,7 +247,7 @@ def _undeleted_version(context: ReadContext, checked: _Checked, deletion: StepRe
         return ""
     if context.settings.is_secure:  # at any level: every master with a secure mode knows older versions
         return older_version.stored_fingerprint(checked.replaced) or older_version.UNKNOWN
-    is_on = features.is_on(context.tx, Feature.OLDER_VERSIONS)
+    is_on = features.is_on(context.tx, Feature.EXTENSIONS)
     return older_version.stored_fingerprint(checked.replaced) if is_on else ""
 
 

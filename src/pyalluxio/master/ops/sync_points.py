@@ -42,8 +42,8 @@ def start(context: OpContext, path: str, operation_id: OperationId | None = None
         raise ResourceExhausted(
             f"There are {len(points)} sync points, which is the limit. Remove one with `fs stopSync`."
         )
-    if not mount.ufs_uri.startswith("hdfs://") and not features.is_on(context.tx, Feature.SYNC_POINTS):
-        raise FailedPrecondition(features.why_off(Feature.SYNC_POINTS))
+    if not mount.ufs_uri.startswith("hdfs://") and not features.is_on(context.tx, Feature.EXTENSIONS):
+        raise FailedPrecondition(features.why_off(Feature.EXTENSIONS))
     context.emit(AddSyncPointEntry(path, mount_id))
     context.remember(operation_id, found.inode.id)
 

@@ -52,7 +52,7 @@ def _mount(context: ReadContext, mount_id: int) -> MountInfo:
 
 def supports_targets(context: ReadContext) -> bool:
     """Return whether hidden files may be stored at their targets. Older writers still ask for the rename afterwards."""
-    return context.settings.retry_cache_enabled and features.is_on(context.tx, features.Feature.CONDITIONAL_REPLACE)
+    return context.settings.retry_cache_enabled and features.is_on(context.tx, features.Feature.EXTENSIONS)
 
 
 def file_at(context: ReadContext, path: str, file_id: int | None = None) -> Inode:
@@ -87,7 +87,7 @@ def leave_stored(context: OpContext, path: str, file_id: int) -> None:
 def record_published(context: OpContext, file_id: int, length_bytes: int, content_hash: str) -> None:
     """Record the object of an incomplete file, so that any leader can distinguish it from another program's."""
     inode = context.tx.get(INODES, file_id)
-    if inode is None or inode.completed or not features.is_on(context.tx, features.Feature.PUBLISHED_CONTENT):
+    if inode is None or inode.completed or not features.is_on(context.tx, features.Feature.EXTENSIONS):
         return
     record = {PUBLISHED: f"{length_bytes} {content_hash}".encode()}
     context.emit(UpdateInodeEntry(id=file_id, xattr=record, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))

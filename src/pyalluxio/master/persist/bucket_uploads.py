@@ -132,8 +132,8 @@ class BucketUploads:
 
     async def _begin(self, folder_id: int, mount_id: int, ufs_path: str) -> None:
         with self._master.view() as context:
-            if not is_on(context.tx, Feature.PASSED_PARTS):
-                raise Unimplemented(why_off(Feature.PASSED_PARTS))
+            if not is_on(context.tx, Feature.EXTENSIONS):
+                raise Unimplemented(why_off(Feature.EXTENSIONS))
             xattr, path = _xattr_of(context, folder_id), write_through.path_at(context, mount_id, ufs_path)
             if key_folders.object_path(xattr) != path:
                 raise AccessDenied(f'Folder {folder_id} is not that of an upload to "{path}".')

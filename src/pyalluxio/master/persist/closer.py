@@ -91,7 +91,7 @@ class Closer:
     def _may_follow(self, context: ReadContext, publication: Publication) -> bool:
         entry = publication.entry
         is_expected = publication.may_arrive_again and publication.look_count < self._looks_max
-        if not (is_expected and features.is_on(context.tx, features.Feature.WATCHES)):
+        if not (is_expected and features.is_on(context.tx, features.Feature.EXTENSIONS)):
             return False
         has_its_mount = context.mounts.mount_of(entry.path).mount_id == entry.mount_id
         return has_its_mount and self._master.under_storages.of_mount(entry.mount_id).is_object_store

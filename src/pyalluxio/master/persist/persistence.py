@@ -537,7 +537,7 @@ class Persistence:
             is_bucket = isinstance(self._master.under_storages.of_mount(mount_id), ObjectUfs)
         except AlluxioError:
             is_bucket = False  # the attempt reports why it cannot be opened
-        return is_bucket and features.is_on(context.tx, features.Feature.DIRECT_PERSISTENCE)
+        return is_bucket and features.is_on(context.tx, features.Feature.EXTENSIONS)
 
     def early_place(self, context: ReadContext, path: str) -> str | None:
         """Return the key of an incomplete file if its upload may begin: not if a name says that it will be renamed.
@@ -599,7 +599,7 @@ class Persistence:
             if inode is None or announced is None or inode.temp_ufs_path == temp_path:
                 await self._publish(file_id)
             else:
-                # It was granted below feature level 4, so only its inode has a record.
+                # A leader at feature level 3 has granted it, so only its inode has a record.
                 with self._master.view() as context:
                     path = write_through.path_at(context, mount_id, inode.temp_ufs_path)
                 entry = PublicationEntry(file_id, 0, Kind.PERSISTED.value, mount_id, path, *announced)

@@ -8,7 +8,8 @@ every member of the quorum supports it (`cluster/level_rise.py`). To add one:
        view from `Master.committed_state()`;
     3. while it is off, work without it, or raise FailedPrecondition with `why_off(Feature.X)`.
 
-A level never falls. Level 0 is what official masters and the first released version support.
+A level never falls, and a leader serves at one of `LEVELS`. Level 0 is what official masters support. Releases before
+0.6 have journaled the levels 1 to 7: such a state is read like any other, and its leader raises it before it serves.
 """
 
 from __future__ import annotations
@@ -23,46 +24,9 @@ from pyalluxio.master.state.tx import COUNTERS, FEATURE_LEVEL, ReadTx
 class Feature(Enum):
     """The features by level: (level, what needs it)."""
 
-    LEVELS = (1, "the entry that records the level itself")
-    # An older leader takes the stored version for an unknown file, and never stores the new one.
-    OLDER_VERSIONS = (1, "the stored version of a file stays until the new one is stored in the background")
-    # An official master cannot begin to lead with them: it exits.
-    SYNC_POINTS = (1, "sync points in other under storages than HDFS")
-    JOBS = (2, "jobs of every kind, with their progress")
-    # An older leader would not name that block when the call is repeated, and the writer would ask for a second one.
-    SMALL_FILES = (2, "a small file gets its block when it is created")
-    # An older leader would keep the record when it completes the file, and show it to clients.
-    PUBLISHED_CONTENT = (2, "the stored object of an incomplete file is recorded")
-    # An older leader would ignore the condition in a rename, and could not read the intent of one.
-    CONDITIONAL_REPLACE = (3, "a file replaces another one only if the path still has it")
-    # An older leader could not read the intent of such a deletion.
-    DELETED_KEYS = (3, "a deletion by the S3 endpoint leaves no folder marker")
-    # An older leader would take any object of the right length for that of a file whose publication was begun.
-    DIRECT_PERSISTENCE = (3, "a file is persisted under its own key in a bucket")
-    # An older leader would keep the quotas, but not enforce them.
-    QUOTAS = (3, "quotas and priorities of users and folders")
-    CREDENTIALS = (3, "tokens, and revoked certificates")
-    # An older leader could not read such an intent.
-    PERMISSION_OPTIONS = (4, "an interrupted call keeps the ACL of a replaced file, and its sticky bit and umask")
-    FORGETTING = (4, "inodes that only repeat their under storage are marked, and dropped above a budget")
-    PUBLICATIONS = (4, "writes to an under storage are journaled until their outcome is settled")
-    # An older leader would change files without recalling them.
-    LEASES = (4, "workers answer for paths under leases")
-    # An older leader would not tell them when a path is declared stale.
-    INHERITED_AGES = (5, "standbys know when the storage has confirmed a path")
-    # An older leader would create files in such a tree without closing it.
-    OPENINGS = (5, "workers open files for their readers")
-    SESSIONS = (5, "sessions of clients, with their locks and incomplete files")
-    APPENDS = (5, "an append makes a version that shares the blocks of the old one")
-    # An older leader would drop the records of what such a worker has missed.
-    PARKED_HOLDERS = (6, "a worker keeps its table of leases across a restart")
-    TEMPORARY_CONTENT = (6, "in secure mode, a file with a temporary name records its object, too")
-    # An older leader would neither name that upload to the workers, nor abort it.
-    PASSED_PARTS = (7, "the folder of a multipart upload records an upload in its bucket")
-    # An older leader would change such an object without claiming it.
-    FOLDER_LEASES = (8, "workers own small objects without inodes")
-    # An older leader would delete the object of a file that only leaves the namespace.
-    WATCHES = (8, "the key of a repeated upload is watched after its success")
+    # Sessions, leases, publications, jobs, quotas, tokens and more. An official master exits at their entries, or would
+    # ignore their records as the leader.
+    EXTENSIONS = (8, "all that 0.6 adds to the journal of Alluxio 2.9")
     # An older leader would store such a file, or begin its upload, without them.
     OBJECT_OPTIONS = (9, "a writer may request the encryption, storage class and ACL of its object")
     # An older leader could not read the intent of such a creation.
@@ -75,12 +39,18 @@ class Feature(Enum):
         return self.value[0]
 
 
-HIGHEST: Final = max(feature.level for feature in Feature)
+LEVELS: Final = sorted({0, *(feature.level for feature in Feature)})
+HIGHEST: Final = LEVELS[-1]
 
 
 def level_of(tx: ReadTx) -> int:
     """Return the feature level of a state."""
     return tx.get(COUNTERS, FEATURE_LEVEL) or 0
+
+
+def usable(supported: int) -> int:
+    """Return the highest of `LEVELS` that a quorum can have with a member which supports this level."""
+    return max(level for level in LEVELS if level <= supported)
 
 
 def is_on(tx: ReadTx, feature: Feature) -> bool:

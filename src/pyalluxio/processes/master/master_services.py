@@ -127,7 +127,7 @@ def handlers(parts: Parts) -> list[Handler]:
 
     def has_appends() -> bool:
         with master.file_system.view() as context:
-            return features.is_on(context.tx, features.Feature.APPENDS)
+            return features.is_on(context.tx, features.Feature.EXTENSIONS)
 
     def of_workers(service: str, implementation: object) -> list[Handler]:
         found = of_own_cluster(handlers_of(service, implementation), master.cluster_id)

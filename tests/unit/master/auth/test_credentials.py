@@ -37,7 +37,7 @@ _NUMBERS = itertools.count()
 
 @pytest.fixture
 def state(namespace: Namespace) -> Namespace:
-    namespace.emit(FeatureLevelEntry(Feature.CREDENTIALS.level))
+    namespace.emit(FeatureLevelEntry(Feature.EXTENSIONS.level))
     return namespace
 
 
@@ -181,7 +181,7 @@ def test_tokens_are_bounded_and_expired_ones_make_room(state, monkeypatch):
 )
 def test_bad_requests_are_refused(fields):
     state = Namespace()
-    state.emit(FeatureLevelEntry(Feature.CREDENTIALS.level))
+    state.emit(FeatureLevelEntry(Feature.EXTENSIONS.level))
     with pytest.raises(InvalidArgument):
         create(state, ROOT, **fields)
 

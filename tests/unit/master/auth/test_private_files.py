@@ -507,7 +507,7 @@ async def test_removing_an_acl_does_not_lift_its_mask(site: Site) -> None:
     assert (await site.ann.get_status(SECRET)).mode == 0o640
 
 
-@pytest.mark.parametrize("level", [3, 4])
+@pytest.mark.parametrize("level", [0, 8])
 async def test_older_masters_can_read_the_intent_of_an_overwrite(level: int) -> None:
     disk, entries = Disk(), list[object]()
     disk.feature_level = level
@@ -515,7 +515,7 @@ async def test_older_masters_can_read_the_intent_of_an_overwrite(level: int) -> 
     async with disk.master():
         with disk.store.read() as tx:
             intents.begin(tx, entries.append, intents.Intent("ann", request, ("/f",)), 1)
-    assert [name in repr(entries) for name in ("permissions_of", "unmasked_mode")] == [level == 4] * 2
+    assert [name in repr(entries) for name in ("permissions_of", "unmasked_mode")] == [level == 8] * 2
 
 
 # --- the sticky bit ------------------------------------------------------------------------------------------------

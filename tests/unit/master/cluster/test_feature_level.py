@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import DiskFull, FailedPrecondition, InvariantViolated, Unavailable
+from pyalluxio.errors import ConfigurationError, DiskFull, FailedPrecondition, InvariantViolated, Unavailable
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal import codec
 from pyalluxio.journal.entries import FeatureLevelEntry
@@ -206,17 +206,46 @@ async def test_a_member_that_returns_too_late_is_refused(namespace: Namespace) -
     assert len(namespace.journal) == entries + 2, "without both there would be no majority"
 
 
+@pytest.mark.parametrize(("oldest", "level"), [(2, 0), (7, 0), (8, 8)])
+async def test_it_never_rises_to_a_level_of_earlier_releases(namespace: Namespace, oldest: int, level: int) -> None:
+    cluster = Cluster(namespace, {"m2:1": HIGHEST, "m3:1": oldest})
+    assert [await cluster.after(DELAY_S) for _ in range(2)] == [0, level]
+
+
+@pytest.mark.parametrize("earlier", range(1, 8))
+@pytest.mark.parametrize("others", [(), (8, 8), (HIGHEST, None), (HIGHEST, HIGHEST), (8, 6)], ids=str)
+async def test_an_earlier_level_rises_to_that_of_0_6_before_a_leader_serves(namespace: Namespace, earlier, others):
+    """Served like level 0, its tokens could not be revoked. With the highest level, there were no way back to 0.6."""
+    namespace.emit(FeatureLevelEntry(earlier))
+    cluster = Cluster(namespace, {f"m{number}:1": level for number, level in enumerate(others, 2)})
+    cluster.is_serving, cluster.properties = False, {ENABLED: "false"}
+    entries = len(namespace.journal)
+    for _ in range(2):
+        await cluster.rise.before_serving()
+    assert namespace.journal[entries:] == [FeatureLevelEntry(8)]
+
+
+@pytest.mark.parametrize("third", [6, None])
+async def test_a_leader_ends_rather_than_a_majority_of_older_masters(namespace: Namespace, third: int | None) -> None:
+    """One upgraded master would stop the whole cluster, with no way back."""
+    namespace.emit(FeatureLevelEntry(6))
+    cluster = Cluster(namespace, {"m2:1": 6, "m3:1": third})
+    with pytest.raises(ConfigurationError, match=r"masters at m2:1.* do not support level 8\. Stop all masters"):
+        await cluster.rise.before_serving()
+    assert cluster.rise.level() == 6
+
+
 # --- the state -----------------------------------------------------------------------------------------------------
 
 
 def test_features_are_on_from_their_level_on(namespace: Namespace) -> None:
     with namespace.store.read() as tx:
-        assert not features.is_on(tx, Feature.LEVELS)
-        assert "feature level 1" in features.why_off(Feature.LEVELS)
+        assert not features.is_on(tx, Feature.EXTENSIONS)
+        assert "feature level 8" in features.why_off(Feature.EXTENSIONS)
     with namespace.batch() as context:
-        context.emit(FeatureLevelEntry(1))
+        context.emit(FeatureLevelEntry(8))
     with namespace.store.read() as tx:
-        assert features.is_on(tx, Feature.LEVELS)
+        assert features.is_on(tx, Feature.EXTENSIONS)
 
 
 def test_a_journal_of_a_newer_version_is_refused_by_its_level(namespace: Namespace) -> None:
@@ -229,7 +258,7 @@ def test_a_journal_of_a_newer_version_is_refused_by_its_level(namespace: Namespa
 def test_a_backup_has_no_level(namespace: Namespace) -> None:
     """Official masters read our backups, and end at an entry that they do not know."""
     with namespace.batch() as context:
-        context.emit(FeatureLevelEntry(1))
+        context.emit(FeatureLevelEntry(8))
     with namespace.store.read() as tx:
         assert not any(isinstance(entry, FeatureLevelEntry) for entry in entries_of(tx))
 

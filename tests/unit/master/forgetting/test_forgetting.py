@@ -49,7 +49,7 @@ def _only_the_test_takes_steps(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @asynccontextmanager
 async def listed(
-    bucket: MemoryBucket, age: str = "immutable", budget: int = 1, level: int = 4
+    bucket: MemoryBucket, age: str = "immutable", budget: int = 1, level: int = 8
 ) -> AsyncIterator[Harness]:
     """Run a master that has an inode for everything in a bucket."""
     disk = bucket.disk(**{BUDGET: str(budget), GRACE: f"{GRACE_MS}ms", "alluxio.underfs.metadata.max.age": age})
@@ -167,8 +167,8 @@ async def test_attributes_from_the_bucket_neither_keep_nor_release_a_file() -> N
 
 async def test_inodes_of_older_versions_stay_and_backups_have_no_new_entries() -> None:
     bucket = MemoryBucket(KEYS)
-    async with listed(bucket, level=3) as cluster:
-        await cluster.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(4)))
+    async with listed(bucket, level=0) as cluster:
+        await cluster.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(8)))
         bucket.store("new")
         await cluster.names("/", recursive=True, interval_ms=0)
         with cluster.store.read() as tx:

@@ -97,7 +97,7 @@ async def test_a_new_leader_continues_where_the_journal_is(workers: Workers, mon
 async def test_the_level_rises_while_a_load_runs(workers: Workers) -> None:
     """Its record has the form of 2.9 until then, and official masters must not meet another one."""
     disk = Disk()
-    disk.feature_level = 1
+    disk.feature_level = 0
     async with disk.master() as workers.cluster:
         cluster = workers.cluster
         await cluster.worker()
@@ -105,12 +105,12 @@ async def test_the_level_rises_while_a_load_runs(workers: Workers) -> None:
         workers.goes_on.clear()
         jobs = cluster.master.jobs
         number = await jobs.submit_job(OWNER, JobRequest(kind=JobKind.LOAD, path="/a", verifies=True))
-        with pytest.raises(FailedPrecondition, match="needs feature level 2, which some masters do not support yet"):
+        with pytest.raises(FailedPrecondition, match="needs feature level 8, which some masters do not support yet"):
             await jobs.submit_job(OWNER, JobRequest(kind=JobKind.LOAD, path="/a/f000", name_pattern="x"))
         await until(lambda: bool(workers.calls))
         with disk.store.read() as tx:
             assert [entry.load_path for _, entry in tx.scan(LOAD_JOBS)] == ["/a"]
-        await cluster.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(2)))
+        await cluster.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(8)))
         workers.goes_on.set()
         assert (await jobs.job_ended(OWNER, number, timeout_s=30)).state is JobState.SUCCEEDED
     async with disk.master() as workers.cluster:

@@ -114,7 +114,7 @@ class Site:
 
 
 @asynccontextmanager
-async def new_site(mode: int = 0o755, level: int = Feature.FOLDER_LEASES.level) -> AsyncIterator[Site]:
+async def new_site(mode: int = 0o755, level: int = Feature.EXTENSIONS.level) -> AsyncIterator[Site]:
     bucket = MemoryBucket(f"data/set/{name}" for name in NAMES)
     (disk := bucket.disk()).feature_level = level
     with patch.object(bucket, "permissions", AsyncMock(return_value=Permissions("account", "account", mode))):
@@ -161,8 +161,8 @@ SETTINGS: dict[str, Callable[[Harness, str], Awaitable[object]]] = {
 
 
 async def test_nothing_is_leased_while_a_master_would_not_claim_it() -> None:
-    async with new_site(level=Feature.FOLDER_LEASES.level - 1) as site:
-        assert await site.ask("a") == pb.Opening(isLeased=False)
+    async with new_site(level=0) as site:
+        assert await site.ask("a") is None
         assert not site.covered() and not site.catalog.containers
 
 

@@ -18,7 +18,6 @@ from pyalluxio.master.namespace.storage.storage_findings import Wanted
 from pyalluxio.master.ops import object_attributes
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.rpc.files import lease_service
-from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.attributes import AS_OF
 from pyalluxio.wire.auth.sasl import Identity
@@ -410,14 +409,14 @@ async def test_folders_and_odd_paths() -> None:
 
 @pytest.mark.parametrize("why", ["property", "audit log", "older master", "age 0", "full table"])
 async def test_no_answers(why: str, tmp_path: Any) -> None:
-    """Opens would be missing in the audit log, and a leader of 0.3 would change files without a recall."""
+    """Opens would be missing in the audit log, and an official leader would change files without a recall."""
     disk = Disk(
         alluxio__master__read__leases__enabled=str(why != "property"),
         alluxio__master__audit__logging__enabled=str(why == "audit log"),
         alluxio__logs__dir=str(tmp_path),
     )
     if why == "older master":
-        disk.feature_level = Feature.LEASES.level - 1
+        disk.feature_level = 0
     async with leasing(disk, size_bytes=1 if why == "full table" else 1 << 20) as (cluster, [holder]):
         paths = await cached(cluster, holder, **({MAX_AGE: "0"} if why == "age 0" else {}))
         for _ in range(5):

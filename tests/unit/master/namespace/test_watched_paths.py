@@ -78,10 +78,10 @@ async def test_official_masters_meet_no_sync_point_that_stops_them() -> None:
     disk.feature_level = 0
     async with disk.master() as cluster:
         await cluster.mkdir("/d")
-        with pytest.raises(FailedPrecondition, match="needs feature level 1"):
+        with pytest.raises(FailedPrecondition, match="needs feature level 8"):
             await start(cluster, "/d")
         assert await points(cluster) == {}
-    disk.feature_level = 1
+    disk.feature_level = 8
     async with disk.master() as cluster:
         await start(cluster, "/d")
         assert list(await points(cluster)) == ["/d"]

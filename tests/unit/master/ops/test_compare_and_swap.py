@@ -84,10 +84,10 @@ async def test_one_of_two_wins_wherever_the_leader_dies() -> None:
 async def test_refused_while_an_older_master_may_lead() -> None:
     """That one would replace any file. Nothing is left behind, even where the path is free."""
     disk = Disk()
-    disk.feature_level = 2
+    disk.feature_level = 0
     async with disk.master() as cluster:
         old = await cluster.through_file("/f")
-        with pytest.raises(Unimplemented, match="feature level 3"):
+        with pytest.raises(Unimplemented, match="feature level 8"):
             await written(cluster, old.fileId, b"new")
         assert await lengths(cluster) == (5, 5)
         await cluster.delete("/f")

@@ -174,11 +174,9 @@ def md5_of(data: bytes) -> str:
 
 @pytest.mark.usefixtures("md5_hashes")
 @pytest.mark.parametrize("stored", ["ours", "theirs", "an equal older one"])
-@pytest.mark.parametrize("level", [3, 4])
-async def test_an_announced_object_is_known_after_worker_and_leader_died_together(stored: str, level: int) -> None:
+async def test_an_announced_object_is_known_after_worker_and_leader_died_together(stored: str) -> None:
     """Their host lost power. Deleting the incomplete file made its object appear, without its attributes."""
     disk = Disk()
-    disk.feature_level = level
     async with disk.master() as cluster:
         put = await Put.cached(cluster)
         if stored == "an equal older one":

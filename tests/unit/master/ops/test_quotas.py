@@ -121,9 +121,9 @@ async def test_only_superusers_manage_quotas_and_bad_requests_change_nothing(sit
 
 async def test_a_quorum_with_older_masters_takes_no_quota() -> None:
     disk = Disk()
-    disk.feature_level = 2
+    disk.feature_level = 0
     async with disk.master() as cluster:
-        with pytest.raises(FailedPrecondition, match="feature level 3"):
+        with pytest.raises(FailedPrecondition, match="feature level 8"):
             await Site(cluster).set("ann", cachedBytes=1)
 
 

@@ -251,10 +251,10 @@ def test_persisted_source_moves_in_the_under_storage_first(namespace: Namespace)
 @pytest.mark.parametrize(
     ("old_mode", "level", "fingerprint", "permissions"),
     [
-        (0o600, 1, "old", ("root", 0)),
+        (0o600, 8, "old", ("root", 0)),
         (0o600, 0, "old", ("root", 0)),
-        (0o600, 1, "", ("root", 0)),
-        (0o644, 1, "old", ("bob", 0o640)),
+        (0o600, 8, "", ("root", 0)),
+        (0o644, 8, "old", ("bob", 0o640)),
         (0o644, 0, "", ("bob", 0o640)),
     ],
 )

@@ -279,14 +279,10 @@ async def test_attributes_do_not_replace_permissions(site: Harness) -> None:
         await site.set("/top/mine", user="eve", persisted=True)
 
 
-@pytest.mark.parametrize(
-    ("path", "feature"), [("/top/hers", Feature.CREDENTIALS), (beside("/top/hers", 7), Feature.TEMPORARY_CONTENT)]
-)
-async def test_a_writer_cannot_complete_a_file_with_the_object_of_another(
-    site: Harness, path: str, feature: Feature
-) -> None:
+@pytest.mark.parametrize("path", ["/top/hers", beside("/top/hers", 7)])
+async def test_a_writer_cannot_complete_a_file_with_the_object_of_another(site: Harness, path: str) -> None:
     """Whoever may write in a folder would own, and so read, each stored file in it that the cluster has not loaded."""
-    await site.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(feature.level)))
+    await site.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(Feature.EXTENSIONS.level)))
     file_id = (await site.create(path, user="eve", write_type=THROUGH)).fileId
     await site.ufs.put(f"/data{path}", b"private")
     for length in (7, -1):
@@ -428,7 +424,7 @@ async def test_a_revocation_cancels_the_jobs_of_a_credential_and_an_expiry_does_
     running, stopped = JobState.CREATED, JobState.STOPPED
     async with disk.master() as workers.cluster:
         site = workers.cluster
-        await site.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(Feature.CREDENTIALS.level)))
+        await site.master.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(Feature.EXTENSIONS.level)))
         await stored_files(disk, "a", 4)
         await site.names("/a")
         kept, lost = (Identity(OWNER, OWNER, CERTIFICATE, credential=serial, expires_ms=2**60) for serial in "AB")

@@ -13,7 +13,6 @@ from pyalluxio.master.ops.live_writers import SILENT_MS
 from pyalluxio.master.rpc.files.session_service import SessionService
 from pyalluxio.master.sessions import leftovers, locks
 from pyalluxio.master.sessions.silence import ROUNDS
-from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -112,9 +111,9 @@ async def test_bad_ranges_and_too_many_locks_are_refused(monkeypatch: pytest.Mon
 async def test_nothing_is_journaled_below_the_feature_level() -> None:
     """An older master would stop at the entry."""
     disk = Disk()
-    disk.feature_level = Feature.SESSIONS.level - 1
+    disk.feature_level = 0
     async with disk.master() as cluster:
-        with pytest.raises(Unimplemented, match="feature level 5"):
+        with pytest.raises(Unimplemented, match="feature level 8"):
             await Caller(cluster).open()
         assert not (await begin(cluster, "/f", session=pb.Session(id=7))).sessionRenewalMs
 

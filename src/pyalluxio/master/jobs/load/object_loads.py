@@ -107,7 +107,7 @@ class ObjectLoads:
         while True:
             try:
                 with self._master.view() as context:
-                    return features.is_on(context.tx, features.Feature.FOLDER_LEASES)
+                    return features.is_on(context.tx, features.Feature.EXTENSIONS)
             except NotLeader:
                 await leads_again(self._master)
 

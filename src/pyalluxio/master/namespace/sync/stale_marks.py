@@ -43,7 +43,7 @@ class StaleMarks:
         """Make the next access to a path, or to one above or below it, compare it regardless of its age."""
 
         def emit(context: OpContext) -> None:
-            if features.is_on(context.tx, features.Feature.INHERITED_AGES):
+            if features.is_on(context.tx, features.Feature.EXTENSIONS):
                 context.emit(stale_entry(path))
             _store(context, path)
 

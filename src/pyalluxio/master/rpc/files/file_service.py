@@ -156,10 +156,10 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         with self._master.view(call.user) as context:
             create_file.check_limits(context, creation, writer.length_bytes)
             requests.limit_mode(context, creation, request.options)
-            publishes_once = features.is_on(context.tx, features.Feature.PUBLICATIONS)
-            if request.options.HasField("session") and features.is_on(context.tx, features.Feature.SESSIONS):
+            has_extensions = features.is_on(context.tx, features.Feature.EXTENSIONS)
+            if request.options.HasField("session") and has_extensions:
                 creation.session = requests.session_of(request.options.session, call.user)
-            is_append = request.options.HasField("appenderId") and features.is_on(context.tx, features.Feature.APPENDS)
+            is_append = request.options.HasField("appenderId") and has_extensions
         if creation.write_type.is_through or creation.write_type.is_async:
             object_options.require_new_objects(self._master, creation.path)
         if creation.xattr:
@@ -193,7 +193,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if self._hides_passwords(call):
             reply.fileInfo.ufsPath = shown_uri(reply.fileInfo.ufsPath)
         if creation.write_type.is_through:
-            reply.publishesOnce = publishes_once
+            reply.publishesOnce = has_extensions
         if writer.if_file_id is not None:
             reply.knowsIfFileId = True
         if reply.isDeferred and creation.write_type.is_through:
@@ -495,7 +495,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         left = None if file_id is None else self._left_by(file_id, wanted)
         if wanted.is_key:
             with self._master.view(call.user) as context:
-                wanted.is_key = features.is_on(context.tx, features.Feature.DELETED_KEYS)
+                wanted.is_key = features.is_on(context.tx, features.Feature.EXTENSIONS)
         async with self._unseen.deleting(wanted):
             if wanted.is_key:
                 await empty_prefixes.delete_key(self._master, call.user, wanted)

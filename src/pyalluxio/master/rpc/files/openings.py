@@ -74,10 +74,9 @@ class Openings:
         fence, reply, budget, size_bytes = self._master.pipeline.fence(), pb.OpenResponse(), LoopBudget(STEP_FILES), 0
         arrived_s, reply.leadership = self._now_s(), self._recalls.ledger.leadership
         with self._master.view() as context:
-            if not (self._supply.is_enabled and features.is_on(context.tx, features.Feature.OPENINGS)):
+            if not (self._supply.is_enabled and features.is_on(context.tx, features.Feature.EXTENSIONS)):
                 raise Unimplemented("This cluster has no leases. Readers have to ask the leader.")
             mounts = context.mounts
-            request.ownsObjects &= features.is_on(context.tx, features.Feature.FOLDER_LEASES)
         offers: dict[str, Offer] = {}
         new_folders: list[str] = []
         permits = {(each.user, each.acls) for each in request.questions if each.acls}

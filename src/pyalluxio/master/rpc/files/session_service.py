@@ -50,8 +50,8 @@ class SessionService:
     async def open_session(self, request: pb.OpenSessionRequest, call: Call) -> pb.OpenSessionResponse:
         session, counts = session_of(request.session, call.user), self._sessions.counts
         with self._master.view(call.user) as context:
-            if not features.is_on(context.tx, Feature.SESSIONS):
-                raise Unimplemented(features.why_off(Feature.SESSIONS))
+            if not features.is_on(context.tx, Feature.EXTENSIONS):
+                raise Unimplemented(features.why_off(Feature.EXTENSIONS))
             is_new = not epoch_of(context.tx, session.id)
         if is_new and counts[session.user] >= SESSIONS_OF_USER_MAX:
             raise ResourceExhausted(f"{session.user} has {SESSIONS_OF_USER_MAX} sessions, the limit; end some mounts.")

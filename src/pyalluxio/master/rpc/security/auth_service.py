@@ -122,7 +122,7 @@ async def write_credentials(file_system: FileSystemMaster, call: Call, operation
     """Run an operation. A new cluster reaches the feature level for it a second after it begins to serve."""
     async for _ in Retry(LEVEL_WAIT):
         with file_system.view(call.user) as context:
-            if is_on(context.tx, Feature.CREDENTIALS):
+            if is_on(context.tx, Feature.EXTENSIONS):
                 break
     return await file_system.write(call.user, operation)
 
