@@ -13,6 +13,7 @@ import pyalluxio
 from pyalluxio.master.backup.restore import SOURCE
 from tests.peer import official
 from tests.peer.shells import OfficialShells
+from tests.support.configuration import MAX_AGE, ROOT_UFS
 from tests.support.e2e import cluster
 from tests.support.scale import rounds
 
@@ -116,7 +117,8 @@ def test_a_namespace_moves_by_backups_in_both_directions(shells: OfficialShells,
         before = told(shells, first.properties)
         assert len(before) > 2 * FILES
         file = backup(shells, first.properties, tmp_path / "from_theirs")
-    properties = {"alluxio.master.mount.table.root.ufs": str(first.ufs), SOURCE: str(file), **NO_SAFE_MODE}
+    # The default age, instead of the tests' option for the root, which `mount` would show.
+    properties = {ROOT_UFS: str(first.ufs), MAX_AGE: "60s", SOURCE: str(file), **NO_SAFE_MODE}
     with cluster.running(tmp_path / "ours", workers=0, master=properties) as ours:
         assert told(shells, ours.client) == before
         file = backup(shells, ours.client, tmp_path / "from_ours")
