@@ -11,6 +11,8 @@ from pyalluxio.schemes import is_bucket
 ROOT_UFS = "alluxio.master.mount.table.root.ufs"
 MAX_AGE = "alluxio.underfs.metadata.max.age"
 ASYNCHRONOUS = {"alluxio.user.file.writetype.default": "ASYNC_THROUGH"}
+# What an installation has. Unless a test gives these, its cluster is asynchronous, and has an `unsynced_root`.
+USERS_DEFAULTS = {"alluxio.user.file.writetype.default": "CACHE_THROUGH", MAX_AGE: "60s"}
 
 
 def unsynced_root(master: Mapping[str, str]) -> dict[str, str]:

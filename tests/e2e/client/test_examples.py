@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.peer import spark
+from tests.support.configuration import USERS_DEFAULTS
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
 from tests.support.e2e.released import client_properties
@@ -40,7 +41,7 @@ def program(page: str, heading: str) -> str:
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with cluster.running(tmp_path_factory.mktemp("examples")) as started:
+    with cluster.running(tmp_path_factory.mktemp("examples"), master=USERS_DEFAULTS) as started:
         site = started.folder / "conf/alluxio-site.properties"
         site.parent.mkdir()
         site.write_text("".join(f"{key}={value}\n" for key, value in started.client.items()))
@@ -82,7 +83,7 @@ def test_python_client(running: Cluster) -> None:
 
 
 def test_concepts(running: Cluster, tmp_path: Path) -> None:
-    """A user sets a folder's write type as the page shows, and its files are still stored in the background."""
+    """A user sets a folder's write type as the page shows, and `close` still waits for the storage."""
     command = tmp_path / "bin/alluxio"
     command.parent.mkdir()
     command.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m pyalluxio "$@"\n')
@@ -99,8 +100,9 @@ def test_concepts(running: Cluster, tmp_path: Path) -> None:
     (for_a_folder,) = pages.blocks((OPERATE.parent / "concepts.md").read_text())
     typed(for_a_folder.text)
     with running.file_system() as fs:
-        fs.write_bytes("/raw/important/result", b"42", recursive=True)
-        assert fs.get_status("/raw/important/result").is_persisted
+        for path, state in {"/raw/checkpoints/last": "TO_BE_PERSISTED", "/raw/result": "PERSISTED"}.items():
+            fs.write_bytes(path, b"42", recursive=True, persistence_wait_ms=3_600_000)
+            assert fs.get_status(path).persistence_state == state
 
 
 def test_prefetching(running: Cluster) -> None:
