@@ -12,6 +12,7 @@ import pytest
 
 from pyalluxio import path as paths
 from pyalluxio.errors import (
+    DiskFull,
     FileDoesNotExist,
     InvalidArgument,
     InvalidPath,
@@ -256,6 +257,27 @@ async def test_a_bucket_that_throttles_hides_no_new_file(refused_count: int, lis
         master.clock.ms += listed_ms_ago
         bucket.requests, bucket.on_request = [], throttle
         assert bucket.store("d/new").length_bytes == await length(master, "/d/new", **OPENS[0])
+
+
+@pytest.mark.parametrize("other_count", [0, 30])
+async def test_a_full_disk_serves_no_replaced_file_beyond_its_age(other_count: int) -> None:
+    """Jobs got the old version for as long as the masters' disks were full. Unchanged files must stay readable."""
+    bucket = MemoryBucket(["d/erased", "d/replaced", "d/same", *(f"d/{number}" for number in range(other_count))])
+    async with bucket.disk().master() as master:
+        before = {path: await length(master, path) for path in await master.names("/d")}
+        master.journal.refuse = DiskFull("The disk is full.")
+        stored = bucket.store("d/replaced").length_bytes
+        bucket.remove("d/erased")
+        master.clock.ms += 61_000
+        for _ in range(3):
+            for path in before.keys() - {"/d/erased", "/d/replaced"}:
+                assert await length(master, path) == before[path]
+            with pytest.raises(DiskFull, match="has changed in its under storage"):
+                await length(master, "/d/replaced")
+            with pytest.raises((DiskFull, FileDoesNotExist)):
+                await master.status("/d/erased")
+        master.journal.refuse = None
+        assert await length(master, "/d/replaced") == stored != before["/d/replaced"]
 
 
 @pytest.mark.parametrize("key", ["d/new", "d/folder/new"])

@@ -134,6 +134,24 @@ class PathSync:
         if not health_at(self._master, path).is_away:  # an outage is logged once
             log.warning("Metadata of %s could not be compared with its under storage: %s", path, error)
 
+    async def require_same_file(self, path: str, wanted: Wanted, full: DiskFull) -> None:
+        """Refuse a read of a file whose replacement or deletion in the storage cannot be recorded.
+
+        full  of a comparison, which may have been about other files of its folder
+        """
+        known = self._master.inode_at(path)
+        if known is None or known.is_directory:
+            return
+        try:
+            found = await self._loader.status_of(path)
+        except StorageFailed as error:
+            wanted.note(error)
+            return
+        with self._master.view() as context:
+            change = sync_metadata.decide_path(context, path, found).change
+        if change in (Change.DELETE, Change.RELOAD):
+            raise DiskFull(f'"{path}" has changed in its under storage, and that cannot be recorded. {full}') from full
+
     def is_loaded(self, path: str, descendants: Descendants) -> bool:
         """Return whether a path and its `descendants` are certain to have been loaded from the storage before."""
         with self._master.view() as context:

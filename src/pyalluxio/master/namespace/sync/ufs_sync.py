@@ -16,7 +16,7 @@ from pyalluxio import path as paths
 from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.concurrency.retry import now_s
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, FileDoesNotExist, InvalidPath, NotLeader
+from pyalluxio.errors import AlluxioError, DiskFull, FileDoesNotExist, InvalidPath, NotLeader
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
@@ -207,6 +207,8 @@ class Metadata:
                 await self.revalidation.ensure(path, wanted, needed)
             except AlluxioError as error:
                 self.path_sync.bear(error, path, wanted, needed)
+                if isinstance(error, DiskFull) and wanted.is_read:
+                    await self.path_sync.require_same_file(path, wanted, error)
                 is_answered = False
         if needed is not Descendants.ALL:
             return is_answered
