@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pyalluxio.runtime import mountinfo
 from pyalluxio.ufs.local import host_mounts
 from pyalluxio.ufs.local.host_mounts import HostMount, is_same_mount
 
@@ -30,3 +31,11 @@ def test_the_table_of_mounts_is_read_once(monkeypatch: pytest.MonkeyPatch) -> No
     assert reads == 4
     assert [is_same_mount(path, "/data") for path in ("/data", "/data/x/y", "/database")] == [True, True, False]
     assert is_same_mount("/database", "/")
+
+
+def test_mount_points_may_have_any_name(tmp_path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The kernel escapes only four characters. A form feed counted as the end of a line, and no mount was found."""
+    monkeypatch.setattr(mountinfo, "FILE", tmp_path / "mountinfo")
+    mountinfo.FILE.write_bytes(b"7 1 0:9 / /a\\040b\x0c\xff rw shared:1 - tmpfs  rw\n")
+    assert mountinfo.read() == [("7", "0:9", "/a b\x0c\udcff", "tmpfs", "")]
+    assert host_mounts.is_mount_point("/a b\x0c\udcff")

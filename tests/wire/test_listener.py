@@ -131,7 +131,7 @@ async def test_a_grpc_connection_is_idle_only_without_calls() -> None:
 
 WITHOUT_DESCRIPTORS = """
 import contextlib, os, pathlib, resource, sys
-from pyalluxio.journal.disk.meta_file import replace_file
+from pyalluxio.runtime.durable import replace_file
 from pyalluxio.wire.server import open_files
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (64, 256))

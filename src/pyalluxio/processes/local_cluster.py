@@ -48,6 +48,7 @@ from pyalluxio.processes.proxy_address import PERSONAL
 from pyalluxio.processes.setup import format as formatting
 from pyalluxio.processes.setup import secure_files
 from pyalluxio.processes.share.settings import Share
+from pyalluxio.runtime import durable
 from pyalluxio.wire.auth.tls import KEY, SECURE, Tls
 
 HOST = "127.0.0.1"
@@ -80,9 +81,8 @@ PORT_KEYS = {
 LOCK = ".lock"
 CLUSTER_FILE = "cluster.json"
 UP_FILE = "up.json"
-NEW_SUFFIX = ".new"
 # Files that may remain if the starter is killed early.
-LEFTOVERS = frozenset({LOCK, CLAIM_FILE, CLUSTER_FILE + NEW_SUFFIX, UP_FILE, UP_FILE + NEW_SUFFIX})
+LEFTOVERS = frozenset({LOCK, CLAIM_FILE, CLUSTER_FILE + durable.DRAFT_SUFFIX, UP_FILE, UP_FILE + durable.DRAFT_SUFFIX})
 
 TLS_PREFIX = "alluxio.network.tls."
 PROXY_HOST, PROXY_PORT = "alluxio.proxy.web.hostname", "alluxio.proxy.web.port"
@@ -427,7 +427,7 @@ class LocalCluster:
             # Older versions find no "members", and so cannot start this host without its security.
             content |= {"version": SHARED_FORMAT_VERSION, "share": asdict(self.share), "own": content.pop("members")}
         # Written first: the next start can then create everything that is missing.
-        write_private(self.folder / CLUSTER_FILE, json.dumps(content, indent=2) + "\n")
+        durable.replace_file(self.folder / CLUSTER_FILE, f"{json.dumps(content, indent=2)}\n".encode(), mode=0o600)
         for folder in (self.conf, self.ufs, self.folder / "run"):
             make_folder(folder)
         lines = properties_file.write(each for each in self.client_properties().items() if each[1])
@@ -790,15 +790,3 @@ def remove_contents(folder: Path, *, whole: bool) -> None:
             child.unlink()
     if whole:
         folder.rmdir()
-
-
-def write_private(path: Path, text: str) -> None:
-    """Write a file atomically and durably, readable only by its user."""
-    temporary = path.with_name(path.name + NEW_SUFFIX)
-    temporary.unlink(missing_ok=True)
-    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    with os.fdopen(descriptor, "w") as file:
-        file.write(text)
-        file.flush()
-        os.fsync(descriptor)
-    temporary.replace(path)

@@ -24,6 +24,7 @@ import pytest
 from pyalluxio.fuse.kernel import mount_point, mount_table
 from pyalluxio.processes import mount_launch
 from pyalluxio.processes.local import proc
+from pyalluxio.runtime import mountinfo
 from tests.support.e2e.cluster import COMMAND_TIMEOUT_S, environment
 from tests.support.e2e.launching import LAUNCHER
 
@@ -123,8 +124,9 @@ class Host:
 
     def folders(self) -> list[Path]:
         """Return where the kernel has mounts that this host has made."""
-        table = mount_table.parse(Path(f"/proc/{self._holder_pid}/mountinfo").read_bytes())
-        return [Path(mount.folder) for mount in table if Path(mount.folder).is_relative_to(self.folder)]
+        table = mountinfo.parse(Path(f"/proc/{self._holder_pid}/mountinfo").read_bytes())
+        folders = [Path(mount.point) for mount in table if mount.kind == mount_table.TYPE]
+        return [folder for folder in folders if folder.is_relative_to(self.folder)]
 
     def states(self) -> dict[str, str]:
         """Return what `fuse list` reports of this host's mounts, by folder."""

@@ -8,6 +8,7 @@ from pyalluxio.errors import InvalidArgument
 from pyalluxio.fuse.kernel import mount_table
 from pyalluxio.fuse.kernel.mount_table import Mount
 from pyalluxio.fuse.kernel.options import MountOptions, parse
+from pyalluxio.runtime import mountinfo
 
 
 @pytest.mark.parametrize(
@@ -59,13 +60,15 @@ def test_other_users_never_get_the_rights_of_the_mounts_user() -> None:
     assert parse(["allow_other"]).kernel_checks_permissions
 
 
-def test_the_table_has_only_mounts_of_clusters() -> None:
+def test_the_table_has_only_mounts_of_clusters(tmp_path, monkeypatch) -> None:
     table = (
         b"22 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw\n"
         b"40 22 0:41 / /mnt/a\\040-\\040b rw,nosuid shared:2 master:3 - fuse.alluxio /my\\040data rw,user_id=0\n"
         b"41 22 0:42 / /mnt/c rw - fuse.sshfs host: rw\n"
     )
-    assert mount_table.parse(table) == [Mount("/my data", "/mnt/a - b", "0:41")]
+    monkeypatch.setattr(mountinfo, "FILE", tmp_path / "mountinfo")
+    mountinfo.FILE.write_bytes(table)
+    assert mount_table.mounts() == [Mount("/my data", "/mnt/a - b", "0:41")]
 
 
 def test_impersonation_leaves_the_kernel_nothing_to_share() -> None:

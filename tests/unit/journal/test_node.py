@@ -16,13 +16,14 @@ from tests.support.waiting import until
 from pyalluxio import errors
 from pyalluxio.ids import Index
 from pyalluxio.journal import driver
-from pyalluxio.journal.disk import disk, meta_file
+from pyalluxio.journal.disk import disk
 from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.journal.disk.log_store import LogStore
 from pyalluxio.journal.disk.meta_file import MetaFiles
 from pyalluxio.journal.node import CommittedEntry, EntryKind, JournalNode, JournalOptions, LogPosition, Role, RoleChange
 from pyalluxio.raft.messages import NO_INDEX, Peer
+from pyalluxio.runtime import durable
 
 ADDRESS = "127.0.0.1:19200"
 OPTIONS = JournalOptions(free_space_min_bytes=0)
@@ -288,17 +289,17 @@ async def test_a_start_on_a_full_disk_goes_on_once_there_is_space(
 ) -> None:
     """Term, vote and members must be written, too; a master that exits because of it finds the same full disk again."""
     failures = {"raft-meta": 2, "raft-meta.conf": 2}
-    real = meta_file.replace_file
+    real = durable.replace_file
 
     def replace_file(path: Path, content: bytes) -> None:
-        if failures[path.name] > 0:
+        if failures.get(path.name):
             failures[path.name] -= 1
             raise OSError(errno.ENOSPC, "No space left on device")
         real(path, content)
 
     member = Member(tmp_path)
     monkeypatch.setattr(driver, "DISK_FULL_RETRY_INTERVAL_S", 0.01)
-    monkeypatch.setattr(meta_file, "replace_file", replace_file)
+    monkeypatch.setattr(durable, "replace_file", replace_file)
     await member.start().leading()
     await until(lambda: member.entries)
     assert failures == {"raft-meta": 0, "raft-meta.conf": 0}

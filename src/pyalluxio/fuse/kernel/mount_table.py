@@ -5,11 +5,11 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
-import re
 import threading
 from pathlib import Path
 from typing import NamedTuple
 
+from pyalluxio.runtime import mountinfo
 from pyalluxio.wire.releases import UNSTATED
 
 TYPE = "fuse.alluxio"
@@ -36,17 +36,7 @@ class Mount(NamedTuple):
 
 def mounts() -> list[Mount]:
     """Return the mounts of clusters, the oldest first."""
-    return parse(Path("/proc/self/mountinfo").read_bytes())
-
-
-def parse(table: bytes) -> list[Mount]:
-    """Return the mounts of clusters in the text of a mountinfo file."""
-    found = []
-    for line in table.split(b"\n"):
-        mount, _, file_system = (part.split(b" ") for part in line.partition(b" - "))
-        if file_system[0] == TYPE.encode():
-            found.append(Mount(_unescaped(file_system[1]), _unescaped(mount[4]), mount[2].decode()))
-    return found
+    return [Mount(each.source, each.point, each.device) for each in mountinfo.read() if each.kind == TYPE]
 
 
 def at(folder: str) -> Mount | None:
@@ -111,7 +101,3 @@ def release_of(mount: Mount, state: str) -> str | None:
         return os.fsdecode(os.getxattr(mount.folder, RELEASE_ATTRIBUTE))
     except OSError as error:
         return UNSTATED if error.errno in (errno.EOPNOTSUPP, errno.ENODATA) else None
-
-
-def _unescaped(field: bytes) -> str:
-    return os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda match: bytes([int(match[1], 8)]), field))

@@ -11,8 +11,9 @@ from pathlib import Path
 
 from pyalluxio import errors
 from pyalluxio.journal.disk.folder import JournalFolder, make_folder
-from pyalluxio.journal.disk.meta_file import HARD_STATE_NAME, fsync_folder, hard_state_text, replace_file
+from pyalluxio.journal.disk.meta_file import HARD_STATE_NAME, hard_state_text
 from pyalluxio.raft.messages import HardState
+from pyalluxio.runtime import durable
 
 _NEW_SUFFIX = ".new"
 _OLD_SUFFIX = ".old"
@@ -70,12 +71,12 @@ def _replace(folder: JournalFolder) -> None:
                 shutil.rmtree(leftover)
         for name in ("current", "sm", "tmp"):
             make_folder(new / name)
-        replace_file(new / "current" / HARD_STATE_NAME, hard_state_text(HardState()).encode("latin-1"))
-        fsync_folder(new)
+        durable.replace_file(new / "current" / HARD_STATE_NAME, hard_state_text(HardState()).encode("latin-1"))
+        durable.sync(new)
         if is_locked:
             folder.path.rename(old)
         new.rename(folder.path)
-        fsync_folder(parent)
+        durable.sync(parent)
         if is_locked:
             shutil.rmtree(old)
     finally:

@@ -25,11 +25,12 @@ from pathlib import Path
 from pyalluxio import errors
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal.disk import record, segment
-from pyalluxio.journal.disk.meta_file import fsync_folder, read_values, replace_file
+from pyalluxio.journal.disk.meta_file import read_values
 from pyalluxio.journal.disk.segment import HEADER, Segment, SegmentName, TornTail, scan
 from pyalluxio.obs.histogram import Histogram
 from pyalluxio.raft.messages import NO_INDEX, NO_TERM, Configuration, Entry, EntryKind, LogPosition, within
-from pyalluxio.wire.server.open_files import using_reserve
+from pyalluxio.runtime import durable
+from pyalluxio.runtime.descriptor_reserve import using_reserve
 
 log = logging.getLogger(__name__)
 
@@ -173,7 +174,7 @@ class LogStore:
         # The oldest segment stays, perhaps empty: its name has the index at which the log continues.
         while len(self._segments) > 1 and self._segments[-1].first_index >= from_index:
             self._segments.pop().path.unlink()
-        fsync_folder(self._folder)
+        durable.sync(self._folder)
         if self._segments and self._segments[-1].last_index >= from_index:
             self._cut(self._segments[-1], from_index)
         self._forget_from(from_index)
@@ -197,7 +198,7 @@ class LogStore:
         oldest, self._segments = self._segments[:count], self._segments[count:]
         for each in oldest:
             each.path.unlink()
-        fsync_folder(self._folder)
+        durable.sync(self._folder)
         self._forget_before(self.first_index)
         return [each.path.name for each in oldest]
 
@@ -212,7 +213,7 @@ class LogStore:
         self._write_base(position)
         while self._segments:
             self._segments.pop().path.unlink()
-        fsync_folder(self._folder)
+        durable.sync(self._folder)
         self._term_runs, self._configurations = [], []
         self._cache, self._cache_bytes = [], 0
         self._last_commit_index = position.index
@@ -226,7 +227,7 @@ class LogStore:
     # --- loading ---------------------------------------------------------------------------------------------------
 
     def _load(self, on_damage: Callable[[errors.JournalCorrupt], None] | None) -> None:
-        fsync_folder(self._folder)  # a killed process may have left the name of a segment, or its vote, unsynced
+        durable.sync(self._folder)  # a killed process may have left the name of a segment, or its vote, unsynced
         self._read_base(on_damage)
         names = self._without_leftovers(
             sorted(
@@ -289,7 +290,7 @@ class LogStore:
         for name in reversed(leftovers):
             (self._folder / str(name)).unlink()
         if leftovers:
-            fsync_folder(self._folder)
+            durable.sync(self._folder)
         return [name for name in names if name not in leftovers]
 
     def _put_aside(self, names: list[SegmentName]) -> None:
@@ -303,8 +304,8 @@ class LogStore:
             old.unlink()
         for name in reversed(names):
             (self._folder / str(name)).rename(aside / str(name))
-        fsync_folder(aside)
-        fsync_folder(self._folder)
+        durable.sync(aside)
+        durable.sync(self._folder)
         log.error("Moved %d damaged journal segments to %s.", len(names), aside)
 
     def _take(self, scanned: segment.Scan) -> None:
@@ -375,7 +376,7 @@ class LogStore:
         fd = using_reserve(os.open, path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, FILE_MODE)
         try:
             segment.write_fully(fd, HEADER, 0)
-            fsync_folder(self._folder)
+            durable.sync(self._folder)
         except OSError:
             os.close(fd)
             raise
@@ -416,7 +417,7 @@ class LogStore:
             opened = self._folder / str(SegmentName(holder.first_index, None))
             holder.path.rename(opened)
             holder.path, holder.is_open = opened, True
-            fsync_folder(self._folder)
+            durable.sync(self._folder)
         self._fd = using_reserve(os.open, holder.path, os.O_RDWR | os.O_CLOEXEC)
         os.ftruncate(self._fd, offset)
         os.fsync(self._fd)
@@ -493,6 +494,6 @@ def write_base(folder: Path, position: LogPosition) -> None:
     path = folder / BASE_NAME
     if position.index == NO_INDEX:
         path.unlink(missing_ok=True)
-        fsync_folder(folder)
+        durable.sync(folder)
         return
-    replace_file(path, f"#pyalluxio\nterm={position.term}\nindex={position.index}\n".encode("latin-1"))
+    durable.replace_file(path, f"#pyalluxio\nterm={position.term}\nindex={position.index}\n".encode("latin-1"))

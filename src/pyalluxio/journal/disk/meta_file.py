@@ -11,7 +11,6 @@ All are replaced atomically: written to a new file, fsynced, renamed, and the fo
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 from pyalluxio import errors
@@ -19,7 +18,7 @@ from pyalluxio.conf import properties_file
 from pyalluxio.ids import Term
 from pyalluxio.journal.disk import record
 from pyalluxio.raft.messages import Configuration, Entry, EntryKind, HardState, PeerId, Restore
-from pyalluxio.wire.server.open_files import using_reserve
+from pyalluxio.runtime import durable
 
 HARD_STATE_NAME = "raft-meta"
 CONFIGURATION_NAME = "raft-meta.conf"
@@ -60,7 +59,7 @@ class MetaFiles:
 
     def write_hard_state(self, hard_state: HardState) -> None:
         """Replace term and vote; durable on return."""
-        replace_file(self._hard_state_path, hard_state_text(hard_state).encode("latin-1"))
+        durable.replace_file(self._hard_state_path, hard_state_text(hard_state).encode("latin-1"))
 
     def read_configuration(self) -> Configuration | None:
         """Return the last committed configuration, None if none was ever written. Raises JournalCorrupt."""
@@ -69,7 +68,7 @@ class MetaFiles:
 
     def write_configuration(self, entry: Entry) -> None:
         """Replace the configuration by that of a committed entry; durable on return."""
-        replace_file(self._configuration_path, record.to_proto(entry).SerializeToString())
+        durable.replace_file(self._configuration_path, record.to_proto(entry).SerializeToString())
 
     def read_restore(self) -> Restore | None:
         """Return the snapshot that was replacing the log when the member stopped, if any. Raises JournalCorrupt."""
@@ -82,12 +81,12 @@ class MetaFiles:
         """Record that a snapshot is about to replace the log; durable on return."""
         position = restore.position
         entry = Entry(position.term, position.index, EntryKind.CONFIGURATION, configuration=restore.configuration)
-        replace_file(self._restore_path, record.to_proto(entry).SerializeToString())
+        durable.replace_file(self._restore_path, record.to_proto(entry).SerializeToString())
 
     def clear_restore(self) -> None:
         """Delete that record; durable on return."""
         self._restore_path.unlink(missing_ok=True)
-        fsync_folder(self._restore_path.parent)
+        durable.sync(self._restore_path.parent)
 
     @property
     def is_joining(self) -> bool:
@@ -96,12 +95,12 @@ class MetaFiles:
 
     def begin_joining(self) -> None:
         """Record that the log will be that of a newcomer; durable on return."""
-        replace_file(self._joining_path, b"")
+        durable.replace_file(self._joining_path, b"")
 
     def end_joining(self) -> None:
         """Delete that record; durable on return."""
         self._joining_path.unlink(missing_ok=True)
-        fsync_folder(self._joining_path.parent)
+        durable.sync(self._joining_path.parent)
 
 
 def _read_entry(path: Path) -> Entry | None:
@@ -130,23 +129,3 @@ def read_values(path: Path) -> dict[str, str]:
         return {entry.key: entry.value for entry in properties_file.parse(path.read_text("latin-1"), str(path))}
     except errors.ConfigurationError as error:
         raise errors.JournalCorrupt(f"{error} Restore a copy of the file.") from error
-
-
-def replace_file(path: Path, content: bytes) -> None:
-    """Replace the content of `path` atomically: a crash leaves the old or the new one."""
-    beside = path.with_name(path.name + ".tmp")
-    with using_reserve(beside.open, "wb") as file:
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    beside.replace(path)
-    fsync_folder(path.parent)
-
-
-def fsync_folder(folder: Path) -> None:
-    """Make the entries of a folder durable."""
-    fd = using_reserve(os.open, folder, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(fd)
-    finally:
-        os.close(fd)

@@ -22,9 +22,10 @@ from pyalluxio.errors import JournalCorrupt
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal.disk.folder import make_folder
 from pyalluxio.journal.disk.log_store import BASE_NAME, write_base
-from pyalluxio.journal.disk.meta_file import fsync_folder, read_values
+from pyalluxio.journal.disk.meta_file import read_values
 from pyalluxio.journal.disk.segment import SegmentName, scan_intact
 from pyalluxio.raft.messages import NO_INDEX, NO_TERM, LogPosition
+from pyalluxio.runtime import durable
 
 
 class Part(Struct, frozen=True):
@@ -84,24 +85,19 @@ def carry_out(current: Path, salvage: Salvage, aside: Path) -> None:
     for part in salvage.parts:
         if part.end_offset is not None:
             _cut(current, part, part.end_offset, aside)
-    fsync_folder(aside)
+    durable.sync(aside)
     write_base(current, salvage.base)
 
 
 def _cut(current: Path, part: Part, end_offset: int, aside: Path) -> None:
     path = current / str(part.name)
     shutil.copyfile(path, aside / path.name)
-    _fsync(aside / path.name)
+    durable.sync(aside / path.name)
     opened = current / str(SegmentName(part.name.first_index, None))
     path.rename(opened)
     os.truncate(opened, end_offset)
-    _fsync(opened)
-    fsync_folder(current)
-
-
-def _fsync(path: Path) -> None:
-    with path.open("rb") as file:
-        os.fsync(file.fileno())
+    durable.sync(opened)
+    durable.sync(current)
 
 
 class _Run(Struct):

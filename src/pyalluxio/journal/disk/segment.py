@@ -27,8 +27,8 @@ from pyalluxio import errors
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal.disk import record
 from pyalluxio.raft.messages import Entry, EntryKind
+from pyalluxio.runtime.descriptor_reserve import using_reserve
 from pyalluxio.wire.blocks.frames import read_varint, varint
-from pyalluxio.wire.server.open_files import using_reserve
 
 HEADER = b"RaftLog1"
 IN_PROGRESS = "log_inprogress_"

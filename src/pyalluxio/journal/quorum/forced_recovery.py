@@ -27,7 +27,7 @@ from pyalluxio.ids import Index, Term
 from pyalluxio.journal.disk.disk import finish_restore
 from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.journal.disk.log_store import ASIDE_NAME, LogStore
-from pyalluxio.journal.disk.meta_file import MetaFiles, fsync_folder
+from pyalluxio.journal.disk.meta_file import MetaFiles
 from pyalluxio.journal.disk.recovery import prepare_to_join
 from pyalluxio.journal.disk.salvage import Salvage, carry_out, examine
 from pyalluxio.journal.disk.segment import SegmentName
@@ -43,6 +43,7 @@ from pyalluxio.raft.messages import (
     LogPosition,
     Peer,
 )
+from pyalluxio.runtime import durable
 
 
 class State(Protocol):
@@ -190,7 +191,7 @@ def force(plan: Plan, state: State = NO_STATE, witnesses: Witnesses = ASKING_JOU
                 f"The metadata store is no longer at entry {plan.applied.index}: run the command again."
             )
         journal.forced_mark.touch()
-        fsync_folder(journal.path)
+        durable.sync(journal.path)
         # The term first: a log must not be ahead of it. A crash in between leaves a term without votes, and a member
         # that does not vote if its log was, or is being, shortened; running this command again completes the change.
         meta.write_hard_state(HardState(plan.new_term, NO_PEER, is_recovering=is_recovering))

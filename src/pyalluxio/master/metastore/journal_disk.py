@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from pyalluxio.master.metastore.snapshots import Snapshots
 from pyalluxio.raft.messages import NO_INDEX
+from pyalluxio.runtime import mountinfo
 
 log = logging.getLogger(__name__)
 
@@ -100,8 +101,6 @@ def _percent(part: int, whole: int) -> float:
 
 def _device_at(mount_path: str) -> str:
     try:
-        lines = Path("/proc/self/mounts").read_text(errors="replace").splitlines()
+        return next((each.source for each in reversed(mountinfo.read()) if each.point == mount_path), "")
     except FileNotFoundError:
         return ""
-    # The last mount hides earlier ones.
-    return next((line.split()[0] for line in reversed(lines) if line.split()[1] == mount_path), "")

@@ -17,7 +17,7 @@ from pathlib import Path
 import google_crc32c
 
 from pyalluxio.errors import Unavailable
-from pyalluxio.wire.server.open_files import using_reserve
+from pyalluxio.runtime.descriptor_reserve import using_reserve
 
 PART_BYTES = 256 << 10
 FLUSH_BYTES = 16 << 20

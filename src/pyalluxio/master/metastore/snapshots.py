@@ -35,7 +35,8 @@ from pyalluxio.master.metastore.snapshot_numbers import SnapshotNumbers
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.state import features
 from pyalluxio.raft.messages import Configuration, LogPosition
-from pyalluxio.wire.server.open_files import using_reserve
+from pyalluxio.runtime import durable
+from pyalluxio.runtime.descriptor_reserve import using_reserve
 
 log = logging.getLogger(__name__)
 
@@ -125,7 +126,7 @@ class Snapshots:
     def sync(self) -> None:
         """Make durable what a killed process has published: the log is purged on the word of the newest snapshot."""
         if self._folder.is_dir():
-            _fsync(self._folder)
+            durable.sync(self._folder)
 
     def newest_folder(self) -> Path | None:
         """Return the folder of the newest complete snapshot."""
@@ -160,7 +161,7 @@ class Snapshots:
     def discard(self, snapshot: Snapshot) -> None:
         """Remove the newest snapshot: it is damaged, and must not be used."""
         (self._folder / _CURRENT).unlink(missing_ok=True)
-        _fsync(self._folder)
+        durable.sync(self._folder)
         shutil.rmtree(snapshot.folder, ignore_errors=True)
 
     def held(self, snapshot: Snapshot) -> Path | None:
@@ -228,25 +229,21 @@ class Snapshots:
         if known is not None and known.position == snapshot.position:
             # Replacing its folder would leave no snapshot for a short time. A start can use one without a description.
             if overwrites:
-                _write(snapshot.folder / _DESCRIPTION, snapshot.description())
+                durable.replace_file(snapshot.folder / _DESCRIPTION, snapshot.description())
                 (known.folder / _DESCRIPTION).unlink()
-                _fsync(known.folder)
+                durable.sync(known.folder)
                 for name in (_DATA, _DESCRIPTION):
                     (snapshot.folder / name).replace(known.folder / name)
-                    _fsync(known.folder)
+                    durable.sync(known.folder)
                 known = replace(snapshot, folder=known.folder)
             shutil.rmtree(snapshot.folder)
             return known
-        _write(snapshot.folder / _DESCRIPTION, snapshot.description())
-        _fsync(snapshot.folder)
+        durable.replace_file(snapshot.folder / _DESCRIPTION, snapshot.description())
         folder = self._folder / snapshot.name
         shutil.rmtree(folder, ignore_errors=True)
         snapshot.folder.rename(folder)
-        _fsync(self._folder)
-        current = self._folder / f"{_CURRENT}.tmp"
-        _write(current, f"{snapshot.name}\n".encode())
-        current.replace(self._folder / _CURRENT)
-        _fsync(self._folder)
+        durable.sync(self._folder)
+        durable.replace_file(self._folder / _CURRENT, f"{snapshot.name}\n".encode())
         for old in self._folder.glob(f"{_PREFIX}*"):
             if old.name != snapshot.name:
                 shutil.rmtree(old)
@@ -374,18 +371,3 @@ class Receiving:
         """Forget what was received. Idempotent; to be called after any failure."""
         self._data.close()
         shutil.rmtree(self._folder, ignore_errors=True)
-
-
-def _write(path: Path, content: bytes) -> None:
-    with using_reserve(path.open, "wb") as file:
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-
-
-def _fsync(path: Path) -> None:
-    descriptor = using_reserve(os.open, path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)

@@ -34,7 +34,7 @@ from pyalluxio.master.metastore.table_codec import CODECS, TEXT_BYTES_MAX
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import COUNTERS, EDGES, INODES, MOUNTS, TABLES, StoreFailed, Table
 from pyalluxio.runtime.bounded_map import BoundedMap
-from pyalluxio.wire.server.open_files import using_reserve
+from pyalluxio.runtime.descriptor_reserve import using_reserve
 
 K = TypeVar("K")
 V = TypeVar("V")

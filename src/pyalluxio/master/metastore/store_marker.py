@@ -15,11 +15,11 @@ from __future__ import annotations
 
 import errno
 import json
-import os
 from enum import Enum
 from pathlib import Path
 
-from pyalluxio.wire.server.open_files import using_reserve
+from pyalluxio.runtime import durable
+from pyalluxio.runtime.descriptor_reserve import using_reserve
 
 FILE_NAME = "marker.json"
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
@@ -86,29 +86,16 @@ class StoreMarker:
     def _write(self, state: str) -> None:
         self._folder.mkdir(mode=0o750, parents=True, exist_ok=True)
         text = json.dumps({"state": state, "boot_id": self._boot_id, "device": self._device()})
-        temporary = self._path.with_suffix(".tmp")
         try:
-            _write_durably(temporary, "w", text)
+            durable.replace_file(self._path, f"{text}\n".encode())
         except OSError as error:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT) or not self._path.exists():
                 raise
             # A master must start on a full disk, too. Writing in place needs no space, and is safe: the text is less
             # than a sector, and a marker that cannot be parsed is not trusted.
-            _write_durably(self._path, "r+", text.ljust(self._path.stat().st_size - 1))
-            return
-        temporary.replace(self._path)
-        folder = using_reserve(os.open, self._folder, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
-
-
-def _write_durably(path: Path, mode: str, line: str) -> None:
-    with using_reserve(path.open, mode) as file:
-        file.write(line + "\n")
-        file.flush()
-        os.fsync(file.fileno())
+            with using_reserve(self._path.open, "r+") as file:
+                file.write(text.ljust(self._path.stat().st_size - 1) + "\n")
+            durable.sync(self._path)
 
 
 def read_boot_id() -> str:

@@ -10,7 +10,6 @@ FOLDER is `alluxio.security.certificates.dir`.
 from __future__ import annotations
 
 import os
-import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -18,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 from pyalluxio.conf import properties_file, site_file, text_file
 from pyalluxio.conf.loading import SITE_FILE
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.runtime import durable
 from pyalluxio.wire.auth import tls
 
 if TYPE_CHECKING:
@@ -73,18 +73,13 @@ def write_file(
     """
     try:
         file.parent.mkdir(folder_mode, parents=True, exist_ok=True)
-        descriptor, name = tempfile.mkstemp(prefix=f".{file.name}.", dir=file.parent)
-        try:
-            with os.fdopen(descriptor, "wb") as stream:
-                stream.write(content)
-                stream.flush()
-                if like is not None and (like.st_uid, like.st_gid) != (os.geteuid(), os.fstat(descriptor).st_gid):
-                    os.fchown(descriptor, like.st_uid, like.st_gid)
-                os.fchmod(descriptor, mode if like is None else like.st_mode & 0o777)
-                os.fsync(descriptor)
-            Path(name).replace(file)
-        finally:
-            Path(name).unlink(missing_ok=True)
+        durable.replace_file(
+            file,
+            content,
+            mode=mode if like is None else like.st_mode & 0o777,
+            owner=None if like is None else (like.st_uid, like.st_gid),
+            draft_suffix=f".{os.urandom(4).hex()}{durable.DRAFT_SUFFIX}",  # no lock keeps two commands apart
+        )
     except OSError as error:
         raise ConfigurationError(
             f"Cannot write {file}: {error.strerror}. Run this as a user who may write to {file.parent}."

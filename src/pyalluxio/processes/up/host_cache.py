@@ -63,6 +63,7 @@ from pyalluxio.processes.share.settings import MASTER, TLS_FOLDER, WORKER, Share
 from pyalluxio.processes.up import orphans, shared_cluster, spare_space, supervisor, write_types
 from pyalluxio.processes.up.settings import Plan, mount_options
 from pyalluxio.processes.up.storage import AGES, Storage
+from pyalluxio.runtime import durable
 from pyalluxio.ufs import nowhere
 from pyalluxio.ufs.local.host_mounts import file_system_type
 from pyalluxio.wire.key_folders import BOOKKEEPING
@@ -235,7 +236,7 @@ class HostCache:
         content["settings"] = {each: self.settings[each] for each in (*earlier, *self.folders)}
         more = {"folders": self.folders, "salt": self.salt, "credentials": self.credentials, "is_up": self.is_up}
         more |= {"machine_name": socket.gethostname(), "bound_host": self.bound_host}
-        local_cluster.write_private(self.folder / UP_FILE, json.dumps(content | more, indent=2) + "\n")
+        durable.replace_file(self.folder / UP_FILE, f"{json.dumps(content | more, indent=2)}\n".encode(), mode=0o600)
 
     # --- whose folder it is; see `reenrollment.py`
 
@@ -432,7 +433,7 @@ class HostCache:
         ).text()
         try:
             make_folder(Path(state_folder()))
-            local_cluster.write_private(Path(up_cluster.file_in(state_folder())), text)
+            durable.replace_file(Path(up_cluster.file_in(state_folder())), text.encode(), mode=0o600)
         except (OSError, StartFailed):
             self.report(f"Warning: {state_folder()} cannot be written; set XDG_STATE_HOME to a folder of your own.")
 

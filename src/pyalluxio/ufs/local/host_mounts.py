@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import select
 import time
 from collections.abc import Mapping
@@ -12,9 +11,8 @@ from threading import Lock
 from typing import NamedTuple
 
 from pyalluxio.path import parent
+from pyalluxio.runtime import mountinfo
 
-_SELF = Path("/proc/self")
-_ESCAPED = re.compile(r"\\([0-7]{3})")
 # Errors of a host without /proc. Others are raised: after a wrong "unknown", an unmounted disk looks like an empty one.
 _NO_TABLE = (FileNotFoundError, PermissionError)
 
@@ -35,7 +33,7 @@ def device_type(device: int) -> str:
     """Like `file_system_type`, for the device number of a status."""
     number = f"{os.major(device)}:{os.minor(device)}"
     try:
-        return next((fields[fields.index("-", 6) + 1] for fields in _lines() if fields[2] == number), "")
+        return next((each.kind for each in mountinfo.read() if each.device == number), "")
     except OSError:
         return ""
 
@@ -45,7 +43,7 @@ def mount_of(path: str) -> HostMount:
     # By the mount's id: on btrfs, the device number from `stat` differs from the table's.
     descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
     try:
-        facts = (_SELF / f"fdinfo/{descriptor}").read_text()
+        facts = Path(f"/proc/self/fdinfo/{descriptor}").read_text()
         mounts = _table()
     except _NO_TABLE:
         return HostMount()
@@ -93,7 +91,7 @@ class _MountPoints:
         if self._changes is not None:
             return bool(self._changes.poll(0))
         # Stays open: the kernel reports changes since the file was opened, or last polled.
-        descriptor = os.open(_SELF / "mountinfo", os.O_RDONLY | os.O_CLOEXEC)
+        descriptor = os.open(mountinfo.FILE, os.O_RDONLY | os.O_CLOEXEC)
         self._changes = select.poll()
         self._changes.register(descriptor, select.POLLPRI)
         return True
@@ -129,15 +127,4 @@ def _mount_point_of(path: str) -> str:
 
 def _table() -> dict[str, HostMount]:
     """Return the mounts of this process by their ids."""
-    found = {}
-    for fields in _lines():
-        point = fields[4]
-        if "\\" in point:
-            point = _ESCAPED.sub(lambda digits: chr(int(digits[1], 8)), point)
-        found[fields[0]] = HostMount(point, fields[fields.index("-", 6) + 1])
-    return found
-
-
-def _lines() -> list[list[str]]:
-    text = (_SELF / "mountinfo").read_text(encoding="utf-8", errors="surrogateescape")
-    return [line.split(" ") for line in text.splitlines()]
+    return {each.id: HostMount(each.point, each.kind) for each in mountinfo.read()}

@@ -5,25 +5,19 @@
 
 The kernel always hands out the lowest free number, so one new descriptor shows how full the table is. Ports stop
 accepting connections before the soft limit. The reserve lies above it, where no library or thread can get a descriptor
-by accident; the journal and the metastore reach it through `using_reserve`.
+by accident; the journal and the metastore reach it through `runtime/descriptor_reserve.py`.
 """
 
 from __future__ import annotations
 
-import errno
 import os
 import resource
-import threading
-from collections.abc import Callable
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
+
+from pyalluxio.runtime.descriptor_reserve import RESERVE_MAX
 
 SOFT_LIMIT_WANTED: Final = 65_536
-RESERVE_MAX: Final = 64
 FILES_ONLY_MAX: Final = 1024
-
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
-_changing_limit = threading.Lock()
 
 
 def raise_limit() -> int:
@@ -58,31 +52,3 @@ def has_room_for_connection(any_descriptor: int) -> bool:
     os.close(lowest_free)
     soft = limit()
     return lowest_free < soft - min(FILES_ONLY_MAX, soft // 8)
-
-
-def using_reserve(opener: Callable[_P, _T], /, *arguments: _P.args, **named: _P.kwargs) -> _T:
-    """Call a function that opens a file; if the process has no descriptor left, take one from the reserve.
-
-    The function may be called several times. Raises its errors, and EMFILE only if the reserve is used up, too.
-    """
-    try:
-        return opener(*arguments, **named)
-    except OSError as error:
-        if error.errno != errno.EMFILE:
-            raise
-        failure = error
-    with _changing_limit:
-        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-        end = soft + RESERVE_MAX if hard == resource.RLIM_INFINITY else min(hard, soft + RESERVE_MAX)
-        try:
-            # One at a time: while the limit is raised, other threads can take the new descriptors, too.
-            for raised in range(soft + 1, end + 1):
-                resource.setrlimit(resource.RLIMIT_NOFILE, (raised, hard))
-                try:
-                    return opener(*arguments, **named)
-                except OSError as error:
-                    if error.errno != errno.EMFILE:
-                        raise
-        finally:
-            resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-    raise failure
