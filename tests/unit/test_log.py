@@ -108,7 +108,7 @@ def test_files_are_kept_small(tmp_path: Path) -> None:
     assert all(file.stat().st_size <= 2_000 for file in files)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_settings_are_read(tmp_path: Path, encoding: str) -> None:
     """Saved by an editor on Windows, too."""
     path = tmp_path / "log.properties"

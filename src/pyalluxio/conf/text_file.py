@@ -1,4 +1,7 @@
-"""Reads the text files that users save, in the encodings that editors use: UTF-8, UTF-16, and lines in Latin-1."""
+"""Reads the text files that users save: UTF-8, or UTF-16 if a byte-order mark says so, as Windows writes it.
+
+Bytes that are not UTF-8 are read as Latin-1, since Java programs write properties that way.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +12,7 @@ from typing import NamedTuple
 from pyalluxio.conf.problem import Problem
 from pyalluxio.errors import ConfigurationError
 
-# The mark of UTF-32 begins with that of UTF-16, so it is compared first.
-_MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-_LINE = rb"[^\r\n]*(?:\r\n|\r|\n)?"
+_STRAY_BYTE = "[\udc80-\udcff]"  # as `surrogateescape` keeps it
 FILE_BYTES_MAX = 16 << 20
 
 
@@ -59,70 +55,45 @@ def decode(raw: bytes, file: str) -> Text:
 
     Raises:   ConfigurationError: they are not text.
     """
-    encoding = _wide_encoding(raw, file)
-    if not encoding:
-        try:
-            return Text(raw.decode("utf-8-sig"))
-        except UnicodeDecodeError:
-            return _line_by_line(raw.removeprefix(codecs.BOM_UTF8), file)
-    try:
-        return Text(raw.decode(encoding).removeprefix("\ufeff"))
-    except UnicodeDecodeError:
-        raise ConfigurationError(f"{file} is not a text file, or is damaged: save it as UTF-8.") from None
+    text = Text(for_editing(raw, file))
+    if text.content.isascii():
+        return text
+    content = re.sub(_STRAY_BYTE, _as_latin_1, text.content)
+    stray = [
+        number
+        for number, line in enumerate(text.lines, start=1)
+        if re.search(_STRAY_BYTE, line) and not line.lstrip().startswith("#")
+    ]
+    if not stray:
+        return Text(content)
+    others = f" So are {len(stray) - 1} more lines." if len(stray) > 1 else ""
+    warning = f"This line is not UTF-8 and is read as Latin-1.{others} Save the file as UTF-8."
+    return Text(content, (Problem(warning, where=f"{file}:{stray[0]}"),))
 
 
 def for_editing(raw: bytes, file: str) -> str:
     """Return the text of a file that is to be changed and written back with `errors="surrogateescape"`.
 
     Lines in Latin-1 then stay as they are, for Java programs. UTF-16 becomes UTF-8.
+
+    Raises:   ConfigurationError: the bytes are not text.
     """
-    return decode(raw, file).content if b"\0" in raw else raw.decode("utf-8-sig", "surrogateescape")
+    try:
+        if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+            content = raw.decode("utf-16").removeprefix("\ufeff")
+        else:
+            content = raw.decode("utf-8-sig", "surrogateescape")
+    except UnicodeDecodeError:
+        raise ConfigurationError(f"{file} is not a text file, or is damaged: save it as UTF-8.") from None
+    if "\0" in content:
+        line = content.count("\n", 0, content.index("\0")) + 1
+        raise ConfigurationError(
+            f"{file}:{line}: The file contains zero bytes, so it is damaged, in UTF-32, or in UTF-16 without a "
+            "byte-order mark: save it as UTF-8."
+        )
+    return content
 
 
-def _wide_encoding(raw: bytes, file: str) -> str:
-    """Return the encoding of a text whose characters take two or four bytes; "" for all others.
-
-    Raises:   ConfigurationError: neither, as after a power failure.
-    """
-    for mark, encoding in _MARKS:
-        if raw.startswith(mark):
-            return encoding
-    if b"\0" not in raw:
-        return ""
-    # Without a mark: of the two bytes of an ASCII character, one is zero.
-    first, second = raw[::2].count(0), raw[1::2].count(0)
-    if max(first, second) < len(raw) // 4 or min(first, second) > len(raw) // 8:
-        line = raw.count(b"\n", 0, raw.index(b"\0")) + 1
-        raise ConfigurationError(f"{file}:{line}: The file is damaged and contains zero bytes: write it again.")
-    return "utf-16-be" if first > second else "utf-16-le"
-
-
-def _line_by_line(raw: bytes, file: str) -> Text:
-    lines: list[str] = []
-    strange: list[int] = []
-    for number, line in enumerate(re.findall(_LINE, raw), start=1):
-        try:
-            lines.append(line.decode("utf-8"))
-        except UnicodeDecodeError:
-            lines.append(_mixed(line))
-            if not line.lstrip().startswith(b"#"):
-                strange.append(number)
-    if not strange:
-        return Text("".join(lines))
-    others = f" So are {len(strange) - 1} more lines." if len(strange) > 1 else ""
-    text = f"This line is not UTF-8 and is read as Latin-1.{others} Save the file as UTF-8."
-    return Text("".join(lines), (Problem(text, where=f"{file}:{strange[0]}"),))
-
-
-def _mixed(line: bytes) -> str:
-    """Return a line decoded as UTF-8 if possible, else as Windows editors encode Latin-1."""
-    text = ""
-    while line:
-        try:
-            return text + line.decode("utf-8")
-        except UnicodeDecodeError as error:
-            strange = line[error.start : error.end]
-            text += line[: error.start].decode("utf-8")
-            text += strange.decode("cp1252", "ignore") or strange.decode("latin-1")
-            line = line[error.end :]
-    return text
+def _as_latin_1(stray: re.Match[str]) -> str:
+    """Return the character of a byte in Latin-1, with the additions of Windows, such as the euro sign."""
+    return stray[0].encode(errors="surrogateescape").decode("cp1252", "replace")

@@ -19,7 +19,6 @@ from tests.support.configuration import conf_of
 WAYS: dict[str, Callable[[str], bytes]] = {
     "with a mark": lambda text: text.encode("utf-8-sig"),
     "by PowerShell": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
-    "UTF-16 without a mark": lambda text: text.encode("utf-16-be"),
     "a comment in Latin-1": lambda text: "# Zugänge für alle\n".encode("latin-1") + text.encode(),
     "carriage returns": lambda text: text.replace("\n", "\r").encode(),
     "two files joined": lambda text: b"".join(line.encode("utf-8-sig") for line in text.splitlines(keepends=True)),

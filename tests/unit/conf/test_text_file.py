@@ -20,14 +20,18 @@ TEXT = "a=Grüße\r\nb=2\n"
         pytest.param(TEXT.encode("utf-8-sig"), id="with a byte-order mark"),
         pytest.param(TEXT.encode("utf-16"), id="Windows' Unicode"),
         pytest.param(codecs.BOM_UTF16_BE + TEXT.encode("utf-16-be"), id="the same, the other way round"),
-        pytest.param(TEXT.encode("utf-16-le"), id="UTF-16 without a mark"),
-        pytest.param(TEXT.encode("utf-16-be"), id="UTF-16 without a mark, the other way round"),
-        pytest.param(TEXT.encode("utf-32"), id="UTF-32"),
     ],
 )
 def test_encodings(raw: bytes) -> None:
     """A file in an encoding that is not understood has no settings at all, and another cluster starts."""
     assert text_file.decode(raw, "f") == (TEXT, ())
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32"])
+def test_other_encodings_are_named(encoding: str) -> None:
+    """Read as UTF-8, they would have no known key."""
+    with pytest.raises(ConfigurationError, match=r"f:1: .* UTF-32, or in UTF-16 without a byte-order mark: save it as"):
+        text_file.decode(TEXT.encode(encoding), "f")
 
 
 def test_a_stray_byte_changes_one_line_alone() -> None:
@@ -56,7 +60,7 @@ def test_what_is_not_text_is_refused(tmp_path: Path) -> None:
     """A damaged file that reads as an empty one starts a cluster with defaults."""
     with pytest.raises(ConfigurationError, match="f is not a text file, or is damaged: save it as UTF-8"):
         text_file.decode(b"\xff\xfea\0=\0\x00\xd8", "f")
-    with pytest.raises(ConfigurationError, match="f:2: The file is damaged and contains zero bytes"):
+    with pytest.raises(ConfigurationError, match="f:2: The file contains zero bytes, so it is damaged"):
         text_file.decode(b"a=1\nb=" + b"\0" * 100, "f")
     with pytest.raises(ConfigurationError, match="Cannot read"):
         text_file.read(str(tmp_path))
