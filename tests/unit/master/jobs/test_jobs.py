@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -332,6 +333,18 @@ async def test_the_user_chooses_files_workers_and_copies(workers: Workers) -> No
             await jobs.submit_job(OWNER, JobRequest(kind=JobKind.LOAD, path="/b"))
         assert await jobs.cancel_job(OWNER, number)
         assert await jobs.submit_job(OWNER, JobRequest(kind=JobKind.LOAD, path="/b")) > number
+
+
+async def test_a_pattern_that_only_an_earlier_version_took_fails_its_job_alone(workers: Workers, monkeypatch) -> None:
+    """The leader finds it in the journal, and could start no job at all."""
+    async with Disk().master() as workers.cluster:
+        await workers.cluster.worker()
+        await stored_files(workers.cluster.disk, "a", 1)
+        jobs = workers.cluster.master.jobs
+        monkeypatch.setattr(jobs._kinds[JobKind.LOAD], "check", AsyncMock())
+        number = await jobs.submit_job(OWNER, JobRequest(kind=JobKind.LOAD, path="/a", name_pattern="a{1001}"))
+        info = await jobs.job_ended(OWNER, number, timeout_s=30)
+        assert info.state is JobState.FAILED and "is not supported" in info.problem
 
 
 async def test_every_worker_gets_a_copy(workers: Workers) -> None:

@@ -8,16 +8,19 @@ import re
 import time
 from collections.abc import AsyncGenerator, Iterator, Sequence
 
+import psutil
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.master.jobs.file_feed import SLICE_S, total
-from pyalluxio.master.jobs.load.name_pattern import STATES_KEPT_MAX, NamePattern
+from pyalluxio.master.jobs.load.name_pattern import NamePattern
 from pyalluxio.master.jobs.walk import Step
 
-atoms = st.sampled_from(["a", "b", ".", "[ab]", "[^a]", r"\d", r"\.", "1", r"\w"])
+atoms = st.sampled_from(
+    ["a", "b", ".", "[ab]", "[^a]", r"\d", r"\.", "1", r"\w", r"\W", r"\s", r"\D", r"[\w-]", r"[^\d\s]"]
+)
 patterns = st.recursive(
     atoms,
     lambda inner: st.one_of(
@@ -29,7 +32,7 @@ patterns = st.recursive(
 )
 
 
-@given(patterns, st.lists(st.text("ab1.x", max_size=6), max_size=10))
+@given(patterns, st.lists(st.text("ab1.x é٣日\n\u3000", max_size=6), max_size=10))
 def test_they_mean_what_pythons_mean(pattern: str, names: list[str]) -> None:
     """A file that is left out silently is missing when the training begins."""
     ours = NamePattern(pattern)
@@ -46,10 +49,12 @@ def test_no_pattern_takes_long() -> None:
 
 def test_a_pattern_takes_little_memory() -> None:
     """Almost every character leads to another large set of states: one job took hundreds of megabytes."""
-    pattern, some = NamePattern("(a|b)*a(a|b){120}|(.{0,400}y?)*z"), random.Random(1)
-    for _ in range(4):
-        pattern.matches("".join(some.choices("ab", k=250)))
-        assert sum(map(len, pattern._kept.values())) <= STATES_KEPT_MAX
+    some, before_bytes = random.Random(1), psutil.Process().memory_info().rss
+    for count in range(100, 130):
+        pattern = NamePattern(f"(a|b)*a(a|b){{{count}}}|(.{{0,400}}y?)*z")
+        for _ in range(10):
+            pattern.matches("".join(some.choices("ab", k=250)))
+    assert psutil.Process().memory_info().rss - before_bytes < 20 << 20
 
 
 async def test_other_calls_run_between_the_names() -> None:
@@ -77,15 +82,22 @@ async def test_other_calls_run_between_the_names() -> None:
     assert turns >= 5
 
 
-@pytest.mark.parametrize("pattern", ["(", ")", "*a", "a**", "[a", r"\1", r"a\b", "a{3,1}", "(?=a)", "a" * 501, "a\\"])
+@pytest.mark.parametrize("pattern", ["(", ")", "*a", "a**", "[a", r"\1", r"[\W]", "a{3,1}", "(?=a)", "a" * 501, "a\\"])
 def test_others_are_refused(pattern: str) -> None:
     with pytest.raises(InvalidArgument, match="name pattern"):
         NamePattern(pattern)
 
 
 def test_large_repetitions_are_refused() -> None:
-    with pytest.raises(InvalidArgument, match="more than 2,000 states"):
+    with pytest.raises(InvalidArgument, match="counts of up to 1,000"):
         NamePattern("((a{99}){99}){99}")
+    with pytest.raises(InvalidArgument, match="pattern too large"):
+        NamePattern(r"\w{1000}")
+    assert NamePattern(r"\w{1,255}").matches("é" * 255)
+
+
+def test_a_name_that_is_not_utf_8_does_not_end_the_job() -> None:
+    assert NamePattern("caf.").matches("caf\udce9")
 
 
 def test_anchors_are_allowed_at_the_ends() -> None:

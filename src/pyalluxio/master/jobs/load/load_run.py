@@ -134,7 +134,7 @@ class LoadRun:
         self._totals = totals
         self._path, self._user = record.path, user_of(record)
         self._request = request_of(record)
-        self._names = NamePattern(record.name_pattern) if record.name_pattern else None
+        self._names: NamePattern | None = None
         self._choice = WorkerChoice(self._request)
         now_ms = parts.master.clock.now_ms()
         holders_of = self._holders if record.copies > 1 else None
@@ -152,7 +152,7 @@ class LoadRun:
         self._comparison = LoadComparison(parts.master, parts.blocks, parts.workers, self.work.bandwidth, self._answers)
         self._objects: ObjectLoads | None = None
         if parts.ownership and record.copies == 1 and self._choice.takes_all and not record.metadata_only:
-            is_named = self._is_named if self._names else None
+            is_named = self._is_named if record.name_pattern else None
             self._objects = ObjectLoads(
                 parts.master,
                 parts.metadata,
@@ -230,6 +230,8 @@ class LoadRun:
 
     async def carry_out(self) -> None:
         """Find and load what is missing, pass after pass."""
+        if self._request.name_pattern:  # another version may have admitted it, and then only this job must fail
+            self._names = NamePattern(self._request.name_pattern)
         with nullcontext() if self._request.metadata_only else self._parts.leasing(self._path):
             await self._load()
 
