@@ -1,7 +1,8 @@
-"""Information about processes and ports on Linux: from `/proc`, and by trying to bind.
+"""Information about processes and ports on Linux.
 
 Processes are never identified by name, since names repeat, nor by id alone, since ids are reused. Process id and start
-time (in clock ticks since boot) together are an identity.
+time (in clock ticks since boot) together are an identity. psutil has that time only by the wall clock, which may be set
+meanwhile, so it is read from /proc. psutil answers all other questions; short commands need not import it.
 """
 
 from __future__ import annotations
@@ -17,11 +18,11 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from pyalluxio.runtime import system_calls
 
 POLL_S = 0.02
-_LISTEN = "0A"
 _STATE, _THREADS, _START_TICKS = 0, 17, 19  # in the result of `_stat`
 
 
@@ -38,7 +39,9 @@ class Identity:
 
     def since_ms(self) -> int:
         """Return when it started, in milliseconds since the epoch."""
-        return int((_boot_time_s() + self.start_ticks / os.sysconf("SC_CLK_TCK")) * 1000)
+        import psutil
+
+        return int((psutil.boot_time() + self.start_ticks / os.sysconf("SC_CLK_TCK")) * 1000)
 
     def age_s(self) -> float:
         """Return for how long it has been running."""
@@ -127,37 +130,29 @@ def current() -> Identity:
     return Identity(os.getpid(), ticks)
 
 
-def _boot_time_s() -> int:
-    for line in Path("/proc/stat").read_text().splitlines():
-        if line.startswith("btime "):
-            return int(line.split()[1])
-    raise OSError("/proc/stat has no boot time")
-
-
 def name_of(pid: int) -> str:
     """Return a short name of a process for people, such as `java` or `python3.11`."""
+    import psutil
+
     try:
-        return Path(f"/proc/{pid}/comm").read_text().strip()
-    except OSError:
+        return str(psutil.Process(pid).name())
+    except psutil.Error:
         return "unknown"
 
 
 def with_variable(name: str, value: str | None = None) -> list[Identity]:
     """Return the processes of this user that were started with an environment variable; None: with any value."""
-    wanted = f"{name}={value or ''}".encode()
+    import psutil
+
     found = []
-    for folder in Path("/proc").iterdir():
-        if not folder.name.isdigit():
-            continue
-        with contextlib.suppress(OSError):
-            if folder.stat().st_uid != os.geteuid():
+    for pid in psutil.pids():
+        with contextlib.suppress(psutil.Error, OSError):
+            process = psutil.Process(pid)
+            actual = process.environ().get(name)
+            if actual is None or value not in (None, actual) or process.uids().effective != os.geteuid():
                 continue
-            variables = (folder / "environ").read_bytes().split(b"\0")
-            if not any(each == wanted or (value is None and each.startswith(wanted)) for each in variables):
-                continue
-            ticks = start_ticks(int(folder.name))
-            if ticks is not None:
-                found.append(Identity(int(folder.name), ticks))
+            if (ticks := start_ticks(pid)) is not None:
+                found.append(Identity(pid, ticks))
     return sorted(found, key=lambda identity: identity.start_ticks)
 
 
@@ -179,34 +174,23 @@ def is_free(host: str, port: int) -> bool:
 
 def holder_of(port: int) -> str:
     """Return the process that listens on `port`, for messages: `process 1234 (java)`."""
-    sockets = _listening(port)
-    for folder in Path("/proc").iterdir():
-        if sockets and folder.name.isdigit() and _holds(int(folder.name), sockets):
-            return f"process {folder.name} ({name_of(int(folder.name))})"
-    return "a process of another user" if sockets else "another program"
+    import psutil
+
+    pids = [each.pid for each in psutil.net_connections("tcp") if _is_listener(each, port)]
+    if pid := next(filter(None, pids), None):
+        return f"process {pid} ({name_of(pid)})"
+    return "a process of another user" if pids else "another program"
 
 
 def listens(pid: int, port: int) -> bool:
     """Return whether a process of this user listens on `port`."""
-    return _holds(pid, _listening(port))
+    import psutil
+
+    try:
+        return any(_is_listener(each, port) for each in psutil.Process(pid).net_connections("tcp"))
+    except psutil.Error:
+        return False
 
 
-def _listening(port: int) -> set[str]:
-    """Return the sockets that listen on `port`, as links in the folder of a process name them."""
-    sockets = set()
-    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
-        with contextlib.suppress(OSError):
-            for line in Path(table).read_text().splitlines()[1:]:
-                fields = line.split()
-                if fields[3] == _LISTEN and int(fields[1].rpartition(":")[2], 16) == port:
-                    sockets.add(f"socket:[{fields[9]}]")
-    return sockets
-
-
-def _holds(pid: int, sockets: set[str]) -> bool:
-    with contextlib.suppress(OSError):
-        for descriptor in Path(f"/proc/{pid}/fd").iterdir():
-            with contextlib.suppress(OSError):
-                if str(descriptor.readlink()) in sockets:
-                    return True
-    return False
+def _is_listener(connection: Any, port: int) -> bool:
+    return bool(connection.status == "LISTEN" and connection.laddr.port == port)

@@ -19,6 +19,8 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
+import psutil
+
 from pyalluxio.conf.control_groups import own_limits_bytes
 
 # As in 2.9: the interval between measurements, and the shortest pauses that count.
@@ -44,17 +46,15 @@ class ProcessNumbers:
 
     def __init__(
         self,
-        proc: Path = Path("/proc"),
         monotonic_s: Callable[[], float] = time.monotonic,
         thread_s: Callable[[], float] = time.thread_time,
     ) -> None:
         """thread_s  the processor time of the current thread"""
         self.serving_pids: Callable[[], Iterable[int]] | None = None  # in a worker
-        self._proc = proc
         self._monotonic_s = monotonic_s
         self._thread_s = thread_s
         self._began_s = monotonic_s()
-        self._processor = (0, 0)  # ticks of all processors since the host started: in use, and in total
+        self._processor = (0.0, 0.0)  # seconds of all processors since the host started: in use, and in total
         self._load = 0.0
         self._load_read_s = float("-inf")
         self._loop_share = 0.0
@@ -89,16 +89,19 @@ class ProcessNumbers:
     def gauges(self, instance: str) -> dict[str, float]:
         """Return the figures of now; those of pauses begin with the instance, `Master` or `Worker`.
 
-        Cost:     four small files of /proc, some 0.2 ms.
+        A figure that cannot be read is 0, as when the process has no descriptor left.
         """
-        memory, host = self._table("self/status"), self._table("meminfo")
         serving = self.serving()
-        own = memory.get("RssAnon", memory.get("VmRSS", 0)) + serving.own_bytes
-        mapped = memory.get("RssFile", 0) + memory.get("RssShmem", 0)
-        total = host.get("MemTotal", 0)
+        own = mapped = thread_count = total = free = 0
+        with contextlib.suppress(psutil.Error, OSError):
+            process, host = psutil.Process(), psutil.virtual_memory()
+            memory, thread_count = process.memory_info(), process.num_threads()
+            own, mapped = memory.rss - memory.shared, memory.shared
+            total, free = host.total, host.free
+        own += serving.own_bytes
         most = min([total, *_limits_bytes()])
         return {
-            "count": memory.get("Threads", 0) + serving.thread_count,
+            "count": thread_count + serving.thread_count,
             "heap.committed": own,
             "heap.max": most,
             "heap.usage": own / most if most else 0.0,
@@ -106,7 +109,7 @@ class ProcessNumbers:
             "non-heap.committed": mapped,
             "non-heap.used": mapped,
             "os.cpuLoad": self._processor_load(),
-            "os.freePhysicalMemory": host.get("MemFree", 0),
+            "os.freePhysicalMemory": free,
             "os.maxFileCount": resource.getrlimit(resource.RLIMIT_NOFILE)[0],
             "os.openFileCount": self._open_files(),
             "os.totalPhysicalMemory": total,
@@ -126,24 +129,13 @@ class ProcessNumbers:
         ended = resource.getrusage(resource.RUSAGE_CHILDREN)
         own_bytes, thread_count, cpu_s = 0, 0, ended.ru_utime + ended.ru_stime
         for pid in self.serving_pids():
-            memory = self._table(f"{pid}/status")
-            own_bytes += memory.get("RssAnon", 0)
-            thread_count += memory.get("Threads", 0)
-            with contextlib.suppress(OSError):
-                fields = (self._proc / f"{pid}/stat").read_text().rpartition(")")[2].split()
-                cpu_s += (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+            with contextlib.suppress(psutil.Error, OSError):
+                process = psutil.Process(pid)
+                memory, times = process.memory_info(), process.cpu_times()
+                own_bytes += memory.rss - memory.shared
+                thread_count += process.num_threads()
+                cpu_s += times.user + times.system
         return Serving(own_bytes, thread_count, cpu_s)
-
-    def _table(self, name: str) -> dict[str, int]:
-        """Return the numbers of a file with lines such as `VmRSS: 12 kB`, sizes in bytes."""
-        found = {}
-        with contextlib.suppress(OSError):
-            for line in (self._proc / name).read_text().splitlines():
-                key, _, rest = line.partition(":")
-                words = rest.split()
-                if words and words[0].isdigit():
-                    found[key] = int(words[0]) * (1024 if words[1:] == ["kB"] else 1)
-        return found
 
     def _processor_load(self) -> float:
         """Return the share of all processors in use since the last reading, 0 to 1; at first, since the boot."""
@@ -151,11 +143,10 @@ class ProcessNumbers:
         if now_s - self._load_read_s < LOAD_INTERVAL_S:
             return self._load
         self._load_read_s = now_s
-        with contextlib.suppress(OSError, ValueError):
-            with (self._proc / "stat").open() as file:
-                # user, nice, system, idle, waiting for disks, interrupts, soft interrupts, taken by other machines
-                ticks = [int(word) for word in file.readline().split()[1:9]]
-            total, in_use = sum(ticks), sum(ticks) - sum(ticks[3:5])
+        with contextlib.suppress(OSError):
+            times = psutil.cpu_times()
+            in_use = times.user + times.nice + times.system + times.irq + times.softirq + times.steal
+            total = in_use + times.idle + times.iowait
             before_in_use, before = self._processor
             if total > before:
                 self._load = max(0.0, min(1.0, (in_use - before_in_use) / (total - before)))
@@ -163,7 +154,7 @@ class ProcessNumbers:
         return self._load
 
     def _open_files(self) -> int:
-        folder = self._proc / "self/fd"
+        folder = Path("/proc/self/fd")
         with contextlib.suppress(OSError):
             # Linux 6.2 and later have the count as the folder's size; older ones have 0 there.
             return folder.stat().st_size or sum(1 for _ in folder.iterdir())
