@@ -121,7 +121,7 @@ class RandomLife:
 
     async def claim_name(self) -> None:
         self.site.catalog.claim(path := self.path(2), is_tree=False)
-        self.ids.pop(path, None)
+        self.valid.discard(path)
 
     async def claim_tree(self) -> None:
         self.site.catalog.claim(top := self.path(1), is_tree=True)

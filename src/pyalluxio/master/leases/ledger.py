@@ -73,6 +73,7 @@ class Recall(Struct, eq=False):
 class Holder(Struct):
     heard_s: float
     expires_s: float
+    asked_s: float = math.inf  # since when a call of the leader has waited for a sign of life
     recalls: deque[Recall] = field(default_factory=deque)
     predecessor: int = 0  # the parked holder whose table it continues
 
@@ -160,6 +161,7 @@ class Ledger:
         """Note a request of a holder that has applied the recalls of a leadership up to `number`."""
         state = self.holders[holder]
         state.heard_s = now_s
+        state.asked_s = math.inf
         if leadership == self.leadership and (loans := self.loans.get(holder)) and loans.is_assumed:
             loans.stop_assuming()  # the same request has said what it owns
             self._borrowers = {}
@@ -215,17 +217,19 @@ class Ledger:
 
     def overdue(self, now_s: float) -> list[int]:
         """Return the holders that are to be ended."""
-
-        def grace_s(holder: int) -> float:
-            return MISSED_GRACE_S if holder in self.missed else GRACE_S
-
         return [
             holder
             for holder, state in self.holders.items()
-            if now_s >= state.expires_s
-            and now_s >= (state.recalls[0].began_s + grace_s(holder) if state.recalls else state.heard_s + SILENT_S)
+            if (self.is_silent(holder, now_s) if state.recalls else now_s >= state.heard_s + SILENT_S)
             and (holder not in self.parked or now_s >= state.heard_s + PARKED_S)
         ]
+
+    def is_silent(self, holder: int, now_s: float) -> bool:
+        """Return whether a holder's lease has run out, although it was asked for a sign of life."""
+        state = self.holders[holder]
+        asked_s = min(state.asked_s, state.recalls[0].began_s) if state.recalls else state.asked_s
+        grace_s = MISSED_GRACE_S if holder in self.missed else GRACE_S
+        return now_s >= state.expires_s and now_s >= asked_s + grace_s
 
     # --- statuses --------------------------------------------------------------------------------------------------
 
@@ -290,20 +294,23 @@ class Ledger:
     def claim(self, claimed: Mapping[str, bool], now_s: float) -> list[Recall | None]:
         """Take paths from their owners, each as a name or as a tree; return what their change has to wait for."""
         recalls: list[Recall | None] = []
-        new: dict[int, list[str]] = {}
+        new: dict[int, dict[str, bool]] = {}
         for path, is_tree in claimed.items():
             for holder in self._with_slot(path, is_tree):
                 if (earlier := self.loans[holder].claim_at(path, is_tree=is_tree)) is None:
-                    new.setdefault(holder, []).append(path)
+                    new.setdefault(holder, {})[path] = is_tree
                 else:
                     recalls.append(earlier.wait)
-        for holder, named in new.items():
-            loans, scopes = self.loans[holder], [claim_of(path, is_tree=claimed[path]) for path in named]
-            claim = Claim(loans.next_number(), self._send(scopes, {holder}, now_s))
-            recalls.append(claim.wait)
-            for path in named:
-                loans.claimed(path, claim, is_tree=claimed[path])
-        return recalls
+        return [*recalls, *(self.claim_from(holder, named, now_s) for holder, named in new.items())]
+
+    def claim_from(self, holder: int, claimed: Mapping[str, bool], now_s: float) -> Recall | None:
+        """Like `claim`, for one holder."""
+        loans = self.loans[holder]
+        scopes = [claim_of(path, is_tree=is_tree) for path, is_tree in claimed.items()]
+        claim = Claim(loans.next_number(), self._send(scopes, {holder}, now_s))
+        for path, is_tree in claimed.items():
+            loans.claimed(path, claim, is_tree=is_tree)
+        return claim.wait
 
     def probe_owners(self, top: str, now_s: float) -> Recall | None:
         """Like `probe`, for the holders that may own objects in a tree and have not just called."""

@@ -56,7 +56,6 @@ from pyalluxio.wire.gen import lease_pb2 as pb
 
 STEP_OBJECTS = 48
 VOID_MAX = 10_000
-HANGING_S = 0.25
 LENDING_S = 1e-6  # no lease reaches its worker sooner
 
 
@@ -78,13 +77,13 @@ class OwnedObjects:
         # By path or folder. Until they end, their objects are neither at a worker nor in the namespace.
         self._under_way: dict[asyncio.Task[Any], str] = {}
 
-    async def take_over(self, path: str, *, may_hang: bool = False) -> None:
+    async def take_over(self, path: str) -> None:
         ledger = self._recalls.ledger
         if ledger.loans and self._master.inode_at(path) is None:
             if path not in self._under_way.values():
                 for holder in self._keepers(path, is_tree=False):
                     self._start(path, self._take(pb.HandOverRequest(holder=holder, path=path)))
-            await self._wait(partial(paths.has_prefix, path), HANGING_S if may_hang else None)
+            await self._wait(partial(paths.has_prefix, path))
 
     async def take_over_around(self, path: str) -> None:
         if not self.caches.may_have(path) or paths.is_temporary(path):
@@ -254,7 +253,12 @@ class OwnedObjects:
                 add_rows(message, page, numbers[holder])
             message.folders.extend(folders)
             calls.append(self._calls.call(holder, "ComparePage", message))
-        replies = [reply for reply in await asyncio.gather(*calls) if reply is not None]
+        replies = []
+        for holder, reply in zip(holders, await asyncio.gather(*calls), strict=True):
+            if reply is None:
+                self._recalls.go_on_without(holder, area.path)
+            else:
+                replies.append(reply)
         for differing in (each for reply in replies for each in reply.objects):
             self._metadata.replaced[differing.path] = _asked_s(differing, self._master.freshness.now_s())
         return sum(reply.confirmedCount for reply in replies)
@@ -265,10 +269,10 @@ class OwnedObjects:
         task.add_done_callback(self._under_way.pop)
         return task
 
-    async def _wait(self, concerns: Callable[[str], bool], timeout_s: float | None = None) -> None:
+    async def _wait(self, concerns: Callable[[str], bool]) -> None:
         if tasks := [task for task, path in self._under_way.items() if concerns(path)]:
             with waiting_for(Wait.STORAGE):
-                await asyncio.wait(tasks, timeout=timeout_s)
+                await asyncio.wait(tasks)
             if any(task.cancelled() for task in tasks):
                 raise self._master.not_serving()
 
@@ -278,7 +282,7 @@ class OwnedObjects:
             return False
         claim, sent_s = Claim[Recall](loans.next_number(), None), self._master.freshness.now_s()
         if (reply := await self._calls.call(request.holder, "HandOver", request)) is None:
-            self._recalls.ledger.note_unheard(request.holder)
+            self._recalls.go_on_without(request.holder, request.path or request.range.folder)
             return False
         for path in [request.path] if request.path else [each.path for each in reply.objects]:
             loans.claimed(path, claim, is_tree=False)

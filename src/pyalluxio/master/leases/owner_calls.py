@@ -1,21 +1,24 @@
 """The leader's calls to the workers that own objects.
 
-They keep ids, cached bytes and ages, but safety rests on claims alone. So a caller waits only while the worker shows
-signs of life, and otherwise goes on as if it owned nothing.
+A call waits as long as its worker may answer readers: until the lease has run out. A busy worker renews it, so it is
+waited for. A caller that then shows the bucket's word has to use `Recalls.go_on_without`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from typing import Any
+
+from google.protobuf.message import Message
 
 from pyalluxio.concurrency.retry import now_s
 from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.blocks.workers import WorkerRegistry
-from pyalluxio.master.leases.ledger import HOLDERS_MAX, MISSED_GRACE_S
+from pyalluxio.master.leases.ledger import HOLDERS_MAX
 from pyalluxio.master.leases.loans import Claim
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
@@ -28,9 +31,9 @@ from pyalluxio.wire.methods import method
 log = logging.getLogger(__name__)
 
 TIMEOUT_S = 10.0
-SILENT_S = 1.5
+CHECK_S = 0.25
 AVOIDED_S = 30.0  # after a timeout, as behind a firewall that lets only the worker call
-UNHEARD_S = 0.5  # a new leader learns a holder's address from its first renewal
+UNREGISTERED_S = 0.5  # a worker may renew its lease before it has registered
 _POLL_S = 0.02
 
 
@@ -43,50 +46,50 @@ class OwnerCalls:
         self._registry = registry
         self._options = options
         self._channels: dict[str, Channel] = {}
-        self._silent: BoundedMap[int, float] = BoundedMap(HOLDERS_MAX)  # holders, with the time of their last renewal
         self._avoided_s: BoundedMap[int, float] = BoundedMap(HOLDERS_MAX)
 
-    async def call(self, holder: int, name: str, request: Any, timeout_s: float = TIMEOUT_S) -> Any:
-        """Return a holder's response; None if it fails, falls silent or ends."""
+    async def call(self, holder: int, name: str, request: Message, timeout_s: float = TIMEOUT_S) -> Any:
+        """Return a holder's response, whose type depends on the `name`; None if it fails, falls silent or ends."""
         ledger = self._recalls.ledger
-        state, loans = ledger.holders.get(holder), ledger.loans.get(holder)
-        if state is None or holder in ledger.parked or self._silent.get(holder) == state.heard_s:
+        if not self._may_answer(holder) or now_s() < self._avoided_s.get(holder, 0.0):
             return None
-        if now_s() < self._avoided_s.get(holder, 0.0):
-            return None
+        loans = ledger.loans.get(holder)
         number = loans.next_number() if loans else 0
-        silent_s = MISSED_GRACE_S if holder in ledger.missed else SILENT_S
-        sending, heard_s = quiet_task(self._send(holder, name, request, timeout_s)), None
+        sending = quiet_task(self._send(holder, name, request, timeout_s))
         try:
-            while not sending.done() and heard_s != state.heard_s:
-                heard_s = state.heard_s
-                if not (await asyncio.wait((sending,), timeout=silent_s / 3))[0]:
-                    self._recalls.wake(holder)  # so that an idle one calls, too
-                    await asyncio.wait((sending,), timeout=silent_s * 2 / 3)
-            reply = sending.result() if sending.done() else None
+            while not (await asyncio.wait((sending,), timeout=CHECK_S))[0]:
+                if not self._may_answer(holder):
+                    return None
+                if self._recalls.quiet_s(holder) >= CHECK_S:
+                    self._recalls.expect_sign_of_life(holder)
         finally:
             sending.cancel()
-        if reply is None:
-            if holder not in self._supply.worker_ids or heard_s == state.heard_s:
-                self._silent[holder] = state.heard_s
-                ledger.absence_count += 1
-                self._recalls.wake(holder)
+        if holder not in self._recalls.ledger.holders:
+            return None
+        if (reply := sending.result()) is None:
+            self._recalls.expect_sign_of_life(holder)
         elif isinstance(reply, OwnerResponse):
             for top in reply.forgotten[:TREES_MAX]:
                 ledger.unheard.cover(top)
             if loans is not None and reply.vacated:
                 loans.claimed(reply.vacated, Claim(number, None), is_tree=True)
-        return reply if holder in self._recalls.ledger.holders else None
+        return reply
 
     def answering_holder(self, path: str) -> int:
-        """Return the holder of a path's present worker; 0 if that has ended or fallen silent."""
-        ledger, outbox = self._recalls.ledger, self._supply.outboxes.get(self._supply.owners.of(path))
-        if outbox is None or (state := ledger.holders.get(outbox.holder)) is None or outbox.holder in ledger.parked:
+        """Return the holder of a path's present worker; 0 if that has ended, or owes a sign of life."""
+        outbox = self._supply.outboxes.get(self._supply.owners.of(path))
+        if outbox is None or not self._may_answer(outbox.holder):
             return 0
-        return 0 if self._silent.get(outbox.holder) == state.heard_s else outbox.holder
+        return outbox.holder if self._recalls.ledger.holders[outbox.holder].asked_s == math.inf else 0
 
-    async def _send(self, holder: int, name: str, request: Any, timeout_s: float) -> Any:
-        until_s = now_s() + UNHEARD_S
+    def _may_answer(self, holder: int) -> bool:
+        ledger = self._recalls.ledger
+        return holder in ledger.holders and holder not in ledger.parked and not self._recalls.is_silent(holder)
+
+    async def _send(self, holder: int, name: str, request: Message, timeout_s: float) -> Message | None:
+        while holder not in self._supply.worker_ids:  # noqa: ASYNC110 - a new leader learns that from its first renewal
+            await asyncio.sleep(_POLL_S)
+        until_s = now_s() + UNREGISTERED_S
         while (worker := self._registry.worker(self._supply.worker_ids.get(holder, 0))) is None:
             if now_s() >= until_s:
                 return None

@@ -164,6 +164,18 @@ class Recalls:
         """Recall a tree for a reason that is not journaled, without waiting."""
         self._wake_holders(self._withdraw(path))
 
+    def go_on_without(self, holder: int, top: str) -> None:
+        """Claim a tree from a holder that has not answered a call about it, before the bucket's word there is shown.
+
+        Nothing waits for that claim. A silent holder ends now, and the next leader learns that from the journal.
+        """
+        ledger = self.ledger
+        ledger.note_unheard(holder)
+        if holder in ledger.loans and holder not in ledger.parked:
+            ledger.absence_count += 1
+            self._wake_holders([ledger.claim_from(holder, {top: True}, self._now_s())])
+            self.end_overdue()
+
     async def withdraw(self, top: str) -> None:
         """Like `recall`, but also claim the objects there."""
         if (wait := self._wait_for(self._withdraw(top))) is not None:
@@ -230,6 +242,19 @@ class Recalls:
         if any(not recall.waiting for recall in pending):
             self._release_waits()
 
+    def expect_sign_of_life(self, holder: int) -> None:
+        """Have a holder that may be idle call again. It `is_silent` if it does not."""
+        state = self.ledger.holders[holder]
+        state.asked_s = min(state.asked_s, self._now_s())
+        self.wake(holder)
+
+    def quiet_s(self, holder: int) -> float:
+        """Return how long ago a holder has last called."""
+        return self._now_s() - self.ledger.holders[holder].heard_s
+
+    def is_silent(self, holder: int) -> bool:
+        return self.ledger.is_silent(holder, self._now_s())
+
     def end(self, holder: int) -> None:
         self.ledger.end(holder)
         self.wake(holder)
@@ -256,7 +281,7 @@ class Recalls:
         for holder in self.ledger.overdue(self._now_s()):
             if self.ledger.holders[holder].recalls:
                 self.counts.expiries += 1
-                log.warning("A worker has not answered a recall, so changes have waited for the end of its lease.")
+                log.warning("A worker has not answered a recall, so calls have waited for the end of its lease.")
             self.end(holder)
 
     def wake(self, holder: int) -> None:

@@ -27,6 +27,7 @@ from pyalluxio.worker.disk.scrub import BackgroundScrub
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.masters.persist import Persister
 from pyalluxio.worker.metrics import BYTES_WRITTEN_PER_UFS, WorkerMetrics
+from pyalluxio.worker.objects.copies import Copies
 from pyalluxio.worker.objects.loads import ObjectLoads
 from pyalluxio.worker.objects.owner_service import OwnerService
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
@@ -68,7 +69,8 @@ class DataPath:
         self._mounts, self.storage_checks = masters.mounts, masters.storage_checks
         self._ranges = RangeHosts()
         files = KnownFiles(masters.files)
-        ufs_blocks = UfsBlocks(self._mounts, files, masters.attributes, self._ranges.open)
+        copies = Copies(masters.renewals.catalog, blocks)
+        ufs_blocks = UfsBlocks(self._mounts, files, masters.attributes, self._ranges.open, copies.open)
         mender = Mender(
             blocks,
             ufs_blocks,

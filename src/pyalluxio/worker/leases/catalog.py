@@ -1,7 +1,7 @@
 """Writes the table of the objects that a worker owns (`object_table.py`), and applies claims to it.
 
 Rule 1: an id stands for one version of one object. Masters hear of its block only once its row has been handed over.
-Rule 2: a claimed name loses its row. The rows in a claimed tree become void, and keep their bytes until a release.
+Rule 2: a claim makes rows void. They keep their bytes until a release, or until an inode has taken them (`copies.py`).
 Rule 3: all rows are void when the holder changes, since it may have missed claims.
 Rule 4: a row outlives its block for a while, so that the eviction policy recognizes an object that returns.
 Rule 5: where others have asked the bucket while this worker was away, its rows are *overtaken*: they are void, and
@@ -43,6 +43,7 @@ SPARE_BYTES = 256 << 20  # for the pages that a transaction copies
 STEP_ROWS = 500
 ROWS_PER_BLOCK, ROWS_MIN = 3, 150_000  # as far as the policy remembers
 RELEASED_MAX = 10_000
+MOUNTS_MAX = 1000
 UNSAVED_MAX = 200_000
 
 Change = tuple[bytes, bytes | None]
@@ -91,6 +92,7 @@ class Catalog:
         self._store = store
         self._files = ExitStack()
         self._swept_key = IDS
+        self._forms: BoundedMap[str, Form] = BoundedMap(MOUNTS_MAX)  # the latest one, by the URI of its mount
         self._has_warned = False
         self._has_saved_rows = False  # and no renewal yet
         self._released: BoundedMap[str, str] = BoundedMap(RELEASED_MAX)  # trees, with the position that is reached
@@ -109,7 +111,12 @@ class Catalog:
         with self.environment.begin() as tx:
             for key, record in _following(tx, b"/", b"/"):
                 row = decode_row(record)
-                self._store.withhold(row.block_id, top_folder(key.decode(), form_in(tx, row).mount_point))
+                self._note_row(key.decode(), row, form_in(tx, row))
+
+    def _note_row(self, path: str, row: Row, form: Form) -> None:
+        self._store.withhold(row.block_id, top_folder(path, form.mount_point))
+        if self._forms.get(form.mount_uri) is not form:
+            self._forms[form.mount_uri] = form
 
     def close(self) -> None:
         self.environment = None
@@ -140,6 +147,14 @@ class Catalog:
     def form_of(self, row: Row) -> Form:
         with self.environment.begin() as tx:
             return form_in(tx, row)
+
+    def find_object(self, mount_uri: str, ufs_path: str) -> tuple[str, Row] | None:
+        """Return the path and row of an object by its place in a storage."""
+        if (form := self._forms.get(mount_uri)) is None or self.environment is None:
+            return None
+        path = form.path_of(ufs_path)
+        row = self.get(path) if len(path.encode()) <= PATH_BYTES_MAX else None
+        return (path, row) if row and self.form_of(row).ufs_path(path) == ufs_path else None
 
     def path_of(self, block_id: int) -> str | None:
         if block_id not in self._store.unreported or self.environment is None:
@@ -191,7 +206,7 @@ class Catalog:
                 changes += [(id_key(row.block_id), key), *([] if old is None else [(id_key(old), None)])]
             apply(tx, changes)
         self._log(changes)
-        self._store.withhold(row.block_id, top_folder(path, form.mount_point))
+        self._note_row(path, row, form)
         if old is not None and old != row.block_id:
             self.unwanted.append(old)
 
@@ -316,12 +331,12 @@ class Catalog:
             return
         self.leases.claim(path, is_tree=is_tree)
         rows = [] if (row := self.get(path)) is None else [(path, row)]
-        if rows and not is_tree:
-            self.remove(rows)
-        elif is_tree and (rows := rows + self.rows(path)):
+        if is_tree:
+            rows += self.rows(path)
+        if rows:
             self.update((each, replace(row, stamp=0)) for each, row in rows)
-            if len(rows) >= STEP_ROWS:
-                self._void_tree(path)
+        if len(rows) >= STEP_ROWS:
+            self._void_tree(path)
 
     def _void_tree(self, top: str) -> None:
         tops = (tree.decode().removesuffix("/") or ROOT for tree in self.head.void_trees)

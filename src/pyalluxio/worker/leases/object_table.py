@@ -104,6 +104,9 @@ class Form:
     def ufs_path(self, path: str) -> str:
         return self._base + path[self._cut :]
 
+    def path_of(self, ufs_path: str) -> str:
+        return self.mount_point[: self._cut] + ufs_path.removeprefix(self._base)
+
     def fingerprint(self, content_hash: str) -> str:
         return f"{self._fingerprint}CONTENT_HASH|{fingerprint.escaped(content_hash)} "
 

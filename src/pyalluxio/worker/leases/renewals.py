@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 import lmdb
 from msgspec import msgpack
 
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError, DataLoss, Status
 from pyalluxio.runtime.system_calls import memfd_create
 from pyalluxio.wire import pace
@@ -229,13 +230,18 @@ class Renewals:
     async def is_running(self) -> bool:
         """Note a reader, and return whether the lease has time left. An idle worker renews it first."""
         self._count(0)
-        if self._tenure.until_s <= (now_s := boot_time_s()) < self._woken_s + WAKE_TIMEOUT_S:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(self._woken_s + WAKE_TIMEOUT_S - now_s):
-                    while boot_time_s() >= self._tenure.until_s:
-                        self._is_renewed.clear()
-                        await self._is_renewed.wait()
-        return boot_time_s() < self._tenure.until_s
+        return await self._until_running(self._woken_s + WAKE_TIMEOUT_S)
+
+    async def catch_up(self) -> None:
+        """Wait briefly for a renewal if the lease has run out, so that `last` says whether this holder has ended."""
+        self._count(0)
+        await self._until_running(boot_time_s() + WAKE_TIMEOUT_S)
+
+    async def _until_running(self, until_s: float) -> bool:
+        while self._tenure.until_s <= (now_s := boot_time_s()) < until_s:
+            self._is_renewed.clear()
+            await wait_for_event(self._is_renewed, until_s - now_s)
+        return now_s < self._tenure.until_s
 
     def add_permits(self, permits: Iterable[Any], asked_s: float) -> None:
         self._write(self._writer.add_permits, permits, asked_s)

@@ -13,5 +13,6 @@
 | `passed_folders` | the answer for a folder on the way to a file |
 | `owner_service` | the leader's calls |
 | `cached_objects` | those of them that find and free blocks |
+| `copies` | gives their bytes to reads that come with another id |
 | `own_files` | answers for these objects where other parts would ask the leader about an id |
 """

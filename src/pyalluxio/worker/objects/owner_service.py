@@ -54,23 +54,25 @@ class OwnerService:
         self.find_objects, self.free_objects = cached.find_objects, cached.free_objects
         self.load_objects, self.check_loaded = loads.load_objects, loads.check_loaded
 
-    async def hand_over(self, request: Any, call: Call) -> Any:
+    async def hand_over(self, request: pb.HandOverRequest, call: Call) -> pb.OwnerResponse:
         self._check_holder(request.holder)
-        catalog, wanted, reply = self._catalog, request.range, pb.OwnerResponse()
+        catalog = self._catalog
+        if not request.isPreview and self._rows_for(request, count_max=1):
+            await self._renewals.catch_up()  # after a pause the leader has gone on, and would drop the blocks
+            self._check_holder(request.holder)
+        rows = self._rows_for(request, count_max=STEP_ROWS)
+        reply = pb.OwnerResponse(hasMore=len(rows) == STEP_ROWS)
+        if request.isPreview:
+            if not request.previewsAll:
+                rows = nlargest(1, rows, key=lambda each: (not catalog.is_void(*each), each[1].confirmed_s))
+            for path, row in rows:
+                self._describe(reply.objects.add(path=path), row)
+            return reply
         if request.HasField("range"):
-            folder = paths.parse(wanted.folder)
-            rows = catalog.rows(folder, wanted.after, wanted.upto, recursive=wanted.isRecursive)
-            reply.hasMore = len(rows) == STEP_ROWS
-            if request.isPreview:
-                if not request.previewsAll:
-                    rows = nlargest(1, rows, key=lambda each: (not catalog.is_void(*each), each[1].confirmed_s))
-                for path, row in rows:
-                    self._describe(reply.objects.add(path=path), row)
-                return reply
+            folder = paths.parse(request.range.folder)
         else:
             folder = paths.parent(path := paths.parse(request.path))
             catalog.leases.claim(path, is_tree=False)
-            rows = [(path, own)] if len(path.encode()) <= PATH_BYTES_MAX and (own := catalog.get(path)) else []
         for path, row in rows:
             catalog.leases.claim(path, is_tree=False)
             self._describe(reply.objects.add(path=path), row)
@@ -85,7 +87,18 @@ class OwnerService:
             await self._report()
         return reply
 
-    def _describe(self, owned: Any, row: Row) -> None:
+    def _rows_for(self, request: pb.HandOverRequest, count_max: int) -> list[tuple[str, Row]]:
+        if request.HasField("range"):
+            wanted = request.range
+            folder = paths.parse(wanted.folder)
+            return self._catalog.rows(
+                folder, wanted.after, wanted.upto, recursive=wanted.isRecursive, count_max=count_max
+            )
+        path = paths.parse(request.path)
+        row = self._catalog.get(path) if len(path.encode()) <= PATH_BYTES_MAX else None
+        return [] if row is None else [(path, row)]
+
+    def _describe(self, owned: pb.OwnedObject, row: Row) -> None:
         catalog, version = self._catalog, owned.version
         owned.ufsPath, owned.fileId = catalog.form_of(row).ufs_path(owned.path), file_id_of_block(row.block_id)
         version.lengthBytes, version.modifiedMs, version.contentHash = row.length, row.modified_ms, row.content_hash

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import re
 import time
 from contextlib import aclosing
 
@@ -23,6 +25,7 @@ from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 ROUNDING_MS = 1000  # a HEAD reports whole seconds, and a listing may not
 CLOCK_S = 10.0  # by which the bucket's clock may be behind
 RECENT_S = 60.0  # the leader uses listings for so long, even where the maximum age is shorter
+_OF_PARTS = re.compile(r"-\d+$")  # an ETag
 
 
 async def bucket_of(mounts: UfsMounts, mount_id: int) -> ObjectUfs:
@@ -99,8 +102,13 @@ def attributes_after(row: Row, version: Version) -> dict[str, bytes] | None:
 def may_be_news(row: Row | None, version: Version | None, page_age_s: float) -> bool:
     """Return whether a listing of the leader, of up to some age, may contradict an answer of the bucket."""
     if row is None:
-        return version is not None and version.modified_ms > (time.time() - max(page_age_s, RECENT_S) - CLOCK_S) * 1000
+        return version is not None and _appeared_by_s(version) > time.time() - max(page_age_s, RECENT_S)
     return version is None or not is_unchanged(row, version)
+
+
+def _appeared_by_s(version: Version) -> float:
+    """Return a time by which listings have had a version. Parts get the time at which their upload began."""
+    return math.inf if _OF_PARTS.search(version.content_hash) else version.modified_ms / 1000 + CLOCK_S
 
 
 def record(

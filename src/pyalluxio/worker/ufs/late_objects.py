@@ -93,7 +93,7 @@ class LateObjects:
         late = held.late
         if 0 < len(late.content) == late.length_bytes:
             held.read_until = max(held.read_until, offset + length)
-            return _MemoryReader(late, offset)
+            return MemoryReader(late, offset)
         # A part of an object was not compared with its MD5. It is used once, so that a repair gets new bytes.
         if not held.read_until <= offset < len(late.content):
             return None
@@ -105,7 +105,9 @@ class LateObjects:
             return await ufs.open_continued(found, late.content, offset, length)
 
 
-class _MemoryReader(UfsReader):
+class MemoryReader(UfsReader):
+    """A position in a whole object."""
+
     def __init__(self, late: LateObject, offset: int) -> None:
         self.file_bytes, self.content_hash = len(late.content), late.content_hash
         self._content = late.content

@@ -7,7 +7,8 @@ still has its path. A difference ends the read with OUT_OF_RANGE, upon which cli
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
+from functools import partial
 from types import TracebackType
 from typing import TypeVar
 
@@ -38,6 +39,10 @@ from pyalluxio.worker.ufs.ufs_mounts import UfsMounts, waiting_for
 
 _T = TypeVar("_T")
 
+# Returns a reader of the worker's own copy of an object; None unless there is one that passes the check of its version.
+# It takes the block that is wanted, the URI of the mount, the path in the storage, an offset, and that check.
+OpenCopy = Callable[[BlockId, str, str, int, Callable[[UfsReader], Awaitable[bool]]], Awaitable[UfsReader | None]]
+
 
 class UfsBlocks:
     """Opens blocks that are in the under storage."""
@@ -48,10 +53,12 @@ class UfsBlocks:
         files: KnownFiles,
         attributes: FetchedAttributes | None = None,
         open_hosted: OpenHosted | None = None,
+        open_copy: OpenCopy | None = None,
     ) -> None:
         self.budget = Budget()
         self.late = LateObjects(self.budget)
         self._open_hosted = open_hosted
+        self._open_copy = open_copy
         self.attributes = attributes
         self._mounts = mounts
         self._files = files
@@ -112,6 +119,11 @@ class UfsBlocks:
         opened_at_s, file_id, reports = self._files.clock(), file_id_of_block(block_id), self.attributes
         if ufs_path and mount.ufs.is_object_store and not content_hash:
             self._files.ask_ahead(file_id, path)
+        if ufs_path and self._open_copy is not None:
+            is_version = partial(self._files.is_version_of, file_id, path)
+            copy = await self._open_copy(block_id, mount.uri, path, offset_in_file, is_version)
+            if copy is not None and offset_in_file + length <= copy.file_bytes:
+                return UfsBlockReader(self._files, None, copy, path, mount_id, mount.uri, opened_at_s)
         try:
             async with self._mounts.reading(mount_id):
                 described = None

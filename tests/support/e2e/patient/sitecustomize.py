@@ -19,7 +19,6 @@ OF_CLIENTS = {
 WAITS = OF_CLIENTS | {
     "pyalluxio.ufs.objects.hedged_requests": {"TICK_S": 30},
     "pyalluxio.wire.blocks.read_frames": {"STORAGE_WAIT_S": 30},
-    "pyalluxio.master.leases.owned_objects": {"HANGING_S": 30.0},
     "pyalluxio.worker.objects.questions": {"TIMEOUT_S": 30},
     "pyalluxio.master.rpc.files.openings": {"BUCKET_WAIT_S": 20},
 }

@@ -19,7 +19,7 @@ from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.ids import block_id, container_id
 from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.journal.entries import ForgetEntry, LeaseEntry, PathPropertiesEntry
-from pyalluxio.master.leases import owner_calls, survey, widening
+from pyalluxio.master.leases import survey, widening
 from pyalluxio.master.leases.id_stock import IdStock
 from pyalluxio.master.leases.widening import CHILDREN_MIN, NAMES_PER_MISS, Widening
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
@@ -125,7 +125,6 @@ async def new_site(mode: int = 0o755, level: int = Feature.EXTENSIONS.level) -> 
                 patch.object(cluster.master.owner_calls, "_send", site.answer_leader),
                 patch.object(versions, "time", clock),
                 patch.object(questions, "TIMEOUT_S", 60.0),  # for a busy machine
-                patch.object(owner_calls, "SILENT_S", 60.0),
             ):
                 yield site
     disk.check()

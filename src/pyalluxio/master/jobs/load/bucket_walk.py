@@ -50,7 +50,7 @@ async def give_inodes(master: FileSystemMaster, metadata: Metadata, paths: Seque
     async def load(path: str) -> str:
         while True:
             try:
-                await metadata.take_over(path, Wanted(), Descendants.NONE)
+                await metadata.take_over(path, Descendants.NONE)
                 if master.inode_at(path) is None:
                     with master.view() as context:
                         top = context.mounts.mount_of(path).path
@@ -83,7 +83,7 @@ async def take_over_for_scrub(master: FileSystemMaster, metadata: Metadata, top:
                 trees = [top, *(mount.path for mount in context.mounts.below(top))]
                 trees = [tree for tree in trees if not (has_groups and _may_stay_owned(master, context, tree))]
             for tree in filter(metadata.revalidation.lists_pages, trees):
-                await metadata.take_over(tree, Wanted(), Descendants.ALL)
+                await metadata.take_over(tree, Descendants.ALL)
             return
         except NotLeader:
             await leads_again(master)

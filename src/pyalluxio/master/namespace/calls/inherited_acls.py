@@ -52,7 +52,7 @@ class InheritedAcls:
     async def change(self) -> None:
         """Raises like `set_acl.run`; FailedPrecondition; StorageFailed, after a wait."""
         metadata, path = self._metadata, self._path
-        await metadata.take_over(path, Wanted(), Descendants.ALL)  # only their objects show the subfolders
+        await metadata.take_over(path, Descendants.ALL)  # only their objects show the subfolders
         await metadata.bring_back(path, Descendants.ONE)
         await self._load_toward(metadata.owners().void_below(path))
         folder = self._master.inode_at(path)

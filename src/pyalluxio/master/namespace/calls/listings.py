@@ -132,7 +132,7 @@ class Listing(Children):
         with self._master.view() as context:
             tree = self._tree_of(context, path, context.mounts.mount_of(path))
         if wanted.loading is Loading.NEVER and not self._skips_forgotten:
-            await metadata.take_over(path, wanted, self._descendants)
+            await metadata.take_over(path, self._descendants)
         if tree.ages.is_interval and not tree.only_new:
             await metadata.owners().take_over_around(path)  # if the folder has vanished, so have its objects
         if is_whole and tree.ages.is_interval and not tree.only_new:

@@ -30,13 +30,11 @@ class Reader(Struct):
     """A caller that is about to read the file whose status it asks for; see `key_lookups`.
 
     needs_attributes  its status has the attributes of the object
-    has_asked_worker  in vain, so that worker may hang
     """
 
     path: str
     user: str
     needs_attributes: bool = False
-    has_asked_worker: bool = False
 
 
 class Wanted(Struct, frozen=True):

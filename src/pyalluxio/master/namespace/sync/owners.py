@@ -81,8 +81,8 @@ class Owners(Protocol):
     async def load_in_outage(self, path: str) -> None:
         """Load a missing file or folder whose storage has failed, if a worker has seen it exist."""
 
-    async def take_over(self, path: str, *, may_hang: bool = False) -> None:
-        """Give an inode to the object at a path, if a worker owns it. may_hang  the caller has waited for it before"""
+    async def take_over(self, path: str) -> None:
+        """Give an inode to the object at a path, if a worker owns it."""
 
     async def take_over_around(self, path: str) -> None:
         """Load a missing folder in which a worker has an object, or an object on the way to it. It asks all workers."""

@@ -366,7 +366,7 @@ class Revalidation:
 
         The inodes are as old as their pages, so from here on a call proceeds as if the listing had loaded them.
         """
-        await self._trees.take_over(path, wanted, descendants)
+        await self._trees.take_over(path, descendants)
         if not self._times.page_bytes:
             return
         with self._master.view() as context:

@@ -109,9 +109,9 @@ class TreeSync:
             listing.loaded.append(loaded)
         return functools.partial(self._loading.pop, id(loaded))
 
-    async def take_over(self, path: str, wanted: Wanted, descendants: Descendants) -> None:
+    async def take_over(self, path: str, descendants: Descendants) -> None:
         """Load what workers own of a path and its `descendants`. Raises NotLeader; Busy."""
-        await self._owners().take_over(path, may_hang=bool(wanted.reader and wanted.reader.has_asked_worker))
+        await self._owners().take_over(path)
         if descendants and ((inode := self._master.inode_at(path)) is None or inode.is_directory):
             await self._owners().take_over_all(Area(path, descendants is Descendants.ALL), "", END)
 

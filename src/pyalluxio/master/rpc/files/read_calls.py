@@ -468,7 +468,7 @@ def _reader(path: str, options: Any, call: Call) -> Reader | None:
     opens = options.HasField("accessMode") and bool(bits_of(options.accessMode) & READ)
     if not (options.willRead if options.HasField("willRead") else opens):
         return None
-    return Reader(path, call.user, options.withObjectAttributes, has_asked_worker=options.willRead)
+    return Reader(path, call.user, options.withObjectAttributes)
 
 
 class ListingMessage:

@@ -1,0 +1,133 @@
+"""Another program changes the objects that workers own, while workers pause, crash and restart.
+
+An answer may be old, within the maximum age. But once a read or a listing has shown a version, no later one may show an
+older version.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from contextlib import suppress
+
+import pytest
+from msgspec.structs import replace
+
+from pyalluxio import path as paths
+from pyalluxio.errors import AlluxioError, NotFound
+from tests.sim.cluster.data_set import PATHS, TOP, Site
+from tests.sim.cluster.workload import key_of
+from tests.support.scale import rounds
+
+FILES = [*PATHS, f"{TOP}/new", f"{TOP}/a/new"]
+PAUSES_S = (0.4, 2.0, 5.0, 12.0)
+ROUNDS = 8
+
+
+class Story:
+    """lengths  of each path's versions in their order, which all differ; None while it is missing
+    shown    the number of the oldest version that may still be shown
+    """
+
+    def __init__(self, site: Site, seed: int) -> None:
+        self.site, self.rng = site, random.Random(seed)
+        self.lengths = {path: [len(path) if path in PATHS else None] for path in FILES}
+        self.shown = dict.fromkeys(FILES, 0)
+        self.events: list[str] = []
+
+    def note(self, event: str) -> None:
+        self.events.append(f"{self.site.now_s:.1f} s: {event}")
+
+    def see(self, how: str, path: str, length: int | None) -> None:
+        self.note(f"{how} shows {length} bytes at {path}")
+        later = self.lengths[path][self.shown[path] :]
+        assert length in later, "\n".join([f"{path} goes back; it has had {self.lengths[path]}", *self.events])
+        self.shown[path] += later.index(length)
+
+    def change(self, path: str) -> None:
+        bucket, key, lengths = self.site.bucket, key_of(path), self.lengths[path]
+        if lengths[-1] is not None and self.rng.random() < 0.4:
+            bucket.remove(key)
+            lengths.append(None)
+        else:
+            lengths.append(100 + len(lengths))
+            bucket.store(key, self.site.new_version(lengths[-1]))
+            if lengths[-2] is None and self.rng.random() < 0.5:  # in parts, and begun ten minutes ago
+                stored = bucket.objects[key].stored
+                stored = replace(
+                    stored, content_hash=f"{stored.content_hash}-1", last_modified_ms=stored.last_modified_ms - 600_000
+                )
+                bucket.objects[key] = bucket.objects[key]._replace(stored=stored)
+        self.note(f"the bucket has {lengths[-1]} bytes at {path}")
+
+    async def read(self, some: list[str]) -> None:
+        for path, content in zip(some, await self.site.read(some), strict=True):
+            self.see("a read", path, content and len(content))
+
+    async def list_folder(self, folder: str) -> None:
+        async def list_folder(site: Site) -> None:
+            listed = {}
+            with suppress(NotFound):
+                listed = {each.path: each.length for each in await site.fs.list_status(folder, with_ids=False)}
+            for path in FILES:
+                if paths.parent(path) == folder:
+                    self.see("a listing", path, listed.get(path))
+
+        await self.site.with_new_client(list_folder)
+
+    async def disturb(self) -> None:
+        site, event = self.site, self.rng.choice(["pause", "pause", "pause", "crash", "fail-over", "nothing"])
+        worker = self.rng.choice(list(site.workers.values()))
+        if event == "pause":
+            worker.process.pause(seconds := self.rng.choice(PAUSES_S))
+            event = f"{worker.name} pauses for {seconds} s"
+        elif event == "crash":
+            await site.crash(worker)
+        elif event == "fail-over":
+            await site.fail_over()
+        self.note(event)
+
+    async def tell(self) -> None:
+        await self.site.own(PATHS)
+        for _ in range(ROUNDS):
+            changed = self.rng.sample(FILES, 3)
+            if self.rng.random() < 0.5:
+                await self.list_folder(paths.parent(changed[0]))
+            for path in changed:
+                self.change(path)
+            await asyncio.sleep(self.rng.choice([0.0, 6.0]))  # the age of listings is 5 s
+            await self.disturb()
+            for _ in range(2):
+                for path in changed:
+                    await (self.read([path]) if self.rng.random() < 0.5 else self.list_folder(paths.parent(path)))
+                await asyncio.sleep(self.rng.choice([0.0, max(PAUSES_S)]))
+            await self.read(changed)
+
+
+@pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_FORWARD_SEEDS", 3, 100)))
+def test_no_reader_goes_back(seed):
+    Site(lambda site: Story(site, seed).tell(), "1h").run()
+
+
+@pytest.mark.parametrize("pause_s", [0.4, 5.0])
+def test_a_paused_worker_keeps_its_objects_for_an_outage(pause_s):
+    """The leader has a page, from which it can load the names under new ids while it hears nothing of the worker."""
+
+    async def script(site: Site) -> None:
+        await site.own(PATHS)
+        await site.fs.set_attribute(TOP, mode=0o755)
+        await site.fs.list_status(TOP, recursive=True, with_ids=False)
+        site.bucket.is_away = True
+        for worker in site.workers.values():
+            worker.process.pause(pause_s)
+        await asyncio.gather(*(attempt(site, path) for path in PATHS))
+        await asyncio.sleep(pause_s + 3.0)
+        assert await site.read(PATHS) == [path.encode() for path in PATHS]
+        await asyncio.sleep(5.0)
+        assert sum(worker.blocks.store.block_count for worker in site.workers.values()) == len(PATHS)
+
+    async def attempt(site: Site, path: str) -> None:
+        with suppress(AlluxioError):
+            await site.fs.read_bytes(path)
+
+    Site(script).run()
