@@ -84,7 +84,10 @@ OBJECT_BUGS = {
     "request outlives the claim of its name": ("self.requests.keys() & {path}", "()"),
     "request outlives the claim of its tree": ("self.requests_in(path) if is_tree", "() if is_tree"),
     "page overtakes its lease": ("self.arrival_stamp < stamp", "self.stamp < stamp"),
-    "row outlives the claim of its name": ("rows = [] if (row := self.get(path)) is None else [(path, row)]", "rows = []"),
+    "row outlives the claim of its name": (
+        "rows = [] if (row := self.get(path)) is None else [(path, row)]",
+        "rows = []",
+    ),
     "rows outlive the claim of their tree": ("replace(row, stamp=0)", "row"),
     "only the first rows of a tree become void": ("self._void_tree(path)", "pass"),
     "void tree replaces the others": ("Trees(zip(tops, self.head.void_stamps, strict=True))", "Trees()"),

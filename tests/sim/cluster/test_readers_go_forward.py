@@ -19,20 +19,26 @@ from tests.sim.cluster.data_set import PATHS, TOP, Site
 from tests.sim.cluster.workload import key_of
 from tests.support.scale import rounds
 
-FILES = [*PATHS, f"{TOP}/new", f"{TOP}/a/new"]
-PAUSES_S = (0.4, 2.0, 5.0, 12.0)
-ROUNDS = 8
+OLD, NEW = ("0", "1", "2", "deep/3"), ("new", "deep/new")
+PAUSES_S = (0.4, 2.0, 5.0, 8.0)
+EVENTS = ("pause", "pause", "pause", "pause and fail-over", "crash", "fail-over", "nothing")
+FOLDER_COUNT = 2
 
 
 class Story:
-    """lengths  of each path's versions in their order, which all differ; None while it is missing
+    """That of one folder. Soon its files have inodes, so each story takes a new one.
+
+    lengths  of each path's versions in their order, which all differ; None while it is missing
     shown    the number of the oldest version that may still be shown
     """
 
-    def __init__(self, site: Site, seed: int) -> None:
-        self.site, self.rng = site, random.Random(seed)
-        self.lengths = {path: [len(path) if path in PATHS else None] for path in FILES}
-        self.shown = dict.fromkeys(FILES, 0)
+    def __init__(self, site: Site, rng: random.Random, folder: str) -> None:
+        self.site, self.rng = site, rng
+        self.old = [f"{folder}/{name}" for name in OLD]
+        self.lengths = {path: [len(path)] for path in self.old} | {f"{folder}/{name}": [None] for name in NEW}
+        self.shown = dict.fromkeys(self.lengths, 0)
+        for path in self.old:
+            site.bucket.preload(key_of(path), path.encode(), age_s=3600)
         self.events: list[str] = []
 
     def note(self, event: str) -> None:
@@ -41,7 +47,8 @@ class Story:
     def see(self, how: str, path: str, length: int | None) -> None:
         self.note(f"{how} shows {length} bytes at {path}")
         later = self.lengths[path][self.shown[path] :]
-        assert length in later, "\n".join([f"{path} goes back; it has had {self.lengths[path]}", *self.events])
+        events = (each for each in self.events if path in each or "/" not in each)
+        assert length in later, "\n".join([f"{path} goes back; it has had {self.lengths[path]}", *events])
         self.shown[path] += later.index(length)
 
     def change(self, path: str) -> None:
@@ -69,44 +76,56 @@ class Story:
             listed = {}
             with suppress(NotFound):
                 listed = {each.path: each.length for each in await site.fs.list_status(folder, with_ids=False)}
-            for path in FILES:
+            for path in self.lengths:
                 if paths.parent(path) == folder:
                     self.see("a listing", path, listed.get(path))
 
         await self.site.with_new_client(list_folder)
 
-    async def disturb(self) -> None:
-        site, event = self.site, self.rng.choice(["pause", "pause", "pause", "crash", "fail-over", "nothing"])
+    async def disturb(self) -> str:
+        site, event = self.site, self.rng.choice(EVENTS)
         worker = self.rng.choice(list(site.workers.values()))
-        if event == "pause":
+        if event.startswith("pause"):
             worker.process.pause(seconds := self.rng.choice(PAUSES_S))
-            event = f"{worker.name} pauses for {seconds} s"
+            self.note(f"{worker.name} pauses for {seconds} s")
         elif event == "crash":
             await site.crash(worker)
         elif event == "fail-over":
             await site.fail_over()
         self.note(event)
+        return event
+
+    async def look(self, some: list[str]) -> None:
+        for path in some:
+            await (self.read([path]) if self.rng.random() < 0.5 else self.list_folder(paths.parent(path)))
 
     async def tell(self) -> None:
-        await self.site.own(PATHS)
-        for _ in range(ROUNDS):
-            changed = self.rng.sample(FILES, 3)
+        await self.site.own(self.old)
+        for _ in range(2):
+            changed = self.rng.sample(list(self.lengths), 4)
             if self.rng.random() < 0.5:
                 await self.list_folder(paths.parent(changed[0]))
             for path in changed:
                 self.change(path)
             await asyncio.sleep(self.rng.choice([0.0, 6.0]))  # the age of listings is 5 s
-            await self.disturb()
-            for _ in range(2):
-                for path in changed:
-                    await (self.read([path]) if self.rng.random() < 0.5 else self.list_folder(paths.parent(path)))
-                await asyncio.sleep(self.rng.choice([0.0, max(PAUSES_S)]))
+            event = await self.disturb()
+            await self.look(changed)
+            if event == "pause and fail-over":
+                await self.site.fail_over()
+            await asyncio.sleep(self.rng.choice([0.0, max(PAUSES_S)]))
             await self.read(changed)
+            await self.look(changed)
+            await asyncio.sleep(max(PAUSES_S) * (event != "nothing"))
 
 
-@pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_FORWARD_SEEDS", 3, 100)))
+@pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_FORWARD_SEEDS", 4, 200)))
 def test_no_reader_goes_back(seed):
-    Site(lambda site: Story(site, seed).tell(), "1h").run()
+    async def script(site: Site) -> None:
+        rng = random.Random(seed)
+        for story in [Story(site, rng, f"/far/{number}/set") for number in range(FOLDER_COUNT)]:
+            await story.tell()
+
+    Site(script, "1h").run()
 
 
 @pytest.mark.parametrize("pause_s", [0.4, 5.0])

@@ -86,7 +86,7 @@ class OwnerCalls:
         ledger = self._recalls.ledger
         return holder in ledger.holders and holder not in ledger.parked and not self._recalls.is_silent(holder)
 
-    async def _send(self, holder: int, name: str, request: Message, timeout_s: float) -> Message | None:
+    async def _send(self, holder: int, name: str, request: Message, timeout_s: float) -> Any:
         while holder not in self._supply.worker_ids:  # noqa: ASYNC110 - a new leader learns that from its first renewal
             await asyncio.sleep(_POLL_S)
         until_s = now_s() + UNREGISTERED_S

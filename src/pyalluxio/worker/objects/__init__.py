@@ -3,11 +3,14 @@
 | module | contains |
 | --- | --- |
 | `wishes` | what a reader wants of a path, and what it gets |
-| `lookups` | the answer for a path that the tables lack |
+| `steps` | the states of a row, and the next step of a lookup. Pure |
+| `lookups` | takes these steps for a path that the tables lack |
+| `requests` | sends a lookup's GET or HEAD, and writes its row |
 | `questions` | asks the leader for folder leases, and for files with inodes |
 | `loaded_files` | the answer for such a file |
 | `versions` | records what the bucket has said about an object |
 | `contents` | counts and caches the bytes that a lookup has fetched |
+| `page` | the names in a listing of the leader. Pure |
 | `pages` | answers lookups from the leader's listings |
 | `loads` | caches the objects that a load job has listed |
 | `passed_folders` | the answer for a folder on the way to a file |

@@ -6,7 +6,6 @@ If that status is too old, or lacks the attributes of its object, the GET for th
 from __future__ import annotations
 
 import time
-from typing import Any
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
@@ -15,6 +14,7 @@ from pyalluxio.ufs.attributes import dated
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks.read_frames import WITH_ATTRIBUTES
+from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.leases.table_writer import leased_of
@@ -34,7 +34,7 @@ class LoadedFiles:
         self._fetches = fetches
         self._mounts = mounts
 
-    async def answer(self, identity: Identity, opening: Any, wish: Wish, get: Getter) -> Answer | None:
+    async def answer(self, identity: Identity, opening: pb.Opening, wish: Wish, get: Getter) -> Answer | None:
         """Raises what `ends_with` accepts."""
         status, content = opening.status, None
         if not status.info:
@@ -48,7 +48,9 @@ class LoadedFiles:
             return Answer(file, marks=0)
         return Answer(file, True, b"" if content else await self._contents.read(file, wish), bool(content), marks=0)
 
-    async def _confirm(self, identity: Identity, status: Any, info: Any, wish: Wish, get: Getter) -> bytes | None:
+    async def _confirm(
+        self, identity: Identity, status: pb.Status, info: FileInfo, wish: Wish, get: Getter
+    ) -> bytes | None:
         """Fetch a file, and return its content if the status is still right. That gets the attributes."""
         block = StoredBlock(BlockId(info.blockIds[0]), info.mountId, info.ufsPath, 0, info.length)
         uri, known = (await self._mounts.get(info.mountId)).uri, fingerprint.parse(info.ufsFingerprint)
@@ -76,7 +78,7 @@ class LoadedFiles:
             await self._contents.use(block, content, wish, identity.user)
         return content
 
-    def _describe(self, status: Any, info: Any, version: Version, asked_s: float) -> None:
+    def _describe(self, status: pb.Status, info: FileInfo, version: Version, asked_s: float) -> None:
         xattr = version.xattr or {}
         for name in xattr:
             info.xattr.pop(name, None)

@@ -24,7 +24,8 @@ from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
 from pyalluxio.worker.objects import versions
 from pyalluxio.worker.objects.cached_objects import CachedObjects
 from pyalluxio.worker.objects.loads import ObjectLoads
-from pyalluxio.worker.objects.pages import Page, Pages
+from pyalluxio.worker.objects.page import Page
+from pyalluxio.worker.objects.pages import Pages
 from pyalluxio.worker.ufs.fetches import Fetches
 
 UPKEEP_S = 1.0

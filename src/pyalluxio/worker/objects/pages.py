@@ -16,20 +16,18 @@ from __future__ import annotations
 import asyncio
 import math
 from contextlib import suppress
-from typing import Any
 
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
-from pyalluxio.client.ownership import slot_of
 from pyalluxio.errors import AlluxioError
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.key_order import END, just_before
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import has_slot
 from pyalluxio.worker.leases.folder_leases import FolderLease
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.objects import versions
+from pyalluxio.worker.objects.page import Page
 from pyalluxio.worker.objects.questions import TIMEOUT_S, Questions
 from pyalluxio.worker.objects.wishes import Version
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
@@ -40,28 +38,6 @@ PROBES_MAX = 32
 PROBES_MIN = 8  # for a worker; a few names may well have the same one
 KEPT_S = 60.0
 FOLDERS_MAX, PAGES_PER_FOLDER_MAX, NAMES_MAX = 10_000, 256, 200_000
-
-
-class Page:
-    """The message with this name. stamp  from before its request"""
-
-    def __init__(self, message: Any, confirmed_s: float, stamp: int = 0) -> None:
-        self.folder, self.after, self.upto = message.listing.folder, message.listing.after, message.listing.upto
-        self.confirmed_s, self.stamp, self._slots = confirmed_s, stamp, message.slots
-        rows = map(Version, message.lengths, message.modifiedMs, message.hashes, message.areHashesOpaque)
-        self.versions: dict[str, Version] = dict(zip(message.names, rows, strict=True))
-        self._others, self.folders = frozenset(message.others), frozenset(message.folders)
-        self.name_count = 1 + len(self.versions) + len(self._others)
-
-    def has_slot_of(self, path: str) -> bool:
-        return has_slot(self._slots, slot_of(path.encode()))
-
-    def reaches(self, name: str) -> bool:
-        """As a folder, a name would have a later position."""
-        return name in self.versions or bool(self.after < name and f"{name}/" <= self.upto)
-
-    def lacks(self, name: str) -> bool:
-        return name not in self.versions and name not in self._others
 
 
 class _Folder(Struct):

@@ -12,7 +12,7 @@ from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.gen.lease_pb2 import ObjectForm
 from pyalluxio.worker.leases.folder_leases import FolderLease
 from pyalluxio.worker.leases.table import Leased
-from pyalluxio.worker.objects.pages import Page
+from pyalluxio.worker.objects.page import Page
 from pyalluxio.worker.objects.wishes import Answer
 
 

@@ -33,13 +33,13 @@ class Questions:
         self._table = table
         self._renewals = renewals
         self._catalog = renewals.catalog
-        self._waiting: list[tuple[Any, asyncio.Future[Any]]] = []
+        self._waiting: list[tuple[pb.Question, asyncio.Future[pb.Opening | None]]] = []
         self._calling: asyncio.Task[None] | None = None
         self._id_count = IDS_MIN
         self._paused_until_s = self._ids_asked_s = -math.inf
         self._lease_at_failure_s = math.inf  # the end of the lease; a later one shows that there is a leader again
 
-    def ask(self, question: Any) -> asyncio.Future[Any]:
+    def ask(self, question: pb.Question) -> asyncio.Future[pb.Opening | None]:
         """Return the Opening; None after a failure."""
         loop = asyncio.get_running_loop()
         self._waiting.append((question, answer := loop.create_future()))
@@ -90,19 +90,19 @@ class Questions:
                 reply = None
             for number, (_, future) in enumerate(needed):
                 if not future.done():
-                    future.set_result(reply and reply.openings[number])
+                    future.set_result(None if reply is None else reply.openings[number])
 
-    def _is_needed(self, question: Any) -> bool:
+    def _is_needed(self, question: pb.Question) -> bool:
         if not question.path:
             return bool(self._wanted_ids())
         return bool(question.acls or question.HasField("seen") or not self._catalog.leases.covering(question.path))
 
-    async def _open(self, questions: list[Any]) -> Any:
+    async def _open(self, questions: list[pb.Question]) -> pb.OpenResponse | None:
         renewals, stamp = self._renewals, self._catalog.leases.next_stamp()
         request = pb.OpenRequest(holder=renewals.last.holder, questions=questions, ownsObjects=True)
         request.wantedIds, asked_s = self._wanted_ids(), renewals.now().own_s
         request.movedVersion = self._catalog.leases.moved_ids.version
-        reply = await self.call("OpenFiles", request)
+        reply: pb.OpenResponse | None = await self.call("OpenFiles", request)
         # A later leadership would not know of these leases, and an earlier one may have had other settings.
         if reply is not None and (request.holder, reply.leadership) == renewals.last[:2]:
             renewals.note_sequence(reply.sequence)

@@ -1,6 +1,6 @@
 """Bytes that a miss has fetched but could not give to its reader, so that they are not requested a second time.
 
-A miss sends its GET before the object's length is known, and has only seconds (`objects/lookups.py`). If the line is
+A miss sends its GET before the object's length is known, and has only seconds (`objects/requests.py`). If the line is
 slow, or the object longer than the GET, the reader opens the file at the leader and comes back for the block. That read
 then takes its first bytes from here, if `UfsBlocks` finds that they are of the very version that the leader knows.
 """
@@ -43,7 +43,7 @@ class _Held:
 
 
 class LateObjects:
-    """Those of one worker. They give way to newer small objects; `Lookups` bounds the requests that are under way.
+    """Those of one worker. They give way to newer small objects; `Requests` bounds the GETs that are under way.
 
     checksums  of the latest objects, from requests that were sent for their first bytes or their attributes
     """

@@ -36,10 +36,10 @@ from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import LEASE_S, OWNERS
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.objects import questions, versions
-from pyalluxio.worker.objects.lookups import expected_bytes
 from pyalluxio.worker.objects.owner_service import OwnerService
 from pyalluxio.worker.objects.pages import Pages
 from pyalluxio.worker.objects.questions import Questions
+from pyalluxio.worker.objects.steps import expected_bytes
 from pyalluxio.worker.objects.wishes import version_of
 from tests.support.master.dict_store import DictStore
 from tests.support.master.leasing import Holder, leasing

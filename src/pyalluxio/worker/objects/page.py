@@ -1,0 +1,35 @@
+"""The names of one worker in a page of the leader's listing. Pure."""
+
+from __future__ import annotations
+
+from pyalluxio.client.ownership import slot_of
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.leases import has_slot
+from pyalluxio.worker.objects.wishes import Version
+
+
+class Page:
+    """The message with this name. stamp  from before its request"""
+
+    def __init__(self, message: pb.Page, confirmed_s: float, stamp: int = 0) -> None:
+        self.folder = message.listing.folder
+        self.after = message.listing.after
+        self.upto = message.listing.upto
+        self.confirmed_s = confirmed_s
+        self.stamp = stamp
+        self._slots = message.slots
+        rows = map(Version, message.lengths, message.modifiedMs, message.hashes, message.areHashesOpaque)
+        self.versions: dict[str, Version] = dict(zip(message.names, rows, strict=True))
+        self.folders = frozenset(message.folders)
+        self._others = frozenset(message.others)
+        self.name_count = 1 + len(self.versions) + len(self._others)
+
+    def has_slot_of(self, path: str) -> bool:
+        return has_slot(self._slots, slot_of(path.encode()))
+
+    def reaches(self, name: str) -> bool:
+        """As a folder, a name would have a later position."""
+        return name in self.versions or (self.after < name and f"{name}/" <= self.upto)
+
+    def lacks(self, name: str) -> bool:
+        return name not in self.versions and name not in self._others
