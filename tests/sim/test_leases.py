@@ -46,7 +46,7 @@ BUGS = {
     "table outlives a forced quorum": ("for holder in list(self.holders):", "for holder in ():"),
     "saved table misses its recalls": ("recalled += self.parked.missed(predecessor)", "pass"),
     "recalls of a parked holder are not journaled": (", *self.parked.unjournaled]", "]"),
-    "new leader forgets what a parked holder has missed": (".add(path[:-1])", ""),
+    "new leader forgets what a parked holder has missed": (".add(missed.scope)", ""),
     "successor has no trees": ("sorted(self.trees.get(predecessor, ()))", "()"),
     "saved table outlives its holder": (
         "state.predecessor if state.predecessor in self.parked else 0",
@@ -60,7 +60,10 @@ OBJECT_BUGS = {
     "successor has no loans": ("Loans(loans.tops)", "Loans()"),
     "ended holder gets a tree": ("in sorted(ended))", "in sorted(self.ended))"),
     "leader forgets earlier slots": ("joined_slots(self._slots, slots)", "slots"),
-    "new borrower is overlooked": ("self._borrowers, loans = {}, ", "loans = "),
+    "new borrower is overlooked": (
+        "self._borrowers = {}\n        loans = self.loans.setdefault",
+        "loans = self.loans.setdefault",
+    ),
     "claim is not awaited": ("return claim.wait", "return None"),
     "earlier claim is not awaited": ("recalls.append(earlier.wait)", "pass"),
     "claim outlasts a later loan": (" and claim.number > max(numbers)", ""),

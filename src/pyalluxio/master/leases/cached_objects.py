@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterable
-from typing import Any
 
 from pyalluxio.client.ownership import slot_of
 from pyalluxio.errors import NotLeader
@@ -24,8 +23,9 @@ class CachedObjects:
     def may_have(self, top: str) -> bool:
         return bool(self._recalls.ledger.keepers_at(top, is_tree=True))
 
-    async def among(self, top: str, versions: Iterable[tuple[str, bytes]]) -> list[Any]:
-        ledger, etags = self._recalls.ledger, defaultdict[int, dict[str, bytes]](dict)
+    async def among(self, top: str, versions: Iterable[tuple[str, bytes]]) -> list[pb.CachedObjects]:
+        ledger = self._recalls.ledger
+        etags = defaultdict[int, dict[str, bytes]](dict)
         for path, etag in versions:
             for holder in ledger.borrowers_of(slot_of(path.encode())):
                 etags[holder][path] = etag
@@ -37,14 +37,17 @@ class CachedObjects:
         replies = await asyncio.gather(*(self._calls.call(each.holder, "FindObjects", each) for each in requests))
         return [reply for reply in replies if reply is not None and reply.paths]
 
-    async def below(self, top: str, after: str) -> list[Any]:
+    async def below(self, top: str, after: str) -> list[pb.CachedObjects]:
         holders = self._recalls.ledger.keepers_at(top, is_tree=True)
         requests = [pb.ObjectsRequest(holder=holder, top=top, after=after) for holder in holders]
         replies = await asyncio.gather(*(self._calls.call(each.holder, "FindObjects", each) for each in requests))
         return [reply for reply in replies if reply is not None]
 
-    async def free(self, top: str, select: Callable[[Iterable[str]], list[str]] | None) -> AsyncIterator[Any]:
-        ledger, is_missed = self._recalls.ledger, False
+    async def free(
+        self, top: str, select: Callable[[Iterable[str]], list[str]] | None
+    ) -> AsyncIterator[pb.CachedObjects]:
+        ledger = self._recalls.ledger
+        is_missed = False
         positions = dict.fromkeys(ledger.keepers_at(top, is_tree=True), "")
         while positions:
             requests = [pb.ObjectsRequest(holder=holder, top=top, after=after) for holder, after in positions.items()]
@@ -60,15 +63,16 @@ class CachedObjects:
         if is_missed and select is None:
             await self._recalls.release(top)
 
-    async def _free_some(self, request: Any, select: Callable[[Iterable[str]], list[str]] | None) -> Any:
+    async def _free_some(
+        self, request: pb.ObjectsRequest, select: Callable[[Iterable[str]], list[str]] | None
+    ) -> pb.CachedObjects | None:
         holder = request.holder
-        if select is None:
-            return await self._calls.call(holder, "FreeObjects", request)
-        if (found := await self._calls.call(holder, "FindObjects", request)) is None:
-            return None
-        freed = await self._calls.call(
-            holder, "FreeObjects", pb.ObjectsRequest(holder=holder, paths=select(found.paths))
-        )
-        if freed is not None:
+        found = None
+        if select is not None:
+            if (found := await self._calls.call(holder, "FindObjects", request)) is None:
+                return None
+            request = pb.ObjectsRequest(holder=holder, paths=select(found.paths))
+        freed: pb.CachedObjects | None = await self._calls.call(holder, "FreeObjects", request)
+        if freed is not None and found is not None:
             freed.after = found.after
         return freed

@@ -67,14 +67,16 @@ def claimed_paths(
 
     An intent or a publication is journaled before a storage is changed, so its paths are claimed before that.
     """
-    claimed, loaded_files = _changed_trees(committed, batch, entries, holders), []
+    claimed = _changed_trees(committed, batch, entries, holders)
+    loaded_files = []
     forgotten = {entry.id for entry in entries if type(entry) is ForgetEntry}
 
     def add(path: str, is_tree: bool) -> None:
         claimed[path] = is_tree or claimed.get(path, False)
 
     for inode_id in batch.changed_inodes():
-        old, new = committed.get(INODES, inode_id), batch.get(INODES, inode_id)
+        old = committed.get(INODES, inode_id)
+        new = batch.get(INODES, inode_id)
         if old is not None and inode_id not in forgotten and _differs_for_objects(old, new):
             add(path_of(committed, old), old.is_directory)
         if new is None or (old is not None and (old.parent_id, old.name) == (new.parent_id, new.name)):
@@ -156,7 +158,8 @@ def _identity(folder: Inode) -> object:
 
 
 def _have_other_attributes(old: Inode, new: Inode) -> bool:
-    before, after = intents.visible(old.xattr) or {}, intents.visible(new.xattr) or {}
+    before = intents.visible(old.xattr) or {}
+    after = intents.visible(new.xattr) or {}
     names = {name for name in before.keys() | after.keys() if before.get(name) != after.get(name)}
     if (
         object_attributes.is_stored(old)

@@ -48,7 +48,8 @@ class Demand:
 
     def missed(self, path: str, now_s: float) -> str | None:
         """Count a miss; return the tree whose statuses should be handed out now, if any."""
-        chain, wanted = upwards(path), None
+        chain = upwards(path)
+        wanted = None
         own = chain[1] if len(chain) > 2 else path
         misses = self._misses_in(own, now_s)
         misses.count += 1

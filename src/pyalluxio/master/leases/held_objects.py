@@ -44,7 +44,8 @@ class HeldObjects:
 
     async def take_over(self, file_ids: set[int]) -> None:
         """An id leads to its worker, unless hosts have joined since it was drawn. Raises NotLeader; Busy."""
-        loans, by_holder = self._recalls.ledger.loans, dict[int, set[int]]()
+        loans = self._recalls.ledger.loans
+        by_holder = dict[int, set[int]]()
         for file_id in file_ids:
             outbox = self._supply.outboxes.get(self._supply.owners.of_block(first_block_id(file_id)))
             if outbox is not None and outbox.holder in loans:

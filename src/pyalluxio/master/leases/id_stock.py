@@ -34,7 +34,8 @@ class IdStock:
         return len(self._sorted[worker_id])
 
     def sort_some(self) -> None:
-        drawn, self.unused = self.unused[:STEP_DRAWS], self.unused[STEP_DRAWS:]
+        drawn = self.unused[:STEP_DRAWS]
+        self.unused = self.unused[STEP_DRAWS:]
         for container in drawn:
             if len(containers := self._sorted[self._owner_of_block(block_id(container, 0))]) < 4 * IDS_PER_CALL:
                 containers.append(container)

@@ -30,7 +30,7 @@ from msgspec import Struct, field
 from pyalluxio import path as paths
 from pyalluxio.client.ownership import slot_of
 from pyalluxio.master.leases.loans import Claim, Loans
-from pyalluxio.master.leases.parking import PARKED_S, RECORDS, Lease, Parking
+from pyalluxio.master.leases.parking import PARKED_S, Lease, Parking, is_holder
 from pyalluxio.path import upwards
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.leases import (
@@ -112,7 +112,7 @@ class Ledger:
         self.holders_of: dict[str, set[int]] = {}  # the same by tree
         self.parked = Parking(journaled := list(journaled))
         for holder, tree in journaled:
-            if holder <= RECORDS:
+            if is_holder(holder):
                 self.trees.setdefault(holder, set()).add(tree)
                 self.holders_of.setdefault(tree, set()).add(holder)
         self.holders = {holder: Holder(now_s, now_s + LEASE_S) for holder in (*self.trees, *self.parked.holders)}
@@ -141,7 +141,8 @@ class Ledger:
 
     def park(self, holder: int) -> None:
         """Stop waiting for a holder that will never answer again, and record its recalls for a successor."""
-        unacknowledged, self.holders[holder].recalls = self.holders[holder].recalls, deque()
+        unacknowledged = self.holders[holder].recalls
+        self.holders[holder].recalls = deque()
         missed: list[str] = []
         for recall in unacknowledged:
             recall.waiting.discard(holder)
@@ -154,8 +155,9 @@ class Ledger:
         self.park(predecessor)  # its own request may have found no leader
         self.holders[holder].predecessor = predecessor
         if (loans := self.loans.get(predecessor)) is not None:
-            self.loans[holder], self._borrowers = Loans(loans.tops), {}
-        return [(holder, tree, True) for tree in sorted(self.trees.get(predecessor, ()))]
+            self.loans[holder] = Loans(loans.tops)
+            self._borrowers = {}
+        return [Lease(holder, tree, is_held=True) for tree in sorted(self.trees.get(predecessor, ()))]
 
     def acknowledge(self, holder: int, leadership: int, number: int, now_s: float) -> None:
         """Note a request of a holder that has applied the recalls of a leadership up to `number`."""
@@ -212,8 +214,8 @@ class Ledger:
 
         granted  the holders that get trees. One that has ended since it asked would return with the next leader
         """
-        ended = self.ended | {holder for holder in granted if holder <= RECORDS and holder not in self.holders}
-        return [*((holder, paths.ROOT, False) for holder in sorted(ended)), *self.parked.unjournaled]
+        ended = self.ended | {holder for holder in granted if is_holder(holder) and holder not in self.holders}
+        return [*(Lease(holder, paths.ROOT, is_held=False) for holder in sorted(ended)), *self.parked.unjournaled]
 
     def overdue(self, now_s: float) -> list[int]:
         """Return the holders that are to be ended."""
@@ -270,7 +272,8 @@ class Ledger:
 
         invalid_s  for a new lease: when the bucket's answers about the tree last ceased to count
         """
-        self._borrowers, loans = {}, self.loans.setdefault(holder, Loans())
+        self._borrowers = {}
+        loans = self.loans.setdefault(holder, Loans())
         claim = None if invalid_s is None else loans.claim_at(top, is_tree=True)
         if invalid_s is not None and claim and not (claim.wait and claim.wait.waiting):
             loans.note_vacant(top, invalid_s)
@@ -383,8 +386,8 @@ class Ledger:
         """Note the commit of a batch, with the fields of each `LeaseEntry` in it."""
         self._changing = set()
         for holder, path, is_held in leases:
-            if holder > RECORDS:
-                self.parked.unjournaled.pop((holder, path, is_held), None)
+            if not is_holder(holder):
+                self.parked.unjournaled.pop(Lease(holder, path, is_held), None)
                 continue
             trees = self.trees.setdefault(holder, set())
             for tree in [tree for tree in trees if paths.has_prefix(tree, path)]:
@@ -409,7 +412,8 @@ class Ledger:
 
     def _is_busy(self, folder: str, now_s: float) -> bool:
         if now_s >= self._counted_since_s + BUSY_S:
-            self._recall_counts, self._counted_since_s = {}, now_s
+            self._recall_counts = {}
+            self._counted_since_s = now_s
         count = self._recall_counts[folder] = self._recall_counts.get(folder, 0) + 1
         return count >= BUSY_COUNT
 

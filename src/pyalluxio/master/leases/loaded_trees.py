@@ -152,11 +152,15 @@ class LoadedTrees:
 
     async def _collect(self, top: str, pages: CollectedPages) -> str:
         """Fill the pages of a tree; return why they cannot be used, or ""."""
-        inside, after, total, bytes_max = top.rstrip("/") + "/", "", 0, self._metadata.times.page_bytes_max
+        inside = top.rstrip("/") + "/"
+        after = ""
+        total = 0
+        bytes_max = self._metadata.times.page_bytes_max
         async for bucket, objects in self._objects(top):
             entries = _with_folders(after, [(path[len(inside) :], status) for path, status in objects], bucket.folder)
             total += name_sums.sum_of(inside + at for at, _ in entries)
-            convert, options = partial(found_status, bucket.ufs), self._metadata.options_of(Wanted())
+            convert = partial(found_status, bucket.ufs)
+            options = self._metadata.options_of(Wanted())
             page = await self._metadata.packed(ListedEntries(entries, convert, options))
             if page.entry_count < len(entries):
                 return "some of its objects have reserved names."

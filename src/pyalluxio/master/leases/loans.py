@@ -91,7 +91,8 @@ class Loans(Generic[Wait]):
 
     def _claims_at(self, path: str, is_tree: bool) -> Iterator[tuple[Claim[Wait], bool]]:
         """Yield the claims since the last loan, the highest first, and whether each is that of a tree."""
-        chain, lent = upwards(path), self._assumed | self._lent if self._assumed else self._lent
+        chain = upwards(path)
+        lent = self._assumed | self._lent if self._assumed else self._lent
         numbers = [lent[above] for above in chain if above in lent]
         if is_tree:
             numbers += [number for top, number in lent.items() if is_below(top, path)]

@@ -72,10 +72,10 @@ class OwnedObjects:
         self.caches = CachedObjects(recalls, calls)
         self.loaded = LoadedTrees(master, metadata, self._objects_below)
         # The records that were handed over, but have got no inode, each with the time of that call.
-        self._void: BoundedMap[str, tuple[Any, float]] = BoundedMap(VOID_MAX, self._dropped_void)
+        self._void: BoundedMap[str, tuple[pb.OwnedObject, float]] = BoundedMap(VOID_MAX, self._dropped_void)
         self._options = load_metadata.LoadOptions(block_size_bytes)
         # By path or folder. Until they end, their objects are neither at a worker nor in the namespace.
-        self._under_way: dict[asyncio.Task[Any], str] = {}
+        self._under_way: dict[asyncio.Task[bool], str] = {}
 
     async def take_over(self, path: str) -> None:
         ledger = self._recalls.ledger
@@ -118,7 +118,8 @@ class OwnedObjects:
                     await self._master.write(None, emit)
 
     async def note_bypass(self, path: str) -> None:
-        history, absence_count = self._recalls.history, self._recalls.ledger.absence_count
+        history = self._recalls.history
+        absence_count = self._recalls.ledger.absence_count
         with self._master.view() as context:
             if not (tops := history.unmarked_around(context.tx, path, absence_count)):
                 return
@@ -168,7 +169,8 @@ class OwnedObjects:
         return await self._object_in(folder) is not None
 
     async def _object_in(self, folder: str) -> str | None:
-        listing, sent_s = _listing(Area(folder, recursive=True), "", END), self._master.freshness.now_s()
+        listing = _listing(Area(folder, recursive=True), "", END)
+        sent_s = self._master.freshness.now_s()
         holders = self._keepers(folder, is_tree=True)
         requests = [pb.HandOverRequest(holder=holder, range=listing, isPreview=True) for holder in holders]
         replies = await asyncio.gather(*(self._calls.call(each.holder, "HandOver", each) for each in requests))
@@ -177,11 +179,15 @@ class OwnedObjects:
 
     async def _objects_below(self, top: str) -> AsyncIterator[tuple[Bucket, list[tuple[str, UfsStatus]]]]:
         """Yield the objects in a tree that count in an outage; see `loaded_trees.Objects`. The workers keep them."""
-        inside, after, budget = top.rstrip("/") + "/", "", LoopBudget()
+        inside = top.rstrip("/") + "/"
+        after = ""
+        budget = LoopBudget()
         with self._master.view() as context:
-            mount_id, others = context.mounts.mount_of(top).mount_id, [each.path for each in context.mounts.below(top)]
+            mount_id = context.mounts.mount_of(top).mount_id
+            others = [each.path for each in context.mounts.below(top)]
         while after != END:
-            listing, sent_s = _listing(Area(top, recursive=True), after, END), self._master.freshness.now_s()
+            listing = _listing(Area(top, recursive=True), after, END)
+            sent_s = self._master.freshness.now_s()
             holders = self._keepers(top, is_tree=True)
             asks = [pb.HandOverRequest(holder=one, range=listing, isPreview=True, previewsAll=True) for one in holders]
             replies = [
@@ -189,8 +195,10 @@ class OwnedObjects:
             ]
             await self._wait(lambda other: paths.has_prefix(other, top) or paths.has_prefix(top, other))
             upto = min((reply.objects[-1].path[len(inside) :] for reply in replies if reply.hasMore), default=END)
-            youngest: dict[str, tuple[Any, float]] = {}
-            low, high, after = inside + after, inside + upto, upto
+            youngest: dict[str, tuple[pb.OwnedObject, float]] = {}
+            low = inside + after
+            high = inside + upto
+            after = upto
             for record in [*((each, sent_s) for reply in replies for each in reply.objects), *self._void.values()]:
                 if low < (path := record[0].path) <= high and not tree_marks.contains(others, path):
                     await budget.spend(path)
@@ -202,7 +210,7 @@ class OwnedObjects:
                     some = records[start : start + PAGE_ENTRIES]
                     yield bucket, [(each.path, _status_of(each, bucket.folder)) for each in some]
 
-    def _bucket_of(self, mount_id: int, owned: Any) -> Bucket | None:
+    def _bucket_of(self, mount_id: int, owned: pb.OwnedObject) -> Bucket | None:
         shared = Permissions(owned.permissions.owner, owned.permissions.group, owned.permissions.mode)
         return self._metadata.keys.bucket_with(mount_id, shared)
 
@@ -218,7 +226,7 @@ class OwnedObjects:
                     await self._load_all([owned], sent_s, is_outage=True)
                 return
 
-    def _counts(self, owned: Any, sent_s: float) -> bool:
+    def _counts(self, owned: pb.OwnedObject, sent_s: float) -> bool:
         """Return whether the cluster has certainly not changed an object since its worker has asked the bucket."""
         if owned.HasField("ageS"):
             return True
@@ -233,7 +241,8 @@ class OwnedObjects:
         return False
 
     async def compare(self, area: Area, span: Span, directories: Sequence[str]) -> int:
-        ledger, page = self._recalls.ledger, span.page
+        ledger = self._recalls.ledger
+        page = span.page
         if not (holders := ledger.owners_at(area.path, is_tree=True)):
             return 0
         numbers: dict[int, dict[str, int]] = {holder: {} for holder in holders}
@@ -243,12 +252,14 @@ class OwnedObjects:
                 for holder in ledger.borrowers_of(slot_of(f"{inside}{folder}{name}".encode(errors="replace"))):
                     if holder in numbers:
                         numbers[holder][folder + name] = number
-        calls, listing = [], _listing(area, span.after, span.upto)
+        calls = []
+        listing = _listing(area, span.after, span.upto)
         listing.askedS = span.asked_s
         folders = [] if area.recursive else [at[:-1].encode(errors="replace").decode() for at in directories]
         for holder in holders:
             message = pb.Page(listing=listing, slots=ledger.loans[holder].slots, leadership=ledger.leadership)
-            message.holder, message.hasOnlyFolders = holder, area.loads
+            message.holder = holder
+            message.hasOnlyFolders = area.loads
             if page is not None:
                 add_rows(message, page, numbers[holder])
             message.folders.extend(folders)
@@ -276,11 +287,12 @@ class OwnedObjects:
             if any(task.cancelled() for task in tasks):
                 raise self._master.not_serving()
 
-    async def _take(self, request: Any) -> bool:
+    async def _take(self, request: pb.HandOverRequest) -> bool:
         """Make one call, and load its objects; return whether the worker has more."""
         if (loans := self._recalls.ledger.loans.get(request.holder)) is None:
             return False
-        claim, sent_s = Claim[Recall](loans.next_number(), None), self._master.freshness.now_s()
+        claim = Claim[Recall](loans.next_number(), None)
+        sent_s = self._master.freshness.now_s()
         if (reply := await self._calls.call(request.holder, "HandOver", request)) is None:
             self._recalls.go_on_without(request.holder, request.path or request.range.folder)
             return False
@@ -309,7 +321,9 @@ class OwnedObjects:
                     each.ClearField("ageS")
                     self._void[each.path] = each, sent_s
 
-    async def _load_all(self, objects: Sequence[Any], sent_s: float, *, is_outage: bool = False) -> Container[str]:
+    async def _load_all(
+        self, objects: Sequence[pb.OwnedObject], sent_s: float, *, is_outage: bool = False
+    ) -> Container[str]:
         """Return the paths that have got inodes."""
         loaded: dict[str, FoundStatus] = {}
 
@@ -336,8 +350,10 @@ class OwnedObjects:
                 self._metadata.times.checked(each.path, _asked_s(each, sent_s))
         return loaded
 
-    def _load(self, context: OpContext, owned: Any, sent_s: float, *, is_outage: bool) -> FoundStatus | None:
-        path, times, found = owned.path, self._metadata.times, lookup(context.tx, owned.path)
+    def _load(self, context: OpContext, owned: pb.OwnedObject, sent_s: float, *, is_outage: bool) -> FoundStatus | None:
+        path = owned.path
+        times = self._metadata.times
+        found = lookup(context.tx, owned.path)
         ufs_path, mount = context.mounts.resolve(path)
         bucket = self._bucket_of(mount.mount_id, owned)
         if bucket is None or found.is_complete or ufs_path != owned.ufsPath or self._master.locks.blocks(path):
@@ -360,17 +376,17 @@ class OwnedObjects:
         return status
 
 
-def _asked_s(owned: Any, sent_s: float) -> float:
+def _asked_s(owned: pb.OwnedObject, sent_s: float) -> float:
     return float(sent_s - max(owned.ageS, owned.voidAgeS))
 
 
-def _listing(area: Area, after: str, upto: str) -> Any:
+def _listing(area: Area, after: str, upto: str) -> pb.Listing:
     """A name in a storage may not be UTF-8, but no worker owns such a one."""
     after, upto = (position.encode(errors="replace").decode() for position in (after, upto))
     return pb.Listing(folder=area.path, after=after, upto=upto, isRecursive=area.recursive)
 
 
-def _status_of(owned: Any, folder: UfsStatus) -> UfsStatus:
+def _status_of(owned: pb.OwnedObject, folder: UfsStatus) -> UfsStatus:
     """Return an OwnedObject, which has the owner and mode of any `folder` in its bucket."""
     version = owned.version
     return replace(

@@ -110,5 +110,6 @@ class OwnerCalls:
             return None
 
     async def close(self) -> None:
-        channels, self._channels = self._channels, {}
+        channels = self._channels
+        self._channels = {}
         await asyncio.gather(*(channel.close() for channel in channels.values()))

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import islice
-from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.client.ownership import slot_of
@@ -31,7 +30,7 @@ from pyalluxio.wire.leases import has_slot
 INODES_MAX = 2 * PAGE_ENTRIES
 
 
-def add_rows(message: Any, page: ListedPage, numbers: dict[str, int]) -> None:
+def add_rows(message: pb.Page, page: ListedPage, numbers: dict[str, int]) -> None:
     """Add objects to a Page; `numbers` are those of their rows, by position."""
     rows = page.rows(numbers.values())
     message.names.extend(numbers)
@@ -54,13 +53,16 @@ class Pages:
         self._metadata = metadata
         self._times = metadata.times
 
-    async def around(self, path: str, slots: bytes, *, may_list: bool) -> Any:
+    async def around(self, path: str, slots: bytes, *, may_list: bool) -> pb.Page:
         """Return the Page that has a name, or would have it. Raises like `Revalidation.ensure`."""
-        folder, before, now_s = paths.parent(path), just_before(paths.name(path)), self._master.freshness.now_s()
+        folder = paths.parent(path)
+        before = just_before(paths.name(path))
+        now_s = self._master.freshness.now_s()
         with self._master.view() as context:
             ages, top = self._master.freshness.ages_at(context, folder, Wanted(), Descendants.ONE)
         may_list &= ages is not IMMUTABLE  # there, a listing that no user has asked for would hide all later objects
-        oldest_s, revalidation = now_s - (ages.listing_s if may_list else ages.known_s), self._metadata.revalidation
+        oldest_s = now_s - (ages.listing_s if may_list else ages.known_s)
+        revalidation = self._metadata.revalidation
 
         def kept(after: str, oldest_s: float) -> Segment | None:
             since_s = self._times.since_s(folder, Descendants.ONE, oldest_s)
@@ -77,19 +79,23 @@ class Pages:
         with self._master.view() as context:
             return self._message(context, folder, segment, slots, now_s)
 
-    def _message(self, context: ReadContext, folder: str, segment: Segment, slots: bytes, now_s: float) -> Any:
-        span, inode = segment.span, lookup(context.tx, folder).inode
+    def _message(self, context: ReadContext, folder: str, segment: Segment, slots: bytes, now_s: float) -> pb.Page:
+        span = segment.span
+        inode = lookup(context.tx, folder).inode
         after = among_children(span.after[len(segment.folder) :]) if span.after.startswith(segment.folder) else ""
-        names, upto = {at.removesuffix("/") for at in self._times.existing(segment, folder, after)}, segment.upto
+        names = {at.removesuffix("/") for at in self._times.existing(segment, folder, after)}
+        upto = segment.upto
         if not (names if inode is None else inode.is_directory):
             return pb.Page()
         loaded = {} if inode is None else dict(islice(children(context.tx, inode.id, after), INODES_MAX))
         if len(loaded) == INODES_MAX:
             upto = max(loaded) if upto == END else min(upto, max(loaded))
         listing = pb.Listing(folder=folder, after=after, upto=upto, askedS=span.asked_s - now_s)
-        message, numbers = pb.Page(listing=listing, slots=slots), {}
+        message = pb.Page(listing=listing, slots=slots)
+        numbers = {}
         if span.page is not None:
-            rows, existing = span.page.row_numbers(segment.folder), self._times.existing(segment, folder, after)
+            rows = span.page.row_numbers(segment.folder)
+            existing = self._times.existing(segment, folder, after)
             numbers = {name: rows[name] for name in in_slots(folder, (rows.keys() & existing) - {*loaded}, slots)}
             add_rows(message, span.page, dict(sorted(numbers.items())))
             names -= rows.keys() & existing
@@ -100,12 +106,13 @@ class Pages:
         message.others.extend(in_slots(folder, sorted(names.union(loaded)), slots))
         return message
 
-    def seen(self, context: ReadContext, path: str, version: Any) -> list[str]:
+    def seen(self, context: ReadContext, path: str, version: pb.Version) -> list[str]:
         """End the listings that contradict what a worker has just found; return the paths that they got wrong.
 
         Otherwise a program could read a new `_SUCCESS`, and then get a listing without the files that it announces.
         """
-        found, top = lookup(context.tx, path), context.mounts.mount_of(path).path
+        found = lookup(context.tx, path)
+        top = context.mounts.mount_of(path).path
         news = []
         for depth in range(len(found.inodes), len(found.names) + 1):
             if (listed := self._times.entry(each := found.path_of(depth), top)) is None:

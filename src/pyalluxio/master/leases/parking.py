@@ -7,25 +7,52 @@ instead, at the latest in the batch of their change, and therefore survive a fai
 For example, holder 7 has the tree `/data` and is parked, and then `/data/a` is deleted. The worker starts again, and
 names 7 as its predecessor. It becomes holder 8 with the same trees, and its first renewal recalls `/data/a`. The new
 number keeps a late request of the old process from parking a holder that answers again.
-
-The journal has these records as leases of the holder's number plus RECORDS. Their paths end with a question mark, which
-no name has, so that none lies below another.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from pyalluxio.path import ROOT
 
-RECORDS = 1 << 62  # the numbers of holders are lower
+_HOLDER_MAX = 1 << 62
 PARKED_S = 3600.0
 # For all parked holders together: about 12,000 paths. One batch, and one reply, may have to carry all of them.
 RECORDED_BYTES_MAX = 1 << 20
 _ENTRY_BYTES = 32
 _IS_PARKED = "/??"  # recorded like a scope, and contains no path
 
-Lease = tuple[int, str, bool]  # the fields of a `LeaseEntry`
+
+class Lease(NamedTuple):
+    """The fields of a `LeaseEntry`."""
+
+    holder: int
+    path: str
+    is_held: bool
+
+
+class Missed(NamedTuple):
+    """A scope that was recalled from a parked holder.
+
+    The journal's format has it as a lease of a number above all holders. Its path ends with a question mark, which no
+    name has, so that none lies below another.
+    """
+
+    holder: int
+    scope: str
+
+    @staticmethod
+    def from_journal(number: int, path: str) -> Missed:
+        return Missed(number - _HOLDER_MAX, path[:-1])
+
+    def for_journal(self) -> Lease:
+        return Lease(self.holder + _HOLDER_MAX, self.scope + "?", is_held=True)
+
+
+def is_holder(number: int) -> bool:
+    """Return whether a lease in the journal is a real one, and does not stand for a `Missed`."""
+    return number <= _HOLDER_MAX
 
 
 class Parking:
@@ -37,9 +64,8 @@ class Parking:
     def __init__(self, journaled: Iterable[tuple[int, str]]) -> None:
         self._missed: dict[int, set[str]] = {}  # scopes by holder
         self.unjournaled: dict[Lease, None] = {}  # what the next batch has to contain
-        for number, path in journaled:
-            if number > RECORDS:
-                self._missed.setdefault(number - RECORDS, set()).add(path[:-1])
+        for missed in (Missed.from_journal(number, path) for number, path in journaled if not is_holder(number)):
+            self._missed.setdefault(missed.holder, set()).add(missed.scope)
         self._recorded_bytes = sum(map(_size_bytes, self._missed.values()))
 
     def __contains__(self, holder: int) -> bool:
@@ -58,7 +84,7 @@ class Parking:
         missed = self._missed.setdefault(holder, set())
         new = sorted({_IS_PARKED, *scopes} - missed)
         missed.update(new)
-        self.unjournaled |= {(holder + RECORDS, scope + "?", True): None for scope in new}
+        self.unjournaled |= dict.fromkeys(Missed(holder, scope).for_journal() for scope in new)
         self._recorded_bytes += _size_bytes(new)
         return self._recorded_bytes <= RECORDED_BYTES_MAX
 
@@ -66,8 +92,9 @@ class Parking:
         """Drop the records of a holder that ends, if it has any."""
         if holder in self._missed:
             self._recorded_bytes -= _size_bytes(self._missed.pop(holder))
-            self.unjournaled = {lease: None for lease in self.unjournaled if lease[0] != holder + RECORDS}
-            self.unjournaled[holder + RECORDS, ROOT, False] = None
+            number = Missed(holder, ROOT).for_journal().holder
+            self.unjournaled = {lease: None for lease in self.unjournaled if lease.holder != number}
+            self.unjournaled[Lease(number, ROOT, is_held=False)] = None
 
 
 def _size_bytes(scopes: Iterable[str]) -> int:

@@ -45,7 +45,8 @@ class Ring:
 
     def owner(self, number: int) -> int:
         """Return the id of the worker that owns a block or a slot; 0 without workers."""
-        members, mask = self._members, self._mask
+        members = self._members
+        mask = self._mask
         if len(members) < 2:
             return members[0].worker_id if members else 0
         mixed = ((number * ownership.STEP & _MASK) * self._ones + self._seeds) & mask
@@ -80,13 +81,17 @@ class PathOwners:
     def update(self, members: Sequence[Member]) -> bool:
         """Return whether the workers have changed."""
         if have_changed := members != self._members:
-            self._members, self._by_slot, self._sorted_count = members, {}, 0
+            self._members = members
+            self._by_slot = {}
+            self._sorted_count = 0
             self.version += 1
             self._slots.clear()
-            self._of_blocks, self._of_paths = Ring(members), Ring([each for each in members if each.holds_leases])
+            self._of_blocks = Ring(members)
+            self._of_paths = Ring([each for each in members if each.holds_leases])
             for containers in self._spare.values():
                 self._unsorted += containers
-            self._spare, self._spare_count = {}, 0
+            self._spare = {}
+            self._spare_count = 0
         return have_changed
 
     def of(self, path: str) -> int:
@@ -100,7 +105,8 @@ class PathOwners:
 
     def slots_of(self, worker_id: int) -> bytes | None:
         """Return a bit for each slot of a worker; None if a part of them has been computed, and it takes more calls."""
-        begin, self._sorted_count = self._sorted_count, min(ownership.PATH_SLOTS, self._sorted_count + STEP_SLOTS)
+        begin = self._sorted_count
+        self._sorted_count = min(ownership.PATH_SLOTS, self._sorted_count + STEP_SLOTS)
         for slot in range(begin, self._sorted_count):
             self._slots[self.of_slot(slot)][slot >> 3] |= 1 << (slot & 7)
         return bytes(self._slots[worker_id]) if self._sorted_count == ownership.PATH_SLOTS else None

@@ -55,7 +55,8 @@ class Recalls:
         self.moved = MovedIds()
         self.history = History()
         self.counts = LeaseCounts()
-        self.first_sequence, self.began_s = 0, 0.0
+        self.first_sequence = 0
+        self.began_s = 0.0
         self.is_stopping = False
         self.has_waited = asyncio.Event()  # for a holder, in this leadership
         self._waits: dict[asyncio.Future[None], list[Recall]] = {}
@@ -67,7 +68,8 @@ class Recalls:
         """Begin a leadership with the journaled leases."""
         with self._store.read() as tx:
             self.ledger = Ledger(new_number(), (key for key, _ in tx.scan(LEASES)), self._now_s())
-            self.first_sequence, self.began_s = self.sequence(), self._now_s()
+            self.first_sequence = self.sequence()
+            self.began_s = self._now_s()
         self._sent_number = 0
         self.moved = MovedIds()
         self.history = History()
@@ -86,7 +88,8 @@ class Recalls:
     def _end_waits(self, reason: Exception) -> None:
         for holder in list(self._renewals):
             self.wake(holder)
-        waits, self._waits = self._waits, {}
+        waits = self._waits
+        self._waits = {}
         for wait in waits:
             if not wait.done():
                 wait.set_exception(reason)
@@ -121,7 +124,10 @@ class Recalls:
         return self._wait_for([*probes, *ledger.claim(dict.fromkeys(named, False), now_s)])
 
     def before_proposal(self, batch: Batch) -> asyncio.Future[None] | None:
-        ledger, now_s, changed, claims = self.ledger, self._now_s(), {}, []
+        ledger = self.ledger
+        now_s = self._now_s()
+        changed = {}
+        claims = []
         if ledger.loans:
             self.moved.note(batch.tx)
         else:
@@ -183,12 +189,14 @@ class Recalls:
 
     async def release(self, top: str) -> None:
         """Make workers drop their objects in a tree, also those that are restarting, or that cannot be called."""
-        ledger, now_s = self.ledger, self._now_s()
+        ledger = self.ledger
+        now_s = self._now_s()
         if (wait := self._wait_for([*ledger.claim({top: True}, now_s), ledger.release(top, now_s)])) is not None:
             await wait
 
     def _withdraw(self, top: str) -> list[Recall | None]:
-        ledger, now_s = self.ledger, self._now_s()
+        ledger = self.ledger
+        now_s = self._now_s()
         return [*ledger.claim({top: True}, now_s), ledger.recall(top, now_s, is_folder=True)]
 
     async def recall(self, *tops: str) -> None:

@@ -77,6 +77,7 @@ def may_read(context: ReadContext, acls: bytes) -> bool:
         root_owner, needs = _decode(acls)
     except (msgspec.DecodeError, UnicodeError):
         return False
-    user, groups = context.user, context.groups
+    user = context.user
+    groups = context.groups
     is_superuser = user == root_owner or belongs(groups, context.settings.supergroup)
     return is_superuser or all(permitted(acl, user, groups) & bits == bits for acl, bits in needs)

@@ -127,7 +127,8 @@ class Supply:
         self.owners = PathOwners()
         self.ids = IdStock(self.owners.of_block)
         self.demand = Demand(self._recalls.ledger.holders_of if self.is_enabled else (), self._now_s())
-        self._read_folders, self._offered = PathFilter(1 << 23), PathFilter(FILTER_BITS)
+        self._read_folders = PathFilter(1 << 23)
+        self._offered = PathFilter(FILTER_BITS)
         self._inherited = set(self._recalls.ledger.holders_of)
         self._walks: BoundedMap[str, _Walk] = BoundedMap(WALKS_MAX)
         self._changed: dict[int, bool] = {}  # by inode: whether its blocks have moved
@@ -143,7 +144,8 @@ class Supply:
         if outbox is None or outbox.holder != holder:
             outbox = self.outboxes[worker_id] = Outbox(holder)
             self._walks.clear()
-            self.worker_ids[holder], self._are_owners_old = worker_id, True
+            self.worker_ids[holder] = worker_id
+            self._are_owners_old = True
             self.resume()
         return outbox
 
@@ -195,7 +197,8 @@ class Supply:
         return len(self._changed) < CHANGED_MAX
 
     def _end_collecting(self) -> None:
-        self._is_collecting, self._are_changes_due = False, True
+        self._is_collecting = False
+        self._are_changes_due = True
         if self._has_dropped:
             self._report_loss()
         self.resume()
@@ -236,7 +239,8 @@ class Supply:
 
     def offer(self, worker_id: int, path: str) -> None:
         """Queue a path for a worker, if it is in a wanted tree."""
-        outbox, tree = self.outboxes.get(worker_id), self.demand.tree_of(path)
+        outbox = self.outboxes.get(worker_id)
+        tree = self.demand.tree_of(path)
         if outbox is None or tree is None:
             return
         if len(outbox.paths) >= QUEUED_MAX:
@@ -290,7 +294,8 @@ class Supply:
 
     async def _upkeep(self) -> None:
         """Follow the list of workers, and end the leases of silent holders and of unused trees."""
-        ledger, self._are_owners_old = self._recalls.ledger, False
+        ledger = self._recalls.ledger
+        self._are_owners_old = False
         self.current_owners()
         self._recalls.end_overdue()
         calling = ledger.holders.keys() - ledger.parked.holders
@@ -309,11 +314,14 @@ class Supply:
                 await self._journal([LeaseEntry(holder, tree, False) for holder in idle])
 
     async def _follow_changes(self) -> None:
-        changed, self._changed = self._changed, {}
+        changed = self._changed
+        self._changed = {}
         ledger = self._recalls.ledger
-        loads, self._loaded = {*self._loading, *self._loaded}, []
+        loads = {*self._loading, *self._loaded}
+        self._loaded = []
         while changed and self.outboxes:
-            budget, began_s = StepBudget(STEP_PATHS), self._now_s()
+            budget = StepBudget(STEP_PATHS)
+            began_s = self._now_s()
             with self._master.view() as context:
                 while changed and budget.left > 0:
                     inode_id, have_blocks_moved = changed.popitem()
@@ -346,7 +354,8 @@ class Supply:
             self._offer_to_owner(folder)
 
     async def _count_misses(self) -> None:
-        missed, budget = list(self._missed), LoopBudget(STEP_PATHS)
+        missed = list(self._missed)
+        budget = LoopBudget(STEP_PATHS)
         self._missed.clear()
         for worker_id, path in missed:
             await budget.spend(path)
@@ -354,7 +363,8 @@ class Supply:
                 self._count_miss(context, worker_id, path)
 
     def _count_miss(self, context: ReadContext, worker_id: int, path: str) -> None:
-        now_s, inode = self._now_s(), inode_tree.inode_at(context.tx, path)
+        now_s = self._now_s()
+        inode = inode_tree.inode_at(context.tx, path)
         self._read_folders.add(paths.parent(path))
         self.demand.used(path, now_s)
         if inode is None or not is_leasable(context, path, inode) or not self._recalls.ledger.is_quiet(path, now_s):
@@ -383,7 +393,8 @@ class Supply:
 
     async def _walk(self) -> None:
         """Continue each walk for some steps, unless a worker that is taking its statuses has enough of them."""
-        holders, heard_s = self._recalls.ledger.holders, self._now_s() - WALK_PATIENCE_S
+        holders = self._recalls.ledger.holders
+        heard_s = self._now_s() - WALK_PATIENCE_S
         for top, walk in [each for each in self._walks.items() if each[1].is_due]:
             full = (box.holder for box in self.outboxes.values() if len(box.paths) >= QUEUED_MAX // 2)
             if self._are_walks_paused or any(one in holders and holders[one].heard_s > heard_s for one in full):
@@ -416,7 +427,8 @@ class Supply:
         if parent is None or len(folder) > PATH_BYTES_MAX:
             return
         for number, (name, child_id) in enumerate(inode_tree.children(context.tx, parent.id, first), 1):
-            path, inode = paths.join(folder, name), inode_tree.inode(context.tx, child_id)
+            path = paths.join(folder, name)
+            inode = inode_tree.inode(context.tx, child_id)
             walk.credit -= 1
             if not inode.is_directory and is_leasable(context, path, inode):
                 walk.offered_count += 1

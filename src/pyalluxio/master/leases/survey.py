@@ -79,7 +79,9 @@ class Survey:
         self, context: ReadContext, top: str, inode: Inode, slots: bytes, budget: int
     ) -> Generator[None, ReadContext, bool]:
         """Collect the paths below a folder; return False if they do not fit into a reply. It yields between steps."""
-        waiting, size_bytes, step_left = deque([(top, inode, "")]), 0, STEP_NAMES
+        waiting = deque([(top, inode, "")])
+        size_bytes = 0
+        step_left = STEP_NAMES
         budget -= inode.child_count
         while waiting and size_bytes <= NAMES_BYTES_MAX:
             if step_left <= 0:
@@ -91,16 +93,20 @@ class Survey:
             step_left -= 1 + len(children)
             for name, child_id in children:
                 path = paths.join(folder, name)
-                kind = self.exceptions if has_slot(slots, slot_of(path.encode())) else None
+                names = self.exceptions
+                is_needed = has_slot(slots, slot_of(path.encode()))
                 if sequence_number(child_id) != SEQUENCE_MAX:  # only ids of files end with it
-                    budget, step_left = budget - FOLDER_COST, step_left - FOLDER_COST
+                    budget -= FOLDER_COST
+                    step_left -= FOLDER_COST
                     child = inode_tree.inode(context.tx, child_id) if budget >= 0 else None
                     if child is None or child.child_count > budget or not self.is_plain(context, parent, child):
-                        kind = self.exceptions
+                        is_needed = True  # paths below it are in all slots
                     else:
-                        kind, budget = None if kind is None else self.folders, budget - child.child_count
-                        waiting += [(path, child, "")] * bool(child.child_count)
-                if kind is not None:
-                    kind.append(paths.relative(path, top))
-                    size_bytes += len(kind[-1].encode())
+                        names = self.folders
+                        budget -= child.child_count
+                        if child.child_count:
+                            waiting.append((path, child, ""))
+                if is_needed:
+                    names.append(paths.relative(path, top))
+                    size_bytes += len(names[-1].encode())
         return size_bytes <= NAMES_BYTES_MAX

@@ -14,7 +14,8 @@ from msgspec import Struct, field
 
 from pyalluxio.runtime.bounded_map import BoundedMap
 
-CHILDREN_MIN, CHILDREN_MAX = 4, 64
+CHILDREN_MIN = 4
+CHILDREN_MAX = 64
 NAMES_PER_MISS = 1000
 COUNTED_S = 60.0
 FOLDERS_MAX = 10_000
@@ -37,7 +38,9 @@ class Widening:
 
         chain  the missed path and the folders above it that could cover it, each with its number of children
         """
-        top, chosen, name_count = chain[0][0], None, 0
+        top = chain[0][0]
+        chosen = None
+        name_count = 0
         for height, ((child, _), (folder, child_count)) in enumerate(pairwise(chain)):
             credit = self._credits.use((holder, folder))
             if credit is None or now_s >= credit.ends_s:
@@ -46,9 +49,11 @@ class Widening:
                 credit.children.add(child)
             name_count += child_count
             if len(credit.children) >= max(credit.price, CHILDREN_MIN if height else 1, name_count / NAMES_PER_MISS):
-                top, chosen = folder, credit
+                top = folder
+                chosen = credit
         if chosen is None:
             return top, 0
         paid = len(chosen.children)
-        chosen.price, chosen.children = min(CHILDREN_MAX, 2 * paid), set()
+        chosen.price = min(CHILDREN_MAX, 2 * paid)
+        chosen.children = set()
         return top, paid * NAMES_PER_MISS

@@ -83,7 +83,9 @@ class Catalog:
 
     def __init__(self, store: BlockStore) -> None:
         self.environment: Any = None
-        self.head, self.state, self.leases = ObjectsHead(), State(), FolderLeases()
+        self.head = ObjectsHead()
+        self.state = State()
+        self.leases = FolderLeases()
         self.containers: deque[int] = deque()
         self.forgotten = Trees()
         self.unwanted: deque[BlockId] = deque()
@@ -102,10 +104,12 @@ class Catalog:
         self._files.callback(os.close, data := memfd_create("objects") if data is None else data)
         self._files.callback(os.close, lock := memfd_create("object-readers"))
         self.environment = self._files.enter_context(table.open_environment(data, lock, 2 * size_bytes + SPARE_BYTES))
-        self.descriptors, self._size_bytes = (data, lock), size_bytes
+        self.descriptors = (data, lock)
+        self._size_bytes = size_bytes
 
     def resume(self, state: State, head: ObjectsHead) -> None:
-        self.state, self.leases = state, FolderLeases(state.stamp)
+        self.state = state
+        self.leases = FolderLeases(state.stamp)
         self._write_head(head)
         self._has_saved_rows = self.row_count > 0
         with self.environment.begin() as tx:
@@ -174,7 +178,9 @@ class Catalog:
     ) -> list[tuple[str, Row]]:
         """Return the first paths and rows behind a position in a folder."""
         prefix = folder.rstrip("/").encode() + b"/"
-        start, last, found = prefix + after.encode() + b"\0", prefix + upto.encode(), list[tuple[str, Row]]()
+        start = prefix + after.encode() + b"\0"
+        last = prefix + upto.encode()
+        found = list[tuple[str, Row]]()
         with self.environment.begin() as tx, tx.cursor() as cursor:
             while len(found) < count_max and cursor.set_range(start[: PATH_BYTES_MAX + 1]):
                 if not (key := cursor.key()).startswith(prefix) or key > last:
@@ -189,14 +195,16 @@ class Catalog:
             following = islice(_following(tx, id_key(block_id + 1), IDS), count_max)
             return [BlockId(int.from_bytes(key[1:])) for key, _ in following]
 
-    def declaration(self) -> Any:
+    def declaration(self) -> pb.Owned:
         return pb.Owned(trees=self.state.trees, slots=self.state.slots, highestContainer=self.state.highest_container)
 
     # --- writing ----------------------------------------------------------------------------------------------------
 
     def put(self, path: str, row: Row, form: Form) -> None:
         """Add or replace a row. The caller has a lease for it, and no claim has come since it asked the bucket."""
-        key, row.stamp, row.form = path.encode(), self.leases.next_stamp(), form.key
+        key = path.encode()
+        row.stamp = self.leases.next_stamp()
+        row.form = form.key
         changes: list[Change] = [(key, msgpack.encode(row))]
         with self.environment.begin(write=True) as tx:
             old = None if (record := tx.get(key)) is None else decode_row(record).block_id
@@ -272,19 +280,22 @@ class Catalog:
 
     # --- leases and claims ------------------------------------------------------------------------------------------
 
-    def take_leases(self, reply: Any, stamp: int, asked_s: float) -> None:
+    def take_leases(self, reply: pb.OpenResponse, stamp: int, asked_s: float) -> None:
         """Apply an OpenResponse of the leadership that has renewed this holder last, which knows of its leases."""
         self.containers += reply.containers
         self.state.highest_container = max((self.state.highest_container, *reply.containers))
-        trees, slots = Trees(dict.fromkeys(self.state.trees, 0)), reply.slots
+        trees = Trees(dict.fromkeys(self.state.trees, 0))
+        slots = reply.slots
         slots = self.state.slots if slots == self.state.slots else slots  # one copy for all leases
         if reply.HasField("movedVersion"):
-            self.leases.moved_ids.bits, self.leases.moved_ids.version = bytearray(reply.movedIds), reply.movedVersion
+            self.leases.moved_ids.bits = bytearray(reply.movedIds)
+            self.leases.moved_ids.version = reply.movedVersion
         for message in reply.leases:
             self.leases.add(FolderLease(message, slots, stamp, asked_s))
             trees.cover(parent(message.top) if message.isName else message.top)
         if reply.leases:
-            self.state.trees, self.state.slots = list(trees), joined_slots(self.state.slots, slots)
+            self.state.trees = list(trees)
+            self.state.slots = joined_slots(self.state.slots, slots)
 
     def renewed(self, renewal: Renewal, cluster_id: str, settings: int = 0, *, is_void: bool) -> None:
         """Apply the claims of a renewal, before its lease counts."""
@@ -293,13 +304,16 @@ class Catalog:
         if state.cluster_id != cluster_id:  # blocks with these ids are other files, and may be their only copies
             while rows := self.rows(ROOT):
                 self.release(rows)
-            state.cluster_id, state.trees, state.highest_container = cluster_id, [], 0
+            state.cluster_id = cluster_id
+            state.trees = []
+            state.highest_container = 0
         if is_void or settings != state.settings or (renewal.predecessor or renewal.holder) != state.holder:
             self.claim(ROOT, is_tree=True)
             self.containers.clear()
             state.may_have_inodes |= self._has_saved_rows
         self._has_saved_rows = False
-        state.holder, state.settings = renewal.holder, settings
+        state.holder = renewal.holder
+        state.settings = settings
         for path, is_tree in filter(None, map(claimed_by, renewal.recalled)):
             self.claim(path, is_tree=is_tree)
         self._released.update(
@@ -314,7 +328,8 @@ class Catalog:
                 self.claim(top, is_tree=True)
                 overtaken.add(top, int(self.now_s() * 1000))
         if last_bypass != self.state.last_bypass:
-            self.state.overtaken_ms, self.state.last_bypass = dict(overtaken), last_bypass
+            self.state.overtaken_ms = dict(overtaken)
+            self.state.last_bypass = last_bypass
             self._log([(HEAD, msgpack.encode(self.head))] * (self.row_count > 0))  # the state is saved with any change
 
     def note_slots(self, present: bytes) -> None:

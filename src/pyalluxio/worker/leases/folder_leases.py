@@ -16,13 +16,13 @@ import math
 from collections import deque
 from collections.abc import Callable, Container
 from functools import lru_cache
-from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.client.ownership import PATH_SLOTS, slot_of
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.runtime.forks import cached_property
 from pyalluxio.ufs.fingerprint import stable_id
+from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.id_filter import IdFilter
 from pyalluxio.wire.leases import claim_of, has_slot
 from pyalluxio.worker.leases.object_table import Form
@@ -42,16 +42,22 @@ def _folder_id(parent_id: int, name: str) -> int:
 class FolderLease:
     """A message with this name. stamp, asked_s  from before its request"""
 
-    def __init__(self, message: Any, slots: bytes, stamp: int, asked_s: float) -> None:
+    def __init__(self, message: pb.FolderLease, slots: bytes, stamp: int, asked_s: float) -> None:
         self.top: str = message.top
         self.arrival_stamp = math.inf
         self.moved_ids: Container[int] = ()  # all leases share one filter, once they are added
-        self.stamp, self.asked_s, self.form = stamp, asked_s, Form(message.form.SerializeToString())
+        self.stamp = stamp
+        self.asked_s = asked_s
+        self.form = Form(message.form.SerializeToString())
         self.listed_s: float = asked_s - message.pageAgeS  # the leader has no older page of its tree
-        self.listing_age_s, self.opens_ask = float(message.listingAgeS), bool(message.opensAsk)
-        self._slots, self._is_name = slots, message.isName
-        self._exceptions, self._folders = set(message.exceptions), frozenset(message.folders)
-        self._base, self._base_id = message.base, message.stableId
+        self.listing_age_s = float(message.listingAgeS)
+        self.opens_ask = bool(message.opensAsk)
+        self._slots = slots
+        self._is_name = message.isName
+        self._exceptions = set(message.exceptions)
+        self._folders = frozenset(message.folders)
+        self._base = message.base
+        self._base_id = message.stableId
         self.lengths = deque(filter(None, [message.listedBytes]), LENGTHS_KEPT)  # of its latest objects
         self.name_count = len(self._exceptions) + len(self._folders)
 
@@ -117,7 +123,8 @@ class FolderLeases:
     def add(self, lease: FolderLease) -> None:
         if (earlier := self._leases.get(lease.top)) is not None:
             self._dropped(lease.top, earlier)
-        self._leases[lease.top], lease.arrival_stamp = lease, self.next_stamp()
+        self._leases[lease.top] = lease
+        lease.arrival_stamp = self.next_stamp()
         self._asked_s.update(dict.fromkeys(paths.upwards(lease.top), lease.asked_s))
         self._name_count += lease.name_count
         lease.moved_ids = self.moved_ids
@@ -129,7 +136,8 @@ class FolderLeases:
 
     def covering(self, path: str, or_folder: bool = False) -> FolderLease | None:
         """Return the oldest lease under which this worker may own the object at a path."""
-        chain, claims = paths.upwards(path), self._claims
+        chain = paths.upwards(path)
+        claims = self._claims
         claimed = max(self._oldest, claims.get(claim_of(path, is_tree=False), 0))
         for above in chain:
             claimed = max(claimed, claims.get(claim_of(above, is_tree=True), 0))

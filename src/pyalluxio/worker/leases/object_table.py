@@ -29,7 +29,8 @@ from pyalluxio.wire.gen.grant_pb2 import Grant
 from pyalluxio.wire.leases import has_slot
 
 HEAD: Final = b"#"
-IDS, FORMS = b"@", b"%"
+IDS = b"@"
+FORMS = b"%"
 PARSED_FORMS_MAX: Final = 4096
 
 
@@ -89,17 +90,22 @@ class Form:
     def __init__(self, serialized: bytes) -> None:
         form = pb.ObjectForm.FromString(serialized)
         info = FileInfo.FromString(form.info)
-        self.serialized, self.key = serialized, FORMS + blake2b(serialized, digest_size=10).digest()
-        self.acls, self.age_s, self.length_max = form.acls, form.ageS, form.lengthMax
-        self.access_precision_ms, self.mount_point, self.mount_uri = (
-            form.accessPrecisionMs,
-            form.mountPoint,
-            form.mountUri,
-        )
-        self.mount_id, self.block_size = info.mountId, info.blockSizeBytes
-        self.permissions, self.mount_point_id = form.permissions, form.mountPointId
-        self._info, self._fingerprint = form.info, form.fingerprint
-        self._base, self._cut = form.mountUri.removesuffix("/"), len(form.mountPoint.removesuffix("/"))
+        self.serialized = serialized
+        self.key = FORMS + blake2b(serialized, digest_size=10).digest()
+        self.acls = form.acls
+        self.age_s = form.ageS
+        self.length_max = form.lengthMax
+        self.access_precision_ms = form.accessPrecisionMs
+        self.mount_point = form.mountPoint
+        self.mount_uri = form.mountUri
+        self.mount_id = info.mountId
+        self.block_size = info.blockSizeBytes
+        self.permissions = form.permissions
+        self.mount_point_id = form.mountPointId
+        self._info = form.info
+        self._fingerprint = form.fingerprint
+        self._base = form.mountUri.removesuffix("/")
+        self._cut = len(form.mountPoint.removesuffix("/"))
 
     def ufs_path(self, path: str) -> str:
         return self._base + path[self._cut :]
@@ -131,12 +137,13 @@ class Form:
         )
         info.xattr[ETAG] = etag_of(row.content_hash, is_opaque=row.is_hash_opaque)
         block = info.fileBlockInfos.add(offset=0).blockInfo
-        block.blockId, block.length = row.block_id, row.length
+        block.blockId = row.block_id
+        block.length = row.length
         if place:
             block.locations.add().ParseFromString(place[0])
         return self._info + info.SerializeToString()
 
-    def grant(self, path: str, row: Row) -> Any:
+    def grant(self, path: str, row: Row) -> Grant:
         """Return the Grant to read an object, without its end."""
         return Grant(
             fileId=row.block_id | SEQUENCE_MAX,

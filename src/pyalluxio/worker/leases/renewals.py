@@ -43,11 +43,13 @@ REPORT_S = 0.5
 ASK_S = 5.0  # between two calls that only ask for permits
 LEAVE_TIMEOUT_S = 1.0
 LOAD_TIMEOUT_S = 60.0
-RETRY_SOON_S, RETRY_S = 0.05, 0.5
+RETRY_SOON_S = 0.05
+RETRY_S = 0.5
 UNSUPPORTED_RETRY_S = 5.0
 # So many misses are reported without waiting for the next renewal. The number doubles as long as they go on, since a
 # cold epoch has nothing but misses.
-MISSES_MIN, MISSES_MAX = 4, 128
+MISSES_MIN = 4
+MISSES_MAX = 128
 _DATAGRAM_BYTES_MAX = 256 << 10
 _DISCARDED = "Discarding the saved table of leases, so the leader fills it again: %s"
 
@@ -118,8 +120,10 @@ class Renewals:
         label = None if saved_data is None else saved_table.take_label(environment)
         self._writer = TableWriter(environment, size_bytes, None if label is None else label.writer)
         if label is not None:
-            self._tenure, self._worker = Tenure(label.renewal), label.worker
-        self.shared, self._environment = shared, environment
+            self._tenure = Tenure(label.renewal)
+            self._worker = label.worker
+        self.shared = shared
+        self._environment = environment
         self._table.attach(shared, environment, self.catalog.environment)
 
     async def run(self, worker_id: Callable[[], int]) -> None:
@@ -139,7 +143,8 @@ class Renewals:
     async def close(self, folder: SavedFolder | None = None, timeout_s: float = LOAD_TIMEOUT_S) -> None:
         """Stop answering, and return the lease, so that no change waits for its end. Save the table in `folder`."""
         self._table.detach()
-        last, self._tenure = self._tenure.last, Tenure()
+        last = self._tenure.last
+        self._tenure = Tenure()
         with self._files, suppress(lmdb.Error):
             if not last.holder:
                 return
@@ -193,7 +198,8 @@ class Renewals:
     # --- for those who ask the buckets -----------------------------------------------------------------------------
 
     def now(self) -> Moment:
-        now_s, (arrived_s, leaders_s) = boot_time_s(), self._replied_s
+        now_s = boot_time_s()
+        (arrived_s, leaders_s) = self._replied_s
         return Moment(now_s, leaders_s + (now_s - arrived_s) * CLOCK_RATE_MIN, self._tenure.last.leadership)
 
     def confirmed(self, file: Expired, asked: Moment, *, has_waited: bool) -> None:
@@ -243,7 +249,7 @@ class Renewals:
             await wait_for_event(self._is_renewed, until_s - now_s)
         return now_s < self._tenure.until_s
 
-    def add_permits(self, permits: Iterable[Any], asked_s: float) -> None:
+    def add_permits(self, permits: Iterable[pb.Permit], asked_s: float) -> None:
         self._write(self._writer.add_permits, permits, asked_s)
 
     def own_time_of(self, leaders_s: float) -> float:
@@ -271,7 +277,8 @@ class Renewals:
                 await asyncio.sleep(UNSUPPORTED_RETRY_S)
 
     async def _renew_once(self) -> None:
-        last, asked_s = self._tenure.last, boot_time_s()
+        last = self._tenure.last
+        asked_s = boot_time_s()
         self._is_idle = asked_s > self._read_s + IDLE_AFTER_S
         wait_s = IDLE_WAIT_S if self._is_idle else self._tenure.wait_s(asked_s)
         # Not with every renewal: a miss makes the leader reply, and the next renewal would have another miss.
@@ -290,7 +297,8 @@ class Renewals:
         self._replied_s = boot_time_s(), reply.nowS
         self._leader_replied_s = asked_s + reply.heldS * CLOCK_RATE_MIN
         self.away_mounts = frozenset(reply.awayMounts)
-        self._holder_count, self._declared_to = reply.holderCount, (request.holder, request.leadership)
+        self._holder_count = reply.holderCount
+        self._declared_to = (request.holder, request.leadership)
         for kind in ("used", "opened", "checked"):
             self._limits[kind] = min(REPORTED_MAX[kind], pace.share(pace.HIT_PATHS, reply.holderCount))
         tenure, self._tenure = self._tenure, Tenure()  # a table must not be saved with half of a reply
@@ -358,7 +366,8 @@ class Renewals:
         """Note that this worker has readers, and have their reads reported if that is due."""
         if boot_time_s() > self._read_s + IDLE_AFTER_S:
             self._woken_s = boot_time_s()
-        self._read_s, reads = boot_time_s(), self._reads
+        self._read_s = boot_time_s()
+        reads = self._reads
         if miss_count:
             if self._read_s > self._missed_s + REPORT_S:
                 self._misses_due = MISSES_MIN
@@ -367,9 +376,12 @@ class Renewals:
         if self._is_idle or self._miss_count >= self._misses_due or len(reads.opened) >= REPORTED_MAX["opened"] // 2:
             self._is_report_due.set()
 
-    def _take_reads(self) -> Any:
-        reads, self._reads, self._miss_count = self._reads, pb.Reads(), 0
-        reads.workerId, self._reported_s = self._worker_id(), boot_time_s()
+    def _take_reads(self) -> pb.Reads:
+        reads = self._reads
+        self._reads = pb.Reads()
+        self._miss_count = 0
+        reads.workerId = self._worker_id()
+        self._reported_s = boot_time_s()
         reads.missed[:] = self._writer.lacking(reads.missed)
         return reads
 

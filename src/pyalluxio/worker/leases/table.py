@@ -382,7 +382,7 @@ def _add_grant(leased: Leased, head: Head, identity: Identity) -> None:
     leased.stamp ^= head.grant_expires_ms << 1
 
 
-def _signed(grant: Any, head: Head, identity: Identity) -> bytes:
+def _signed(grant: Grant, head: Head, identity: Identity) -> bytes:
     """Sign a grant in the leader's name, with which the caller can read the blocks at any worker; as a FileInfo."""
     grant.expiresMs = head.grant_expires_ms
     return FileInfo(grant=_grant_key(head.grant_key).signed(grant, users.holder_of(identity))).SerializeToString()

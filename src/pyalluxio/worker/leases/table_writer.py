@@ -15,6 +15,7 @@ from zlib import crc32
 from msgspec import Struct, msgpack
 
 from pyalluxio.runtime.bounded_map import BoundedMap
+from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.leases import PATH_BYTES_MAX, claimed_by, folder_of
 from pyalluxio.worker.leases import templates
@@ -110,7 +111,7 @@ class TableWriter:
             tx.drop(self._environment.open_db(txn=tx), delete=False)
             tx.put(HEAD, msgpack.encode(self._head))
 
-    def apply(self, reply: Any, asked_s: float, until_s: float) -> None:
+    def apply(self, reply: pb.RenewResponse, asked_s: float, until_s: float) -> None:
         """Apply a RenewResponse in one transaction."""
         self._environment.reader_check()  # a process that was killed in a lookup would keep old pages in use
         has_room = not reply.statuses or self._has_room()
@@ -142,11 +143,11 @@ class TableWriter:
             self._head.holder = reply.renewal.holder
             self._step(tx)
 
-    def add_permits(self, permits: Iterable[Any], asked_s: float) -> None:
+    def add_permits(self, permits: Iterable[pb.Permit], asked_s: float) -> None:
         with self._environment.begin(write=True) as tx:
             self._put_permits(tx, permits, asked_s)
 
-    def _put_permits(self, tx: Any, permits: Iterable[Any], asked_s: float) -> None:
+    def _put_permits(self, tx: Any, permits: Iterable[pb.Permit], asked_s: float) -> None:
         for permit in permits:
             self._put(tx, permit_key(permit.user, permit.acls), b"%a" % (asked_s + permit.untilS), is_transient=True)
 
@@ -169,7 +170,7 @@ class TableWriter:
             log.warning("Leased statuses fill %d MB, so the leader answers for more. Raise %s", used_bytes >> 20, SIZE)
         return used_bytes < self._size_bytes
 
-    def _share_template(self, tx: Any, path: bytes, leased: Leased, info: Any) -> None:
+    def _share_template(self, tx: Any, path: bytes, leased: Leased, info: FileInfo) -> None:
         """Take out of a record what it has in common with an earlier one."""
         if len(leased.status) + len(leased.acls) > TEMPLATE_BYTES_MAX:
             return
@@ -222,7 +223,7 @@ def bytes_in(environment: Any) -> int:
     return int(facts["psize"] * (facts["branch_pages"] + facts["leaf_pages"] + facts["overflow_pages"]))
 
 
-def _scattered(status: Any) -> int:
+def _scattered(status: pb.Status) -> int:
     """Order the files of a reply by chance: ascending keys would leave LMDB's pages half empty."""
     return crc32(status.path.encode())
 
@@ -259,7 +260,7 @@ def stamp_of(status: bytes) -> int:
     return int.from_bytes(blake2b(status, digest_size=8).digest()) >> 1 | 1
 
 
-def leased_of(status: Any, info: Any, asked_s: float, loss_count: int) -> Leased:
+def leased_of(status: pb.Status, info: FileInfo, asked_s: float, loss_count: int) -> Leased:
     data = status.info
     return Leased(
         file_id=info.fileId,

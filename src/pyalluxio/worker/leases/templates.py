@@ -18,6 +18,7 @@ from typing import Any, Final
 from msgspec import msgpack
 
 from pyalluxio.wire.blocks.frames import varint
+from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 
 # In a template's text the characters below this one stand for bytes, and the others for gaps.
 _FIRST_GAP: Final = 256
@@ -25,7 +26,7 @@ _GAP: Final = re.compile("[^\0-\xff]")
 _UNSIGNED: Final = (1 << 64) - 1
 
 
-def split(path: bytes, info: Any, status: bytes, grant: bytes, acls: bytes) -> tuple[bytes, tuple[bytes, ...]]:
+def split(path: bytes, info: FileInfo, status: bytes, grant: bytes, acls: bytes) -> tuple[bytes, tuple[bytes, ...]]:
     """Return a serialized `Template`, and the values for it. `info` is the parsed `status`."""
     ufs_path, start = info.ufsPath.encode(), 0
     while not ufs_path.endswith(path[start:]):  # to the end of the mount point
@@ -44,7 +45,7 @@ def split(path: bytes, info: Any, status: bytes, grant: bytes, acls: bytes) -> t
     return msgpack.encode((start, status_text, grant_text, acls)), tuple(kept[len(of_path) :])
 
 
-def _candidates(info: Any, path: bytes, ufs_path: bytes) -> list[bytes]:
+def _candidates(info: FileInfo, path: bytes, ufs_path: bytes) -> list[bytes]:
     """Return what differs between similar files. Short values come last, with their tags: they may occur by chance."""
     numbers = info.stableId, info.creationTimeMs, info.lastModificationTimeMs, info.lastAccessTimeMs, info.fileId
     length = varint(info.length & _UNSIGNED)

@@ -8,11 +8,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from itertools import zip_longest
-from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError
-from pyalluxio.ids import first_block_id
+from pyalluxio.ids import BlockId, first_block_id
 from pyalluxio.ufs.stored_etag import etag_of
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import PATH_BYTES_MAX
@@ -30,9 +29,10 @@ class CachedObjects:
         self._fetches = fetches
         self._check_holder = check_holder
 
-    async def find_objects(self, request: Any, call: Call) -> Any:
+    async def find_objects(self, request: pb.ObjectsRequest, call: Call) -> pb.CachedObjects:
         self._check_holder(request.holder)
-        reply, store = pb.CachedObjects(), self._fetches.blocks.store
+        reply = pb.CachedObjects()
+        store = self._fetches.blocks.store
         if request.top:
             rows = self._catalog.rows(top := paths.parse(request.top), request.after)
             reply.after = paths.relative(rows[-1][0], top) if len(rows) == STEP_ROWS else ""
@@ -53,7 +53,7 @@ class CachedObjects:
             reply.areInTopTier.append(is_in_top_tier)
         return reply
 
-    def _named(self, request: Any) -> list[tuple[str, Row]]:
+    def _named(self, request: pb.ObjectsRequest) -> list[tuple[str, Row]]:
         rows = []
         named = request.paths or filter(None, map(self._catalog.path_of, map(first_block_id, request.fileIds)))
         for path, etag in zip_longest(named, request.etags, fillvalue=""):
@@ -62,15 +62,15 @@ class CachedObjects:
                 rows.append((path, row))
         return rows
 
-    async def free_objects(self, request: Any, call: Call) -> Any:
+    async def free_objects(self, request: pb.ObjectsRequest, call: Call) -> pb.CachedObjects:
         """Their rows stay, as after an eviction."""
         reply = await self.find_objects(request, call)
         await asyncio.gather(*map(self._free, reply.paths, reply.blockIds))
         return reply
 
-    async def _free(self, path: str, block_id: Any) -> None:
+    async def _free(self, path: str, block_id: int) -> None:
         try:
-            await self._fetches.blocks.remove(block_id, 0.0)
+            await self._fetches.blocks.remove(BlockId(block_id), 0.0)
         except AlluxioError:  # it is being read; without its row, it is removed afterwards
             if (row := self._catalog.get(path)) is not None and row.block_id == block_id:
                 self._catalog.remove([(path, row)])

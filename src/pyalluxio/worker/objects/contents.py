@@ -44,7 +44,8 @@ class Contents:
 
     def arrived(self, block: StoredBlock, mount_uri: str, version: Version, user: str, *, is_wanted: bool) -> bytes:
         """Count a GET; return the content if it is whole and wanted. Otherwise it waits for a read by block."""
-        metrics, content = self._fetches.metrics, version.content
+        metrics = self._fetches.metrics
+        content = version.content
         count = partial(metrics.count_fetch, block.block_id, mount_uri=mount_uri, user=user)
         if is_wanted and len(content) == version.length:
             metrics.add(counters.BLOCKS_READ_UFS)
@@ -64,7 +65,9 @@ class Contents:
 
     async def use(self, block: StoredBlock, content: bytes, wish: Wish, user: str) -> None:
         """Count what a reader gets of fetched content. Content that it does not read as a whole waits for it."""
-        fetches, part, may_cache = self._fetches, wish.part_of(len(content)), not wish.flags & NO_CACHE
+        fetches = self._fetches
+        part = wish.part_of(len(content))
+        may_cache = not wish.flags & NO_CACHE
         held = fetches.hold(block, content)
         if len(part) == len(content):
             self._reads.ahead.note_read(block.block_id)
@@ -92,10 +95,15 @@ class Contents:
         """
         if file.length > SMALL_BLOCK_BYTES_MAX or len(wish.part_of(file.length)) != file.length:
             return b""
-        info, request = FileInfo.FromString(file.status), ReadRequest(block_id=file.block_ids[0], length=file.length)
-        options, version = request.open_ufs_block_options, fingerprint.parse(info.ufsFingerprint)
-        options.mountId, options.ufs_path, options.block_size = file.mount_id, info.ufsPath, file.length
-        options.no_cache, options.contentHash = bool(wish.flags & NO_CACHE), (version and version.content_hash) or ""
+        info = FileInfo.FromString(file.status)
+        request = ReadRequest(block_id=file.block_ids[0], length=file.length)
+        options = request.open_ufs_block_options
+        version = fingerprint.parse(info.ufsFingerprint)
+        options.mountId = file.mount_id
+        options.ufs_path = info.ufsPath
+        options.block_size = file.length
+        options.no_cache = bool(wish.flags & NO_CACHE)
+        options.contentHash = (version and version.content_hash) or ""
         request.wantsChunkChecksums = True  # so that it is not passed on
         try:
             async with self._reads.opened(request) as source:

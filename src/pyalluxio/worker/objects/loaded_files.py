@@ -36,7 +36,8 @@ class LoadedFiles:
 
     async def answer(self, identity: Identity, opening: pb.Opening, wish: Wish, get: Getter) -> Answer | None:
         """Raises what `ends_with` accepts."""
-        status, content = opening.status, None
+        status = opening.status
+        content = None
         if not status.info:
             return None
         info = FileInfo.FromString(status.info)
@@ -56,10 +57,8 @@ class LoadedFiles:
         uri, known = (await self._mounts.get(info.mountId)).uri, fingerprint.parse(info.ufsFingerprint)
         if known is None or info.length > wish.fetched_bytes_max or self._contents.are_here(block.block_id):
             return None
-        request, asked_s = (
-            Get(info.mountId, info.ufsPath, info.length, bool(wish.flags & WITH_ATTRIBUTES)),
-            time.monotonic(),
-        )
+        request = Get(info.mountId, info.ufsPath, info.length, bool(wish.flags & WITH_ATTRIBUTES))
+        asked_s = time.monotonic()
         try:
             with self._fetches.loading(block.block_id, is_patient=True):
                 async with self._mounts.reading(info.mountId):

@@ -13,10 +13,10 @@ import asyncio
 import logging
 from contextlib import nullcontext
 from functools import partial
-from typing import Any
 
 from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import FINAL_IN_STORAGE, AlluxioError, InvalidArgument
+from pyalluxio.ids import BlockId
 from pyalluxio.ufs.checksums import MD5
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.sasl import Identity
@@ -34,7 +34,8 @@ from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 log = logging.getLogger(__name__)
 
 # Objects wait in memory until they are written, so the longer ones are limited to half of the budget for that.
-LONG_BYTES, LONG_AT_ONCE = 256 << 10, 16
+LONG_BYTES = 256 << 10
+LONG_AT_ONCE = 16
 
 
 class ObjectLoads:
@@ -46,10 +47,12 @@ class ObjectLoads:
         self._fetches = fetches
         self._store = fetches.blocks.store
         self._caching = caching
-        self._slots, self._long_slots = asyncio.Semaphore(caching.tasks_max), asyncio.Semaphore(LONG_AT_ONCE)
+        self._slots = asyncio.Semaphore(caching.tasks_max)
+        self._long_slots = asyncio.Semaphore(LONG_AT_ONCE)
 
-    async def load_objects(self, request: Any, call: Call) -> Any:
-        count, user = len(request.paths), users.from_text(request.user)
+    async def load_objects(self, request: pb.LoadObjectsRequest, call: Call) -> pb.LoadObjectsResponse:
+        count = len(request.paths)
+        user = users.from_text(request.user)
         if not len(request.lengths) == len(request.modifiedMs) == len(request.hashes) == count:
             raise InvalidArgument(f"The load has {count} paths; each of its columns needs as many values.")
         identity = Identity(str(user), str(user), **users.terms_of(user)._asdict())
@@ -70,7 +73,9 @@ class ObjectLoads:
         """Return a part of the holder's number. Outside secure mode, all of it would open the other calls to a user."""
         return self._renewals.last.holder & 0xFFFFFF
 
-    async def _load(self, identity: Identity, request: Any, reply: Any, index: int) -> None:
+    async def _load(
+        self, identity: Identity, request: pb.LoadObjectsRequest, reply: pb.LoadObjectsResponse, index: int
+    ) -> None:
         path = request.paths[index]
         listed = Version(request.lengths[index], request.modifiedMs[index], request.hashes[index], False)
         await asyncio.sleep(0)  # a cached object has no other wait
@@ -93,12 +98,13 @@ class ObjectLoads:
         else:
             reply.blockIds[index] = block.block_id
 
-    async def _verify(self, block: StoredBlock, etag: str, reply: Any) -> None:
+    async def _verify(self, block: StoredBlock, etag: str, reply: pb.LoadObjectsResponse) -> None:
         """Scrub a block if it is here, and compare it with its ETag, or else with a new download.
 
         One that cannot be mended or compared is removed, so that the load fetches it again.
         """
-        readers, block_id = self._fetches.new_blocks.readers, block.block_id
+        readers = self._fetches.new_blocks.readers
+        block_id = block.block_id
         try:
             scrubbed = await scrub(readers, self._fetches.metrics, block_id)
             if (await sum_of(readers, block_id, MD5))[0] != etag and await self._caching.replace_if_other(block):
@@ -110,9 +116,9 @@ class ObjectLoads:
         reply.verifiedBytes += scrubbed.verified_bytes
         reply.mendedBlocks += scrubbed.is_mended or scrubbed.is_missing
 
-    async def check_loaded(self, request: Any, call: Call) -> Any:
+    async def check_loaded(self, request: pb.CheckLoadedRequest, call: Call) -> pb.CheckLoadedResponse:
         reply = pb.CheckLoadedResponse(holder=self._holder_mark())
-        for block_id in request.blockIds:
+        for block_id in map(BlockId, request.blockIds):
             if self._store.committed(block_id) is not None:
                 continue
             if self._renewals.catalog.path_of(block_id) is None:

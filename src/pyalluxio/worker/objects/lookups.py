@@ -169,8 +169,10 @@ class Lookups:
     # --- the facts --------------------------------------------------------------------------------------------------
 
     def _facts(self, lookup: _Lookup) -> Facts:
-        reader, catalog = lookup.reader, self._catalog
-        path, flags = reader.path, reader.wish.flags
+        reader = lookup.reader
+        catalog = self._catalog
+        path = reader.path
+        flags = reader.wish.flags
         row = catalog.get(path)
         known = None if row is None else Known(row, catalog.form_of(row))
         state = RowState.ABSENT if known is None else self._state_of(lookup, known)
@@ -208,7 +210,9 @@ class Lookups:
             facts.must_probe = facts.page is not None and reader.wish.is_open and self.pages.must_probe(lease, path)
 
     def _state_of(self, lookup: _Lookup, known: Known) -> RowState:
-        reader, row, catalog = lookup.reader, known.row, self._catalog
+        reader = lookup.reader
+        row = known.row
+        catalog = self._catalog
         if catalog.is_void(reader.path, row):
             return RowState.VOID
         if row.xattr is None and reader.wish.flags & WITH_ATTRIBUTES:
@@ -223,7 +227,8 @@ class Lookups:
 
     def _fetched_bytes(self, lookup: _Lookup, known: Known | None, lease: FolderLease | None) -> int:
         """Return how much a GET should ask for; 0 if it is not wanted, or would probably be wasted."""
-        reader, wish = lookup.reader, lookup.reader.wish
+        reader = lookup.reader
+        wish = lookup.reader.wish
         if not wish.flags & FETCHES or (lookup.request is not None and lookup.request.is_get):
             return 0
         if known is not None:
@@ -239,8 +244,11 @@ class Lookups:
     # --- hits and requests ------------------------------------------------------------------------------------------
 
     async def _serve(self, lookup: _Lookup, known: Known) -> Answer:
-        identity, path, wish = lookup.reader.identity, lookup.reader.path, lookup.reader.wish
-        row, form = known.row, known.form
+        identity = lookup.reader.identity
+        path = lookup.reader.path
+        wish = lookup.reader.wish
+        row = known.row
+        form = known.form
         if is_access_due(row, form, wish.flags):
             row.accessed_ms = int(time.time() * 1000)
             self._catalog.put(path, row, form)

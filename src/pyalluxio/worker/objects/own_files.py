@@ -83,7 +83,9 @@ class OwnFiles:
         """Add the attributes that a fetch by block has seen to its row; return False if they are for the leader."""
         if (owned := self._find(file_id)) is None:
             return False
-        (path, row), catalog, modified_ms = owned, self._catalog, found.last_modified_ms or 0
+        (path, row) = owned
+        catalog = self._catalog
+        modified_ms = found.last_modified_ms or 0
         is_same = found.content_hash == row.content_hash and abs(modified_ms - row.modified_ms) <= ROUNDING_MS
         if is_same and row.xattr is None and not catalog.is_void(path, row):
             row.xattr = dated(xattr, modified_ms, int((time.time() - age_s) * 1000))
@@ -106,9 +108,11 @@ class OwnFiles:
 
         Their blocks would never be reported. So the leader is asked which of the ids it knows, a thousand at a time.
         """
-        catalog, after = self._catalog, 0
+        catalog = self._catalog
+        after = 0
         while True:
-            began_s, pause_s = time.monotonic(), POLL_S
+            began_s = time.monotonic()
+            pause_s = POLL_S
             if catalog.state.may_have_inodes:
                 try:
                     after = await self._release_known(after)

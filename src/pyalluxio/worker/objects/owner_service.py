@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from heapq import nlargest
-from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
@@ -52,8 +51,10 @@ class OwnerService:
         self._fetches = fetches
         self._report = report
         cached = CachedObjects(renewals.catalog, fetches, self._check_holder)
-        self.find_objects, self.free_objects = cached.find_objects, cached.free_objects
-        self.load_objects, self.check_loaded = loads.load_objects, loads.check_loaded
+        self.find_objects = cached.find_objects
+        self.free_objects = cached.free_objects
+        self.load_objects = loads.load_objects
+        self.check_loaded = loads.check_loaded
 
     async def hand_over(self, request: pb.HandOverRequest, call: Call) -> pb.OwnerResponse:
         self._check_holder(request.holder)
@@ -100,10 +101,15 @@ class OwnerService:
         return [] if row is None else [(path, row)]
 
     def _describe(self, owned: pb.OwnedObject, row: Row) -> None:
-        catalog, version = self._catalog, owned.version
-        owned.ufsPath, owned.fileId = catalog.form_of(row).ufs_path(owned.path), file_id_of_block(row.block_id)
-        version.lengthBytes, version.modifiedMs, version.contentHash = row.length, row.modified_ms, row.content_hash
-        version.isHashOpaque, owned.accessedMs = row.is_hash_opaque, row.accessed_ms
+        catalog = self._catalog
+        version = owned.version
+        owned.ufsPath = catalog.form_of(row).ufs_path(owned.path)
+        owned.fileId = file_id_of_block(row.block_id)
+        version.lengthBytes = row.length
+        version.modifiedMs = row.modified_ms
+        version.contentHash = row.content_hash
+        version.isHashOpaque = row.is_hash_opaque
+        owned.accessedMs = row.accessed_ms
         version.xattr.update(row.xattr or {})
         owned.permissions.CopyFrom(catalog.form_of(row).permissions)
         owned.mountPointId = catalog.form_of(row).mount_point_id
@@ -122,14 +128,18 @@ class OwnerService:
         folders |= {folder: sums.folder_bytes[folder] for folder in request.folders if folder in sums.folder_bytes}
         return pb.FolderSums(mounts=sums.mount_bytes, folders=folders)
 
-    async def compare_page(self, request: Any, call: Call) -> Any:
+    async def compare_page(self, request: pb.Page, call: Call) -> pb.OwnerResponse:
         """A row that differs becomes void, and the reply names it. Its next reader finds out which version is right."""
         self._check_holder(request.holder)
-        catalog, listing, reply = self._catalog, request.listing, pb.OwnerResponse()
+        catalog = self._catalog
+        listing = request.listing
+        reply = pb.OwnerResponse()
         columns = request.lengths, request.modifiedMs, request.hashes, request.areHashesOpaque
         if any(len(column) != len(request.names) for column in columns):
             raise InvalidArgument(f"The page has {len(request.names)} names; each of its columns needs as many values.")
-        folder, after, confirmed_s = paths.parse(listing.folder), listing.after, -math.inf
+        folder = paths.parse(listing.folder)
+        after = listing.after
+        confirmed_s = -math.inf
         if request.leadership == self._renewals.last.leadership:
             confirmed_s = min(catalog.now_s(), self._renewals.own_time_of(listing.askedS) + catalog.head.shift_s)
         page = Page(request, confirmed_s)
@@ -144,12 +154,14 @@ class OwnerService:
                     if catalog.head.has_moved(path.encode(), row):
                         continue  # its present worker may see a newer version at any time
                     reply.confirmedCount += 1
-                    row.confirmed_s, row.is_listed = max(row.confirmed_s, confirmed_s), True
+                    row.confirmed_s = max(row.confirmed_s, confirmed_s)
+                    row.is_listed = True
                     row.xattr = versions.attributes_after(row, version)
                 elif page.has_slot_of(path):
                     if version is not None and row.confirmed_s > -math.inf:
                         reply.objects.add(path=path, voidAgeS=catalog.now_s() - row.confirmed_s)
-                    row.stamp, row.confirmed_s = 0, -math.inf
+                    row.stamp = 0
+                    row.confirmed_s = -math.inf
             catalog.update(rows)
             await asyncio.sleep(0)
             self._check_holder(request.holder)
@@ -157,7 +169,8 @@ class OwnerService:
         return reply
 
     async def _void_lacking_folders(self, holder: int, page: Page) -> None:
-        catalog, after = self._catalog, page.after
+        catalog = self._catalog
+        after = page.after
         while rows := catalog.rows(page.folder, after, page.upto + END, count_max=1):
             name, slash, _ = paths.relative(rows[0][0], page.folder).partition("/")
             if name + slash > page.upto:
@@ -184,7 +197,9 @@ class OwnerService:
 
     def _vacate(self, folder: str) -> str:
         """Give back the highest tree around a folder that has no objects, and return it; "" if there is none."""
-        catalog, top, now_s = self._catalog, "", self._renewals.now().own_s
+        catalog = self._catalog
+        top = ""
+        now_s = self._renewals.now().own_s
         for above in paths.upwards(folder) if len(folder.encode()) <= PATH_BYTES_MAX else ():
             is_new = catalog.leases.asked_s(above) > now_s - KEPT_EMPTY_S
             if is_new or catalog.get(above) or catalog.rows(above, count_max=1) or catalog.leases.requests_in(above):
@@ -196,7 +211,8 @@ class OwnerService:
 
     async def run(self, places: Callable[[], list[tuple[bytes, bool]]]) -> None:
         """Drop old rows, and the blocks that have none, until cancelled. places  see `ObjectsHead`"""
-        catalog, blocks = self._catalog, self._fetches.blocks
+        catalog = self._catalog
+        blocks = self._fetches.blocks
         while True:
             if catalog.environment is not None:
                 catalog.set_places(places())

@@ -32,12 +32,15 @@ from pyalluxio.worker.objects.questions import TIMEOUT_S, Questions
 from pyalluxio.worker.objects.wishes import Version
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
-PRICE_MIN, PRICE_MAX = 4, 4096
+PRICE_MIN = 4
+PRICE_MAX = 4096
 USES_MIN = 8
 PROBES_MAX = 32
 PROBES_MIN = 8  # for a worker; a few names may well have the same one
 KEPT_S = 60.0
-FOLDERS_MAX, PAGES_PER_FOLDER_MAX, NAMES_MAX = 10_000, 256, 200_000
+FOLDERS_MAX = 10_000
+PAGES_PER_FOLDER_MAX = 256
+NAMES_MAX = 200_000
 
 
 class _Folder(Struct):
@@ -70,7 +73,8 @@ class Pages:
         """Return a page that is young enough for what it says about a path."""
         if not self._folders or (folder := self._folders.get(paths.parent(path))) is None:
             return None
-        name, now_s = paths.name(path), self._catalog.now_s()
+        name = paths.name(path)
+        now_s = self._catalog.now_s()
         for page in reversed(folder.pages) if now_s < folder.ends_s else ():
             if lease.precedes(page.stamp) and page.reaches(name) and page.has_slot_of(path):
                 age_s = lease.listing_age_s if page.lacks(name) else lease.form.age_s
@@ -95,9 +99,12 @@ class Pages:
         request.mayList = bool(folder.price and lease.listing_age_s)
         is_useful = folder.use_count >= USES_MIN or not folder.price
         folder.price = PRICE_MIN if is_useful else min(PRICE_MAX, 2 * folder.price)
-        folder.credit, folder.use_count, folder.calling = 0 if request.mayList else folder.credit, 0, asyncio.Event()
+        folder.credit = 0 if request.mayList else folder.credit
+        folder.use_count = 0
+        folder.calling = asyncio.Event()
         try:
-            stamp, asked_s = self._catalog.leases.next_stamp(), self._catalog.now_s()
+            stamp = self._catalog.leases.next_stamp()
+            asked_s = self._catalog.now_s()
             reply = await self._questions.call("GetPage", request)
             if reply is not None and reply.HasField("listing") and self._renewals.last.holder:
                 self._add(folder, Page(reply, min(asked_s + reply.listing.askedS, self._catalog.now_s()), stamp))
@@ -116,8 +123,11 @@ class Pages:
 
     async def _list_own(self, folder: _Folder, lease: FolderLease, path: str) -> None:
         """Apply rule 5. Most folders have no second page, so the first listing begins at the start."""
-        directory, after = paths.parent(path), just_before(paths.name(path)) if folder.has_listed_start else ""
-        stamp, asked_s, folder.has_listed_start = self._catalog.leases.next_stamp(), self._catalog.now_s(), True
+        directory = paths.parent(path)
+        after = just_before(paths.name(path)) if folder.has_listed_start else ""
+        stamp = self._catalog.leases.next_stamp()
+        asked_s = self._catalog.now_s()
+        folder.has_listed_start = True
         with suppress(AlluxioError, TimeoutError):  # the reader's own request reports the cause
             async with asyncio.timeout(TIMEOUT_S):
                 found = await versions.list_objects(self._mounts, lease.form, directory, after)
@@ -126,7 +136,9 @@ class Pages:
 
     def _confirm(self, folder: _Folder, directory: str, found: dict[str, Version], stamp: int, asked_s: float) -> None:
         """Make the void rows valid that a listing shows unchanged. stamp  from before its request"""
-        catalog, after, upto = self._catalog, just_before(min(found, default="")), max(found, default="")
+        catalog = self._catalog
+        after = just_before(min(found, default=""))
+        upto = max(found, default="")
         for path, row in catalog.rows(directory, after, upto, recursive=False, count_max=2000):
             version = found.get(paths.name(path))
             if version and catalog.is_void(path, row) and versions.is_unchanged(row, version):
@@ -141,12 +153,14 @@ class Pages:
         return lease.opens_ask and not (are_recent and len(folder.probed) >= _probes_max(lease))
 
     def note_missing(self, lease: FolderLease, path: str, *, is_open: bool) -> None:
-        folder, now_s = self._folder(path), self._catalog.now_s()
+        folder = self._folder(path)
+        now_s = self._catalog.now_s()
         folder.has_had_misses = True
         if not is_open:
             return
         if now_s >= folder.probed_s + lease.listing_age_s:
-            folder.probed, folder.probed_s = set(), now_s
+            folder.probed = set()
+            folder.probed_s = now_s
         if len(folder.probed) < _probes_max(lease):
             folder.probed.add(path)
             if len(folder.probed) == _probes_max(lease):  # a writer that looks before it creates is not probing
@@ -156,7 +170,8 @@ class Pages:
         """Drop the pages in a range of which something newer is known."""
         below = [path for path in self._folders if paths.is_below(path, top)] if recursive else []
         for path in [top] * (top in self._folders) + below:
-            folder, at = self._folders[path], "" if path == top else paths.relative(path, top) + "/"
+            folder = self._folders[path]
+            at = "" if path == top else paths.relative(path, top) + "/"
             self._keep(folder, [page for page in folder.pages if at + page.upto <= after or at + page.after >= upto])
 
     def _keep(self, folder: _Folder, pages: list[Page]) -> None:

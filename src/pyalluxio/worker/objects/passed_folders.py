@@ -22,5 +22,7 @@ def folder_in(page: Page, lease: FolderLease, path: str) -> Answer | None:
         return None
     like = FileInfo.FromString(ObjectForm.FromString(lease.form.serialized).info)
     info = FileInfo(fileId=-1, name=name, path=path, folder=True, stableId=stable_id)
-    info.owner, info.group, info.mode = like.owner, like.group, like.mode
+    info.owner = like.owner
+    info.group = like.group
+    info.mode = like.mode
     return Answer(Leased(-1, 0, 0, (), False, stable_id, info.SerializeToString(), is_folder=True))

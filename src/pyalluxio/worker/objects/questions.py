@@ -76,7 +76,8 @@ class Questions:
 
     async def _send(self) -> None:
         while self._waiting:
-            batch, self._waiting = self._waiting[:QUESTIONS_PER_CALL], self._waiting[QUESTIONS_PER_CALL:]
+            batch = self._waiting[:QUESTIONS_PER_CALL]
+            self._waiting = self._waiting[QUESTIONS_PER_CALL:]
             needed = []
             for question, future in batch:
                 if self._is_needed(question):
@@ -98,9 +99,11 @@ class Questions:
         return bool(question.acls or question.HasField("seen") or not self._catalog.leases.covering(question.path))
 
     async def _open(self, questions: list[pb.Question]) -> pb.OpenResponse | None:
-        renewals, stamp = self._renewals, self._catalog.leases.next_stamp()
+        renewals = self._renewals
+        stamp = self._catalog.leases.next_stamp()
         request = pb.OpenRequest(holder=renewals.last.holder, questions=questions, ownsObjects=True)
-        request.wantedIds, asked_s = self._wanted_ids(), renewals.now().own_s
+        request.wantedIds = self._wanted_ids()
+        asked_s = renewals.now().own_s
         request.movedVersion = self._catalog.leases.moved_ids.version
         reply: pb.OpenResponse | None = await self.call("OpenFiles", request)
         # A later leadership would not know of these leases, and an earlier one may have had other settings.
@@ -110,5 +113,6 @@ class Questions:
             if reply.permits:
                 renewals.add_permits(reply.permits, asked_s)
             if reply.containers:
-                self._id_count, self._ids_asked_s = min(IDS_PER_CALL, 2 * self._id_count), -math.inf
+                self._id_count = min(IDS_PER_CALL, 2 * self._id_count)
+                self._ids_asked_s = -math.inf
         return reply

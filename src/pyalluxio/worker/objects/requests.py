@@ -140,7 +140,9 @@ class Requests:
 
     async def send(self, reader: Reader, lease: FolderLease, fetched_bytes: int) -> Request:
         """Send a GET, or a HEAD if no bytes are wanted, and record its result."""
-        path, form, flags = reader.path, lease.form, reader.wish.flags
+        path = reader.path
+        form = lease.form
+        flags = reader.wish.flags
         get = Get(form.mount_id, form.ufs_path(path), fetched_bytes, bool(reader.listed or flags & WITH_ATTRIBUTES))
         if self._requested_bytes + fetched_bytes > REQUESTED_BYTES_MAX or (not reader.listed and self._has_failed(get)):
             raise Declined
@@ -230,7 +232,9 @@ class Requests:
         self._require_valid(request)
 
     def _record(self, reader: Reader, lease: FolderLease, request: Request, asked_s: float) -> None:
-        path, version, form = reader.path, request.version, lease.form
+        path = reader.path
+        version = request.version
+        form = lease.form
         if version is None or not versions.is_usable(version):
             if (old := self._catalog.get(path)) is not None:
                 self._catalog.remove([(path, old)])
@@ -244,7 +248,8 @@ class Requests:
             raise Declined
         self.note_length(reader, lease, row.length)
         request.block_id = row.block_id
-        block, is_wanted = block_of(path, row, form), row.length <= form.length_max
+        block = block_of(path, row, form)
+        is_wanted = row.length <= form.length_max
         request.content = self._contents.arrived(
             block, form.mount_uri, version, reader.identity.user, is_wanted=is_wanted
         )

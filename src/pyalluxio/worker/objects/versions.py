@@ -120,7 +120,9 @@ def record(
     """
     if not (stable_id := lease.stable_id(path, version.content_hash, version.length)):
         return None
-    now_ms, form, old = int(time.time() * 1000), lease.form, catalog.get(path)
+    now_ms = int(time.time() * 1000)
+    form = lease.form
+    old = catalog.get(path)
     if old and has_content_of(old, version) and catalog.form_of(old).ufs_path(path) == form.ufs_path(path):
         row = old
         row.xattr = attributes_after(old, version)
@@ -134,6 +136,7 @@ def record(
         row.xattr = dated(version.xattr, version.modified_ms, now_ms - int((catalog.now_s() - confirmed_s) * 1000))
     if is_access_due(row, form, flags) or (row is not old and flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS):
         row.accessed_ms = max(now_ms, row.modified_ms)
-    row.stable_id, row.confirmed_s = stable_id, confirmed_s
+    row.stable_id = stable_id
+    row.confirmed_s = confirmed_s
     catalog.put(path, row, form)
     return row

@@ -95,5 +95,6 @@ Getter = Callable[[Get], Coroutine[Any, Any, Version | None]]
 
 
 def version_of(found: Stored | UfsStatus, xattr: dict[str, bytes] | None = None, content: bytes = b"") -> Version:
-    modified_ms, content_hash = found.last_modified_ms or 0, found.content_hash or ""
+    modified_ms = found.last_modified_ms or 0
+    content_hash = found.content_hash or ""
     return Version(found.length_bytes, modified_ms, content_hash, found.is_hash_opaque, xattr, content)

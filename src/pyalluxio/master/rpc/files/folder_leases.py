@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from functools import partial
-from typing import Any
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -70,10 +69,12 @@ class FolderLeases:
 
     def offer(self, offers: dict[str, Offer], context: ReadContext, found: Lookup, holder: int, user: str) -> bool:
         """Add a lease for a path without an inode, unless one of the others contains it; return whether it has one."""
-        path, metadata = found.path, self._metadata
+        path = found.path
+        metadata = self._metadata
         top = next((above for above in paths.upwards(path) if above in offers), None)
         if top is None:
-            ages, mount = metadata.freshness.ages_at(context, path, Wanted())[0], context.mounts.mount_of(path)
+            ages = metadata.freshness.ages_at(context, path, Wanted())[0]
+            mount = context.mounts.mount_of(path)
             bucket = metadata.keys.known_bucket(mount.mount_id)
             if bucket is None or not self._is_worth_a_request(context, found, ages):
                 return False
@@ -92,7 +93,8 @@ class FolderLeases:
         return True
 
     def _is_worth_a_request(self, context: ReadContext, found: Lookup, ages: Ages) -> bool:
-        mount, metadata = context.mounts.mount_of(found.path), self._metadata
+        mount = context.mounts.mount_of(found.path)
+        metadata = self._metadata
         if (
             not ages.allow_folder_leases
             or self._supply.ids.is_exhausted
@@ -110,8 +112,11 @@ class FolderLeases:
 
     def _chain(self, context: ReadContext, found: Lookup, survey: Survey) -> list[tuple[str, int]]:
         """Return a missing path, and the folders whose lease would cover it, with their numbers of children."""
-        chain, inodes, borders = [(found.path, 0)], found.inodes, _borders(context)
-        near, far = survey.look(context, found, 0), survey.look(context, found, 2)
+        chain = [(found.path, 0)]
+        inodes = found.inodes
+        borders = _borders(context)
+        near = survey.look(context, found, 0)
+        far = survey.look(context, found, 2)
         if near.file.acl != far.file.acl or not statuses.may_read(context, far.acls):
             return chain
         for depth in reversed(range(len(found.names))):
@@ -122,10 +127,11 @@ class FolderLeases:
         return chain
 
     async def grant(
-        self, reply: Any, offers: dict[str, Offer], holder: int, worker_id: int, moved_version: int
+        self, reply: pb.OpenResponse, offers: dict[str, Offer], holder: int, worker_id: int, moved_version: int
     ) -> None:
         """Add the leases to an OpenResponse. Raises NotLeader; Busy; DiskFull."""
-        ledger, size_bytes = self._recalls.ledger, 0
+        ledger = self._recalls.ledger
+        size_bytes = 0
         slots = await self._supply.slots_of(worker_id)
         folders = [paths.parent(top) if offer.is_name else top for top, offer in offers.items()]
         for folder in folders:
@@ -155,13 +161,16 @@ class FolderLeases:
                         reply.leases.append(lease)
                         size_bytes += lease.ByteSize()
         if moved.filter.version != moved_version:
-            reply.movedIds, reply.movedVersion = bytes(moved.filter.bits), moved.filter.version
+            reply.movedIds = bytes(moved.filter.bits)
+            reply.movedVersion = moved.filter.version
 
-    async def _lease(self, top: str, offer: Offer, slots: bytes) -> Any:
+    async def _lease(self, top: str, offer: Offer, slots: bytes) -> pb.FolderLease | None:
         with self._master.view() as context:
-            found, mount = lookup(context.tx, top), context.mounts.mount_of(top)
+            found = lookup(context.tx, top)
+            mount = context.mounts.mount_of(top)
             ages, _ = self._metadata.freshness.ages_at(context, top, Wanted())
-            bucket, changing = self._metadata.keys.known_bucket(mount.mount_id), unsettled_paths(context.tx)
+            bucket = self._metadata.keys.known_bucket(mount.mount_id)
+            changing = unsettled_paths(context.tx)
             changing += [each.entry.path for each in self._master.published.open.values()]
             if bucket is None or not ages.allow_folder_leases or shown_uri(mount.ufs_uri) != mount.ufs_uri:
                 return None
@@ -172,14 +181,18 @@ class FolderLeases:
             if found.is_complete if offer.is_name else look.file.acl != survey.look(context, found, 0).file.acl:
                 return None
             lease = pb.FolderLease(top=top, isName=offer.is_name, listingAgeS=ages.listing_s, opensAsk=ages.opens_ask)
-            lease.base, lease.listedBytes = found.path_of(len(found.inodes) - 1), offer.listed_bytes
-            now_s, folder = self._metadata.freshness.now_s(), paths.parent(top) if offer.is_name else top
+            lease.base = found.path_of(len(found.inodes) - 1)
+            lease.listedBytes = offer.listed_bytes
+            now_s = self._metadata.freshness.now_s()
+            folder = paths.parent(top) if offer.is_name else top
             lease.pageAgeS = now_s - min(now_s, self._metadata.times.oldest_page_s(folder))
             lease.stableId = loaded.stable_id(context.tx, found.deepest.id) or found.deepest.id
             self._describe(lease.form, context, found, look, ages)
             lease.form.fingerprint = fingerprint_text(bucket.ufs, replace(bucket.folder, is_directory=False))
             shared = lease.form.permissions
-            shared.owner, shared.group, shared.mode = bucket.folder.owner, bucket.folder.group, bucket.folder.mode
+            shared.owner = bucket.folder.owner
+            shared.group = bucket.folder.group
+            shared.mode = bucket.folder.mode
             special = [each for each in (*changing, *_borders(context)) if paths.is_below(each, top)]
         if found.inode is not None:
             walk = partial(survey.walk, top=top, inode=found.inode, slots=slots, budget=offer.budget)
@@ -189,7 +202,7 @@ class FolderLeases:
         lease.folders.extend(survey.folders)
         return lease
 
-    def _describe(self, form: Any, context: ReadContext, found: Lookup, look: Look, ages: Ages) -> None:
+    def _describe(self, form: pb.ObjectForm, context: ReadContext, found: Lookup, look: Look, ages: Ages) -> None:
         info = file_info_message(file_info(context, look.file, found.path))
         for name in ("fileId", "name", "path", "ufsPath", "stableId", "ufsFingerprint"):
             info.ClearField(name)
@@ -199,8 +212,11 @@ class FolderLeases:
         if not ages.may_reuse:
             info.isVolatile = True
         mount = context.mounts.mount_of(found.path)
-        form.info, form.acls, form.ageS = info.SerializeToString(deterministic=True), look.acls, ages.known_s
-        form.mountPoint, form.mountUri = mount.path, mount.ufs_uri
+        form.info = info.SerializeToString(deterministic=True)
+        form.acls = look.acls
+        form.ageS = ages.known_s
+        form.mountPoint = mount.path
+        form.mountUri = mount.ufs_uri
         form.mountPointId = found.inodes[len(paths.components(mount.path))].id
         form.accessPrecisionMs = self._master.access_times.due_ms(0)
         needs_inodes = look.file.pinned or any(folder.ttl_ms != NO_TTL for folder in found.inodes)
@@ -208,7 +224,8 @@ class FolderLeases:
 
     async def containers(self, worker_id: int, count: int) -> list[int]:
         """Return up to so many containers for a worker. Raises NotLeader; Busy; DiskFull."""
-        stock, count = self._supply.ids, min(count, IDS_PER_CALL)
+        stock = self._supply.ids
+        count = min(count, IDS_PER_CALL)
         for _ in range(DRAWING_STEPS_MAX):
             if stock.count_for(worker_id) >= count or stock.is_exhausted:
                 break

@@ -7,7 +7,6 @@ import hashlib
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice
-from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
@@ -51,7 +50,8 @@ STEP_BYTES = 32 << 10  # of statuses, between two turns of the event loop
 # Only a path's own worker learns where its blocks move. Any other one has to ask again after this time.
 GUEST_S = 3.0
 # Each new access time costs a journal entry and a new status. Further ones stay due, for a later open.
-ACCESS_TIMES_PER_S, ACCESS_TIMES_SAVED_MS = 100, 100_000
+ACCESS_TIMES_PER_S = 100
+ACCESS_TIMES_SAVED_MS = 100_000
 # These decide what a new object looks like, and above all who may read it.
 OBJECT_PROPERTIES = (
     "alluxio.master.whitelist",
@@ -103,11 +103,14 @@ class LeaseService:
         of_root = [(name, text) for name, text in own.root_mount.properties if name in OBJECT_PROPERTIES]
         self._object_settings = _hash_of(of_root, *map(conf.text_or_none, OBJECT_PROPERTIES))
 
-    async def renew_lease(self, request: Any, call: Call) -> Any:
+    async def renew_lease(self, request: pb.RenewRequest, call: Call) -> pb.RenewResponse:
         """Not one of the `LeaderCalls`, which would report it as slow: it confirms the leadership by itself."""
         self._check_serving()
-        recalls, fence = self._recalls, self._master.pipeline.fence()
-        ledger, holder, arrived_s = recalls.ledger, request.holder, self._now_s()
+        recalls = self._recalls
+        fence = self._master.pipeline.fence()
+        ledger = recalls.ledger
+        holder = request.holder
+        arrived_s = self._now_s()
         reply = pb.RenewResponse(objectSettings=self._object_settings)
         is_parked = recalls.park(request.savedHolder, request.leadership, request.savedSequence)
         if request.isLeaving:
@@ -122,7 +125,8 @@ class LeaseService:
             for top in map(paths.parse, request.owned.trees[:TREES_MAX]):
                 ledger.lend(holder, top, request.owned.slots)
             recalls.acknowledge(holder, request.leadership, request.number)
-            state, outbox = ledger.holders[holder], self._supply.outbox(request.reads.workerId, holder)
+            state = ledger.holders[holder]
+            outbox = self._supply.outbox(request.reads.workerId, holder)
             await self._take(request.reads)
             if request.leadership == ledger.leadership and request.waitS > 0 and not (state.recalls or outbox.has_news):
                 await recalls.hold_back(holder, min(request.waitS, IDLE_WAIT_S))
@@ -144,11 +148,13 @@ class LeaseService:
         if self._cluster_id[0] != ledger.leadership:
             with self._master.view() as context:
                 self._cluster_id = ledger.leadership, cluster_id(context)
-        reply.clusterId, reply.holderCount = self._cluster_id[1], len(ledger.holders)
+        reply.clusterId = self._cluster_id[1]
+        reply.holderCount = len(ledger.holders)
         with self._master.view() as context:
             if bypassed := bypassed_trees(context.tx):
                 reply.bypassed.extend(top for number, top in bypassed if number > request.lastBypass)
-                reply.lastBypass, reply.ownersVersion = bypassed[-1][0], self._supply.owners.version
+                reply.lastBypass = bypassed[-1][0]
+                reply.ownersVersion = self._supply.owners.version
         if reply.bypassed and holder in ledger.loans:
             reply.slots = await self._supply.slots_of(request.reads.workerId)
         await fence.confirm()
@@ -175,7 +181,7 @@ class LeaseService:
         if self._recalls.is_stopping:
             raise NotLeader("This master is stopping; ask the next leader.")
 
-    async def report_reads(self, request: Any, call: Call) -> Any:
+    async def report_reads(self, request: pb.Reads, call: Call) -> pb.ReportResponse:
         self._check_serving()
         await self._take(request)
         outbox = self._supply.outboxes.get(request.workerId)
@@ -183,17 +189,19 @@ class LeaseService:
             self._recalls.wake(outbox.holder)
         return pb.ReportResponse()
 
-    async def open_files(self, request: Any, call: Call) -> Any:
+    async def open_files(self, request: pb.OpenRequest, call: Call) -> pb.OpenResponse:
         self._check_serving()
         return await self._openings.open(request)
 
-    async def get_page(self, request: Any, call: Call) -> Any:
+    async def get_page(self, request: pb.PageRequest, call: Call) -> pb.Page:
         self._check_serving()
         return await self._openings.page(request)
 
-    async def _take(self, reads: Any) -> None:
+    async def _take(self, reads: pb.Reads) -> None:
         """Do for the reads at a worker what GetStatus does for those at the leader."""
-        supply, worker_id, budget = self._supply, reads.workerId, LoopBudget()
+        supply = self._supply
+        worker_id = reads.workerId
+        budget = LoopBudget()
         if not supply.is_enabled or len(reads.ListFields()) <= reads.HasField("workerId"):
             return
         if worker_id in supply.outboxes:
@@ -228,17 +236,19 @@ class LeaseService:
                 if (inode := inode_at(context.tx, path)) is not None:
                     self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)
 
-    def _add_listings(self, reply: Any, outbox: Outbox, arrived_s: float) -> None:
+    def _add_listings(self, reply: pb.RenewResponse, outbox: Outbox, arrived_s: float) -> None:
         while outbox.listings and len(reply.listings) < LISTINGS_MAX:
             folder, span, recursive = outbox.listings.popleft()
             with self._master.view() as context, suppress(ValueError):  # a name in a storage may not be UTF-8
                 listing = pb.Listing(folder=folder, after=span.after, upto=span.upto, isRecursive=recursive)
-                listing.mountId, listing.askedS = context.mounts.mount_of(folder).mount_id, span.asked_s - arrived_s
+                listing.mountId = context.mounts.mount_of(folder).mount_id
+                listing.askedS = span.asked_s - arrived_s
                 reply.listings.append(listing)
 
     async def _await_turn(self, holder: int, until_s: float) -> None:
         """Wait while another reply gets its statuses. Those of a thousand workers at once would stall the leader."""
-        recalls, state = self._recalls, self._recalls.ledger.holders.get(holder)
+        recalls = self._recalls
+        state = self._recalls.ledger.holders.get(holder)
         try:
             while self._is_filling and state and not state.recalls and (wait_s := until_s - self._now_s()) > 0.001:
                 self._in_line[holder] = None
@@ -246,7 +256,7 @@ class LeaseService:
         finally:
             self._in_line.pop(holder, None)
 
-    async def _add_statuses(self, reply: Any, worker_id: int, outbox: Outbox, arrived_s: float) -> None:
+    async def _add_statuses(self, reply: pb.RenewResponse, worker_id: int, outbox: Outbox, arrived_s: float) -> None:
         state = self._recalls.ledger.holders.get(outbox.holder)
         if state is None or outbox.trees or not outbox.paths or self._is_filling:
             return
@@ -258,10 +268,14 @@ class LeaseService:
             for holder in list(islice(self._in_line, 2)):  # one may have nothing left to take
                 self._recalls.wake(holder)
 
-    async def _take_statuses(self, reply: Any, worker_id: int, outbox: Outbox, state: Holder, arrived_s: float) -> None:
-        queued, size_bytes = list(islice(outbox.paths, STATUSES_MAX))[::-1], 0
+    async def _take_statuses(
+        self, reply: pb.RenewResponse, worker_id: int, outbox: Outbox, state: Holder, arrived_s: float
+    ) -> None:
+        queued = list(islice(outbox.paths, STATUSES_MAX))[::-1]
+        size_bytes = 0
         while queued and size_bytes < REPLY_BYTES and not state.recalls:  # a writer waits for those
-            end_bytes, began_s = size_bytes + STEP_BYTES, self._now_s()
+            end_bytes = size_bytes + STEP_BYTES
+            began_s = self._now_s()
             with self._master.view() as context:
                 while queued and size_bytes < end_bytes:
                     outbox.paths.pop(path := queued.pop(), None)
@@ -274,9 +288,10 @@ class LeaseService:
             await asyncio.sleep(0)
         self._supply.taken()
 
-    def _fill(self, status: Any, context: ReadContext, worker_id: int, holder: int, arrived_s: float) -> None:
+    def _fill(self, status: pb.Status, context: ReadContext, worker_id: int, holder: int, arrived_s: float) -> None:
         """Complete the message of a path, if the holder may answer for it."""
-        path, now_s = status.path, self._now_s()
+        path = status.path
+        now_s = self._now_s()
         found = lookup(context.tx, path)
         inode = found.inode
         if inode is None or not statuses.is_leasable(context, path, inode):
@@ -285,7 +300,8 @@ class LeaseService:
         if fresh_s is None or not self._recalls.ledger.hand_out(holder, path, now_s):
             return
         if self._supply.owners.of(path) == worker_id:
-            status.freshS, status.ageS = fresh_s - arrived_s, ages.known_s
+            status.freshS = fresh_s - arrived_s
+            status.ageS = ages.known_s
             if (
                 not ages.is_interval
                 and ages.known_s >= CHECKED_FROM_S
@@ -302,7 +318,7 @@ def _hash_of(*settings: object) -> int:
     return int.from_bytes(hashlib.blake2b(repr(settings).encode(), digest_size=7).digest())
 
 
-def _paths(reads: Any, kind: str) -> Iterator[str]:
+def _paths(reads: pb.Reads, kind: str) -> Iterator[str]:
     """Yield the canonical paths in a list of a report. They come from clients, and may be anything."""
     for text in getattr(reads, kind)[: REPORTED_MAX[kind]]:
         with suppress(InvalidPath):

@@ -10,7 +10,6 @@ import asyncio
 import math
 from collections.abc import Sized
 from contextlib import suppress
-from typing import Any
 
 from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.errors import AlluxioError, DiskFull, InvalidArgument, InvalidPath, Unimplemented
@@ -68,11 +67,15 @@ class Openings:
         self._pages = Pages(master, metadata)
         self._now_s = master.clock.monotonic_s
 
-    async def open(self, request: Any) -> Any:
+    async def open(self, request: pb.OpenRequest) -> pb.OpenResponse:
         """Return the OpenResponse. Raises NotLeader; Unimplemented: only GetStatus opens files in this cluster."""
         _check_count(request.questions)
-        fence, reply, budget, size_bytes = self._master.pipeline.fence(), pb.OpenResponse(), LoopBudget(STEP_FILES), 0
-        arrived_s, reply.leadership = self._now_s(), self._recalls.ledger.leadership
+        fence = self._master.pipeline.fence()
+        reply = pb.OpenResponse()
+        budget = LoopBudget(STEP_FILES)
+        size_bytes = 0
+        arrived_s = self._now_s()
+        reply.leadership = self._recalls.ledger.leadership
         with self._master.view() as context:
             if not (self._supply.is_enabled and features.is_on(context.tx, features.Feature.EXTENSIONS)):
                 raise Unimplemented("This cluster has no leases. Readers have to ask the leader.")
@@ -98,7 +101,7 @@ class Openings:
             await asyncio.wait([claimed], timeout=CLAIM_WAIT_S)  # the pages of their workers lack them, too
             if not claimed.cancel():
                 claimed.result()
-        if request.ownsObjects and (worker_id := self._supply.worker_ids.get(request.holder)):
+        if worker_id := self._supply.worker_ids.get(request.holder):
             with suppress(DiskFull):
                 if offers:
                     await self._folders.grant(reply, offers, request.holder, worker_id, request.movedVersion)
@@ -111,9 +114,10 @@ class Openings:
         await fence.confirm()
         return reply
 
-    async def page(self, request: Any) -> Any:
+    async def page(self, request: pb.PageRequest) -> pb.Page:
         """Return the Page for a PageRequest. Raises NotLeader."""
-        fence, loans = self._master.pipeline.fence(), self._recalls.ledger.loans.get(request.holder)
+        fence = self._master.pipeline.fence()
+        loans = self._recalls.ledger.loans.get(request.holder)
         if loans is None or not may_be_fetched(request.path):
             return pb.Page()
         page = pb.Page()
@@ -122,7 +126,7 @@ class Openings:
         await fence.confirm()
         return page
 
-    def add_permit(self, reply: Any, text: str, acls: bytes, arrived_s: float) -> None:
+    def add_permit(self, reply: pb.OpenResponse | pb.RenewResponse, text: str, acls: bytes, arrived_s: float) -> None:
         """Say in a reply until when a user may read what has some ACLs."""
         with suppress(InvalidArgument):
             user = users.from_text(text)
@@ -131,14 +135,22 @@ class Openings:
                 may_read = statuses.may_read(context, acls)
             reply.permits.add(user=text, acls=acls, untilS=until_s if may_read else -math.inf)
 
-    def _open(self, opening: Any, context: ReadContext, question: Any, request: Any, offers: dict[str, Offer]) -> None:
-        path, supply = question.path, self._supply
+    def _open(
+        self,
+        opening: pb.Opening,
+        context: ReadContext,
+        question: pb.Question,
+        request: pb.OpenRequest,
+        offers: dict[str, Offer],
+    ) -> None:
+        path = question.path
+        supply = self._supply
         outbox = supply.outboxes.get(worker_id := supply.worker_ids.get(request.holder, 0))
         if outbox is None or outbox.holder != request.holder:
             return
         checks.check_traversal(context, found := lookup(context.tx, path))
         if (inode := found.inode) is None:
-            if request.ownsObjects and supply.owners.of(path) == worker_id:
+            if supply.owners.of(path) == worker_id:
                 opening.isLeased = self._folders.offer(offers, context, found, request.holder, question.user)
             return
         if not (question.flags & FETCHES and _may_open(context, found)):
@@ -147,9 +159,10 @@ class Openings:
         is_cold = is_cold and not context.partly_cached(inode.block_ids[0])[0] and self.is_object(context, path, inode)
         is_owner = is_cold and supply.owners.of_block(inode.block_ids[0]) == worker_id
         if not self._is_known(context, question, inode):
-            if not (is_owner and request.ownsObjects and self._can_fetch_confirm(context, path)):
+            if not (is_owner and self._can_fetch_confirm(context, path)):
                 return
-            opening.isUnconfirmed, opening.status.sameUptoMs = True, same_upto_ms(inode)
+            opening.isUnconfirmed = True
+            opening.status.sameUptoMs = same_upto_ms(inode)
         self._answer(opening.status, context, found)
         opening.isOwner = is_owner
         if question.flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
@@ -163,13 +176,13 @@ class Openings:
         is_away = self._master.under_storages.health(context.mounts.mount_of(path).mount_id).is_away
         return not is_away and (ages is IMMUTABLE or (ages.may_reuse and not ages.is_interval))
 
-    def _is_known(self, context: ReadContext, question: Any, inode: Inode) -> bool:
+    def _is_known(self, context: ReadContext, question: pb.Question, inode: Inode) -> bool:
         """Return whether a status needs no request to its storage."""
         if question.flags & WITH_ATTRIBUTES and self._objects.are_due_for(context, question.path, inode, again=False):
             return False
         return self._metadata.use_status(context, question.path, Wanted()) is not None
 
-    def _answer(self, status: Any, context: ReadContext, found: Lookup) -> None:
+    def _answer(self, status: pb.Status, context: ReadContext, found: Lookup) -> None:
         ages, _ = self._metadata.freshness.ages_at(context, found.path, Wanted())
         self.describe(status, context, found, self._now_s(), is_volatile=not ages.may_reuse)
 
@@ -180,10 +193,12 @@ class Openings:
         return self._master.under_storages.of_mount(context.mounts.mount_of(path).mount_id).is_object_store
 
     def describe(
-        self, status: Any, context: ReadContext, found: Lookup, arrived_s: float, *, is_volatile: bool
+        self, status: pb.Status, context: ReadContext, found: Lookup, arrived_s: float, *, is_volatile: bool
     ) -> None:
         """Fill in what every Status has, leased or not."""
-        path, inode, now_s = found.path, found.deepest, self._now_s()
+        path = found.path
+        inode = found.deepest
+        now_s = self._now_s()
         self._metadata.replaced.note_shown(path)
         due_ms = self._master.access_times.due_ms(inode.last_accessed_ms)
         status.accessDueS = now_s - arrived_s + (due_ms - context.now_ms) / 1000
@@ -204,7 +219,8 @@ def same_upto_ms(inode: Inode) -> int:
 
 def _may_open(context: ReadContext, found: Lookup) -> bool:
     """Return whether a worker may answer a user, who may pass the folders above, for an existing path."""
-    path, inode = found.path, found.deepest
+    path = found.path
+    inode = found.deepest
     if inode.is_directory or not (checks.may(context, inode, READ) and checks.credential_permits(context, path, READ)):
         return False
     # A new leader that lacks some locations waits for them in GetStatus.
