@@ -17,6 +17,7 @@ from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.index_file import IndexFile
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.new_blocks import new_session
+from pyalluxio.worker.disk.saved_folder import OBJECTS, SavedFolder
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
 from tests.support.worker.local_blocks import adding_to
@@ -73,6 +74,32 @@ async def test_a_used_directory_is_closed_and_opened_again(folder: Path) -> None
         assert another_user_can("cat", folder / "1", folder / "5")
         assert another_user_can("cp", folder / "1", await adding_to(blocks).create(new_session(), BlockId(8), 10))
         assert (folder / "2").stat().st_mode & stat.S_ISVTX
+
+
+def saved_catalog(folder: Path) -> SavedFolder:
+    saved = SavedFolder(str(folder))
+    saved.begin(OBJECTS)
+    saved.append(OBJECTS, b"rows")
+    saved.publish(OBJECTS)
+    return saved
+
+
+@pytest.mark.parametrize("is_private", [True, False])
+def test_the_saved_catalog_outlasts_the_change(folder: Path, is_private: bool) -> None:
+    """A local cache is closed by its upgrade from 0.6, and would fetch all its small objects again."""
+    with closing(opened(folder, is_private=not is_private)):
+        saved = saved_catalog(folder)
+    with closing(opened(folder, is_private=is_private)):
+        assert list(saved.chunks(OBJECTS)) == [b"rows"]
+
+
+def test_another_user_s_catalog_is_not_adopted(folder: Path) -> None:
+    with closing(opened(folder, is_private=False)):
+        saved = saved_catalog(folder)
+    for path in (Path(saved.path), Path(saved.path, OBJECTS)):
+        os.chown(path, NOBODY, NOBODY)
+    with closing(opened(folder, is_private=True)), pytest.raises(PermissionError):
+        list(saved.chunks(OBJECTS))
 
 
 def test_a_new_directory_is_closed(folder: Path) -> None:

@@ -13,6 +13,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+from pyalluxio.worker.disk import saved_folder
+
 log = logging.getLogger(__name__)
 
 MARK_FILE = ".private"
@@ -58,12 +60,17 @@ def _take(path: str, found: os.stat_result, mode: int) -> None:
 
 
 def _change_all(top: str, change: Callable[[str, os.stat_result], None], progress: Callable[[], None]) -> None:
-    """Change each folder before its content, so that no other user can replace a file by a link meanwhile."""
-    folders = [top]
+    """Change each folder before its content, so that no other user can replace a file by a link meanwhile.
+
+    The saved folder is always private, and only counts with the owner and the modes that a worker has given it.
+    """
+    folders, saved = [top], saved_folder.SavedFolder(top).path
     while folders:
         with os.scandir(folders.pop()) as entries:
             for entry in entries:
                 progress()
+                if entry.path == saved:
+                    continue
                 if not entry.is_symlink():
                     change(entry.path, entry.stat(follow_symlinks=False))
                 if entry.is_dir(follow_symlinks=False):
