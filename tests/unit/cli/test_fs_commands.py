@@ -187,7 +187,10 @@ async def test_test_answers_by_its_exit_code(words: list[str], code: int) -> Non
         (["head", "-c", "0", "/a"], "specified bytes must be > 0"),
         (["tail", "-c", "many", "/a"], '"many" is not a size'),
         (["setfacl", "/a"], "Choose exactly one of --set, -m, -x, -b, -k."),
-        (["mount", "--option", "secret-without-key", "/a", "/b"], "--option needs key=value."),
+        (
+            ["mount", "--option", "secret-without-key", "/a", "/b"],
+            "--option needs key=value, or @FILE with such lines.",
+        ),
         (["cp", "alluxio://h1:1/a", "alluxio://h2:2/b"], "the paths name h1:1 and h2:2"),
     ],
     ids=lambda one: " ".join(one) if isinstance(one, list) else "",

@@ -269,8 +269,8 @@ def planned(namespace: Namespace, path: str, **options: Any) -> list[SetAttribut
 
 PLANS = {
     "mode": ({"mode": 0o600}, [("/ufs/d/g", None, None, 0o600)]),
-    "owner takes the group along": ({"owner": "bob"}, [("/ufs/d/g", "bob", "staff", None)]),
-    "group takes the owner along": ({"group": "ops"}, [("/ufs/d/g", "ann", "ops", None)]),
+    "only the owner": ({"owner": "bob"}, [("/ufs/d/g", "bob", None, None)]),
+    "only the group": ({"group": "ops"}, [("/ufs/d/g", None, "ops", None)]),
     "pin": ({"pinned": True}, []),
     "time to live": ({"ttl_ms": 5}, []),
 }
