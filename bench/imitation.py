@@ -155,7 +155,7 @@ class _Channel:
         login.directVersion = call_frames.VERSION
         rpc = method("alluxio.grpc.sasl.SaslAuthenticationService", "authenticate")
         offer = sasl_pb2.SaslMessage.FromString(await self._calls.call(rpc, login.SerializeToString()))
-        login.directSecret, self._direct_port = offer.directSecret, offer.directPort
+        login.directSecret, self._direct_port = offer.directSecret, offer.linkPort
         await self._try_link(random.uniform(0, direct_link.OPEN_AGAIN_AFTER_S))
         return self
 
@@ -164,7 +164,8 @@ class _Channel:
         with suppress(ConnectionError, TimeoutError):
             async with asyncio.timeout(direct_link.OPEN_TIMEOUT_S):
                 _, link = await asyncio.get_running_loop().create_connection(_Direct, HOST, self._direct_port)
-                await link.send(0, call_frames.frame(0, call_frames.GREETING, self._login.SerializeToString()))
+                greeting = call_frames.frame(0, call_frames.GREETING, self._login.SerializeToString())
+                await link.send(0, call_frames.PREFACE + greeting)
                 self._calls = link
 
     async def call(self, service: str, name: str, request: Any = None, /, **fields: Any) -> Any:

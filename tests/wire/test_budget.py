@@ -208,7 +208,7 @@ async def test_a_direct_link_keeps_to_the_budget(start_server: Callable[..., Any
     assert server.offer is not None and server.direct is not None
     reader, writer = await asyncio.open_connection("127.0.0.1", server.offer.port)
     server.registry.register("login", Identity("alice", "alice"), 0)
-    writer.write(greeting(server.offer.secret, "login"))
+    writer.write(call_frames.PREFACE + greeting(server.offer.secret, "login"))
     await reader.read(100)
     request = GetStatusPRequest(path="x" * 200_000).SerializeToString()
     for number in range(1, 101):

@@ -37,6 +37,7 @@ ADDITIONS = {
         "localKey": 10093,
         "rpcPort": 10004,
         "canRenew": 10010,
+        "upId": 10094,
         "release": 10200,
     },
     "alluxio.grpc.block.RegisterWorkerPRequest": {
@@ -78,7 +79,7 @@ ADDITIONS = {
         "socketUserId": 10041,
         "ticket": 10042,
     },
-    "alluxio.grpc.block.CreateLocalBlockResponse": {"isSource": 10001, "takesChecksums": 10002},
+    "alluxio.grpc.block.CreateLocalBlockResponse": {"takesChecksums": 10002},
     "alluxio.grpc.block.ReadRequest": {
         "isForMending": 10001,
         "wantsChecksum": 10002,
@@ -98,7 +99,6 @@ ADDITIONS = {
         "blockError": 10013,
         "creditBytes": 10050,
     },
-    "alluxio.grpc.block.Block": {"crc32c": 10001},
     "alluxio.grpc.block.LoadRequest": {
         "blockIdsToVerify": 10001,
         "blockIdsToSum": 10002,

@@ -25,7 +25,7 @@ from pyalluxio.errors import (
     Unimplemented,
 )
 from pyalluxio.obs.request_id import Named, current_request
-from pyalluxio.wire.auth.sasl import Identity, Impersonation, parse_plain
+from pyalluxio.wire.auth.sasl import Identity, Impersonation
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import sasl_pb2
@@ -345,20 +345,18 @@ async def test_a_link_has_the_user_of_its_login(server: Server, channel: Channel
     assert server.offer is not None
     reader, writer = await asyncio.open_connection("127.0.0.1", server.offer.port)
     call = frame(1, call_frames.CALL, status_request("/a").SerializeToString(), GET_STATUS.path.encode())
-    writer.write(greeting(server.offer.secret, channel.channel_id) + call)
+    writer.write(call_frames.PREFACE + greeting(server.offer.secret, channel.channel_id) + call)
     *_, (_, _, _, response) = [await FRAMING.read(reader.readexactly, 1000) for _ in range(2)]
     writer.close()
     assert pb.GetStatusPResponse.FromString(response).fileInfo.owner == "alice"
 
 
-async def test_a_greeting_has_no_password_but_suits_version_0_2(open_channel: Callable[..., Channel]) -> None:
-    """Such a server authenticates the greeting as it does a login."""
+async def test_a_greeting_has_no_password(open_channel: Callable[..., Channel]) -> None:
+    """The id of its channel proves the login."""
     channel = await linked(open_channel(user="hive", impersonated="bob", password="hunter2"))
     sent = channel._link._greeting  # type: ignore[union-attr]
-    message = sasl_pb2.SaslMessage.FromString(sent)
     assert b"hunter2" not in sent
-    assert (message.messageType, message.authenticationScheme) == (sasl_pb2.CHALLENGE, sasl_pb2.SIMPLE)
-    assert parse_plain(message.message)[:2] == ("bob", "hive")
+    assert sasl_pb2.SaslMessage.FromString(sent).clientId == channel.channel_id
 
 
 @pytest.mark.parametrize(

@@ -107,7 +107,7 @@ class Site:
         assert self.server.offer is not None
         channel_id, reader, writer = await self._connect(self.server.offer.port, user)
         greeting = sasl_pb2.SaslMessage(clientId=channel_id, directSecret=self.server.offer.secret)
-        writer.write(call_frames.frame(0, call_frames.GREETING, greeting.SerializeToString()))
+        writer.write(call_frames.PREFACE + call_frames.frame(0, call_frames.GREETING, greeting.SerializeToString()))
         return (await call_frames.FRAMING.read(reader.readexactly, 1 << 20))[1], reader, writer
 
     async def sender(self, port: str, user: str, rpc: Method, count: int) -> Callable[[], None]:

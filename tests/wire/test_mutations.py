@@ -143,7 +143,7 @@ async def test_a_server_outlives_damaged_calls(
             for number, path in enumerate(("/a", "/id", "/missing"), 1)
         )
         samples = [greeting(server.offer.secret, channel.channel_id) + calls + call_frames.frame(2, call_frames.CANCEL)]
-        number, start = server.offer.port, b""
+        number, start = server.offer.port, call_frames.PREFACE
     before, task_count = held(server.budget), len(asyncio.all_tasks())
     for mutant in mutants(samples, usual=80, full=10_000):
         with mutant as data:

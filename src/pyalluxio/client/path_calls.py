@@ -86,7 +86,7 @@ class _InternalOptions(NamedTuple):
     linked    the content will come from `link`; needs `length_bytes`
     deferred  the caller is `write_whole`, which can start over, so a small file may be created only by `close`
     umask     as for `create_directory`
-    default_mode  without `mode`, that of the file to be replaced: masters before 0.4 do not keep it by themselves
+    default_mode  without `mode`, that of the file to be replaced: official masters do not keep it by themselves
     source_mode  as for `create_directory`
     copy_of   the stored file from which the content is read
     weak      the master alone may decide the condition, since no program has asked for it
@@ -225,7 +225,7 @@ class PathCalls:
         """Return a status whose `xattr` has the content type and user metadata that the file has in its bucket.
 
         The master requests them once for each version. With `with_tags` it requests them again, with the tags.
-        `will_read` is as for `get_status`. `is_read_whole` has no effect; versions before 0.5 took it.
+        `will_read` is as for `get_status`. `is_read_whole` has no effect.
         """
         path = self._path_to_read(path)
         version = await self.routes.stat_exact(path, will_read=will_read, with_attributes=True, with_tags=with_tags)
@@ -378,7 +378,7 @@ class PathCalls:
         """Raise PermissionDenied unless `user`, who is this client's user, may read a file whose status is known.
 
         The leader checks this when a file is opened. Programs that serve files to other users call it as well, because
-        they answer from a status, and because official masters and those before 0.3 do not check an open.
+        they answer from a status, and because official masters do not check an open.
         """
         if not status.is_readable_by(user):
             await self.check_access(status.path, "r--")
@@ -581,8 +581,8 @@ class PathCalls:
         """Change attributes; None leaves one unchanged. Pins and replication always apply to the whole subtree.
 
         xattr         extended attributes to add or replace
-        if_origin_id  raise FileReplaced unless the path has this `origin_id`. Official masters and those before 0.5
-                      ignore it, also in `remove_xattr` and `set_acl`
+        if_origin_id  raise FileReplaced unless the path has this `origin_id`. Official masters ignore it,
+                      also in `remove_xattr` and `set_acl`
         """
         path = self._path(path)
         wanted = options.set_attribute(
@@ -709,7 +709,7 @@ class PathCalls:
         read_type:  CACHE (default), CACHE_PROMOTE, NO_CACHE: whether workers cache what they fetch.
         status:     the file's status, if the caller has it. The master is then asked only for the read permission,
                     and not even for that if all users have it or with `is_checked`.
-        began_s:    has no effect; versions before 0.4 took it.
+        began_s:    has no effect.
         Raises:     NotFound.  InvalidPath: a directory.  FileIncomplete: still being written.  PermissionDenied.
         """
         opened = await self._open(path, read_type, status)

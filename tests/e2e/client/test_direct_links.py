@@ -1,4 +1,4 @@
-"""Direct links between real processes: on a secure worker with a serving process, and with version 0.2."""
+"""Direct links between real processes: on a secure worker with a serving process, and with the last release."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import process_pb2
 from pyalluxio.wire.links.direct_link import Connection, DirectLink
 from pyalluxio.wire.links.read_links import ReadLinks
-from tests.support.certificates import Authority
 from tests.support.e2e import cluster, secure
 from tests.support.e2e.cluster import HOST, PROCESSES
 from tests.support.e2e.older_program import LAST, source_of
@@ -39,10 +38,7 @@ CLIENT = f"""
 import asyncio, sys
 from pyalluxio.errors import PermissionDenied
 from pyalluxio.wire.methods import method
-try:
-    from pyalluxio.wire.client.channel import Channel, ChannelOptions
-except ImportError:  # up to release 0.3
-    from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 
 async def main():
     channel = Channel(sys.argv[1], ChannelOptions(user="alice"))
@@ -107,10 +103,9 @@ async def test_a_link_ends_with_a_token_that_a_serving_process_has_verified(
 
 @pytest.mark.full
 @pytest.mark.parametrize("older", ["client", "worker"])
-@pytest.mark.parametrize("release", ["f4286669", "100f9ef8", "6d7f78d7", "612c462d", LAST])
-def test_links_work_with_a_release(tmp_path: Path, older: str, release: str) -> None:
+def test_links_work_with_the_last_release(tmp_path: Path, older: str) -> None:
     """Calls would still succeed during an upgrade, but by gRPC, or as another user."""
-    source = source_of(release, tmp_path / "older")
+    source = source_of(LAST, tmp_path / "older")
     with cluster.running(tmp_path / "cluster", workers=0) as site:
         worker = site.add_worker(source=source if older == "worker" else None)
         variables = cluster.environment({}) | ({"PYTHONPATH": str(source)} if older == "client" else {})
@@ -141,7 +136,7 @@ asyncio.run(main(*sys.argv[1:]))
 @pytest.mark.parametrize("is_secure", [False, True])
 def test_links_need_only_the_rpc_port(tmp_path: Path, is_secure: bool) -> None:
     """Behind a firewall, every read took the slow path. The kernel may give a link to any process of the worker."""
-    older = {"PYTHONPATH": str(source_of("6d7f78d7", tmp_path / "older"))}
+    older = {"PYTHONPATH": str(source_of(LAST, tmp_path / "older"))}
     with (secure if is_secure else cluster).running(tmp_path, worker={PROCESSES: "2"}) as site:
         worker = (site.cluster if is_secure else site).worker
         until_serving(worker, 1)
@@ -152,23 +147,8 @@ def test_links_need_only_the_rpc_port(tmp_path: Path, is_secure: bool) -> None:
             command = [sys.executable, "-P", "-c", LINK_PORTS, f"{HOST}:{port}", *files]
             printed = subprocess.check_output(command, env=cluster.environment({}) | variables, text=True, timeout=60)
             of_calls, of_reads, family = printed.split()
-            assert (family == "AF_UNIX") is (is_secure and variables is not older)
-            assert of_reads == port
-            assert (of_calls == port) is not (is_secure and variables is older)
-
-
-@pytest.mark.full
-@pytest.mark.usefixtures("slow_handshakes")
-async def test_a_link_to_a_worker_without_unix_sockets_keeps_its_tls(tmp_path: Path) -> None:
-    """Reads would use gRPC during an upgrade."""
-    node = Authority(tmp_path).issue("node", HOST).properties(mutual=True)
-    with cluster.running(tmp_path / "cluster", master=node, workers=0) as site:
-        worker = site.add_worker(node, source=source_of("612c462d", tmp_path / "older"))
-        channel = Channel(f"{HOST}:{port_of(worker)}", ChannelOptions(tls=Tls.named(node.get)))
-        link = await channel.read_link()
-        assert link._tls is not None
-        link.release()
-        await channel.close()
+            assert (family == "AF_UNIX") is is_secure
+            assert of_reads == of_calls == port
 
 
 def test_the_doctor_names_a_reader_without_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -16,7 +16,7 @@ import pytest
 from pyalluxio import FileSystem
 from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, NotFound
 from tests.support.e2e.cluster import Cluster, environment, running
-from tests.support.e2e.older_program import source_of
+from tests.support.e2e.older_program import LAST, source_of
 from tests.support.waiting import wait_until
 
 WRITE_TYPES = ["MUST_CACHE", "ASYNC_THROUGH", "CACHE_THROUGH", "THROUGH"]
@@ -285,8 +285,8 @@ def test_a_write_waits_for_a_worker_that_is_out_of_descriptors(
 
 
 def test_a_released_client_writes_in_all_its_ways(cluster: Cluster, fs: FileSystem, tmp_path: Path) -> None:
-    """Jobs keep their library when the cluster is upgraded, and it still asks for protocols that ours does not."""
-    source = source_of("f4286669", tmp_path)
+    """Jobs keep their library when the cluster is upgraded."""
+    source = source_of(LAST, tmp_path)
     done = subprocess.run(
         [
             sys.executable,

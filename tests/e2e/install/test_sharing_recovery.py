@@ -102,7 +102,8 @@ with pyalluxio.FileSystem() as fs, open("lake/images/1", "rb", 0) as held:
 
 def test_hosts_are_upgraded_one_by_one_under_a_job(site: Site, tmp_path: Path) -> None:
     """These are the steps of docs/operate/sharing.md, from the last release."""
-    source, hosts, usual = older_program.source_of("612c462d", tmp_path / "old"), ["g1", "h3", "h2", "h1"], site.profile
+    source = older_program.source_of(older_program.LAST, tmp_path / "old")
+    hosts, usual = ["g1", "h3", "h2", "h1"], site.profile
     for host in hosts:
         shutil.copytree(source, site.host(host).root / "opt/old")
     site.profile += "export PYTHONPATH=/opt/old\n"

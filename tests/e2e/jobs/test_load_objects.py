@@ -9,7 +9,6 @@ import pytest
 
 from pyalluxio.wire.blocks.read_frames import WITH_ATTRIBUTES
 from tests.support.e2e import cluster as clusters
-from tests.support.e2e.older_program import source_of
 from tests.support.e2e.worker_processes import calls, metric
 from tests.support.storage.generated_bucket import Folder, content, generated_bucket
 from tests.support.storage.odd_service import odd_service, s3_error
@@ -228,8 +227,8 @@ def test_a_load_survives_its_master_and_a_worker(tmp_path):
 
 
 @pytest.mark.full
-def test_pins_expiry_and_an_older_worker_get_inodes(tmp_path):
-    """Their files would be left out, or be cached where the masters can neither keep nor free them."""
+def test_pinned_and_expiring_objects_get_inodes(tmp_path):
+    """They would be cached where the masters can neither keep nor free them."""
     with running(tmp_path) as site:
         site.fs.set_attribute("/b/private/d000", pinned=True)
         site.fs.set_attribute("/b/private/d001", ttl_ms=3_600_000, ttl_action="FREE")
@@ -237,11 +236,3 @@ def test_pins_expiry_and_an_older_worker_get_inodes(tmp_path):
         inode_count = site.inode_count()
         assert [len(file.blocks[0].locations) for file in site.fs.find("/b/private")] == [1] * 4
         assert site.inode_count() == inode_count
-
-        older = site.cluster.add_worker(
-            {"alluxio.worker.ramdisk.size": "10MB"}, source_of("612c462d", tmp_path / "old")
-        )
-        assert counts(site.load("slow")) == ("SUCCEEDED", 60, 60_000, 0)
-        its_count = sum(file.stat().st_size == 1000 for file in (older.home / "tier/alluxioworker").iterdir())
-        assert 0 < its_count <= site.inode_count() - inode_count < 60
-        assert counts(site.load("slow")) == ("SUCCEEDED", 60, 0, 60_000)

@@ -93,7 +93,12 @@ print(failures)
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with clusters.running(tmp_path_factory.mktemp("cluster")) as running:
+    """It lets mounts of 0.3 create files, as their own servers did before the upgrade."""
+    folder = tmp_path_factory.mktemp("cluster")
+    (folder / "sitecustomize.py").write_text(
+        "from pyalluxio.master.cluster.programs import Programs\nPrograms.require_session = lambda *_, **__: None\n"
+    )
+    with clusters.running(folder, source=folder) as running:
         yield running
 
 

@@ -38,7 +38,6 @@ CACHE_MB = 32
 PARTS = {number: data_of(5 * MB if number < 3 else MB, number) for number in (2, 1, 3)}
 WHOLE = b"".join(PARTS[number] for number in sorted(PARTS))
 ALWAYS_ASKS = {"alluxio.user.worker.list.refresh.interval": "1ms"}
-WITH_HEAD_STARTS = "612c462d"
 
 
 @dataclass
@@ -559,7 +558,7 @@ def test_a_worker_dies_when_the_bucket_has_just_made_the_object(site: Site, is_r
 
 def test_uploads_continue_between_releases_and_after_all_their_servers_have_died(site: Site, tmp_path: Path) -> None:
     """It is the last test, since it replaces the worker."""
-    source, servers = older_program.source_of(WITH_HEAD_STARTS, tmp_path / "old"), site.servers
+    source, servers = older_program.source_of(older_program.LAST, tmp_path / "old"), site.servers
     with proxy.running(tmp_path / "proxy", servers.client, source=source) as endpoint:
         for first, second, last in (
             (endpoint.s3(), site.s3, site.s3),

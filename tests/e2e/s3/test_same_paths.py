@@ -335,23 +335,6 @@ def test_attributes_are_persisted_later(fs: FileSystem, endpoint: Proxy, s3: S3S
     wait_until(lambda: fs.get_status(f"/{bucket}/tagged").xattr["s3_as_of"] != b"tags changed")
 
 
-@pytest.mark.full
-def test_the_master_keeps_attributes_that_an_older_worker_drops(s3: S3Server, tmp_path: Path) -> None:
-    """The first request for the tags would replace all that was acknowledged by the bucket's bare object."""
-    with clusters.running(tmp_path, workers=0, master={"alluxio.master.worker.connect.wait.time": "1s"}) as cluster:
-        cluster.add_worker(source=source_of("f4286669", tmp_path / "old"))
-        with cluster.file_system() as fs, proxy.running(tmp_path / "proxy", cluster.client) as endpoint:
-            bucket, client = s3.new_bucket(), endpoint.s3()
-            fs.mount(f"/{bucket}", f"s3://{bucket}", properties=s3.options)
-            client.put_object(Bucket=bucket, Key="small", Body=b"x", **TAGGED)
-            upload(client, bucket, "parts", **TAGGED)
-            fs.copy(f"/{bucket}/small", f"/{bucket}/later")
-            wait_until(lambda: fs.get_status(f"/{bucket}/later").is_persisted)
-            fs.list_status(f"/{bucket}", sync_interval_ms=0)
-            for key in ("small", "parts", "later") * 2:
-                assert attributes_of(client, bucket, key) == EXPECTED, key
-
-
 def test_the_master_keeps_metadata_that_an_older_endpoint_changes(
     fs: FileSystem, endpoint: Proxy, s3: S3Server, bucket: str
 ) -> None:

@@ -30,7 +30,7 @@ from pyalluxio.client.write.passed_parts import AssembledWrite
 from pyalluxio.errors import InvalidArgument, NotFound, OutOfRange, PermissionDenied, Unauthenticated, Unimplemented
 from pyalluxio.processes.proxy_address import PERSONAL
 from pyalluxio.proxy.s3.uploads import FOLDER
-from pyalluxio.wire import holds
+from pyalluxio.wire import sessions
 from pyalluxio.wire.auth.tls import SECURE, Tls
 from pyalluxio.wire.blocks import read_frames as frames
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, SMALL_BLOCKS, WORKER
@@ -40,7 +40,7 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2 as files
 from pyalluxio.wire.gen import small_block_pb2 as small
 from pyalluxio.wire.gen.common_pb2 import NONE, READ_WRITE
-from pyalluxio.wire.gen.hold_pb2 import HoldFilesRequest
+from pyalluxio.wire.gen.session_pb2 import RenewSessionRequest
 from pyalluxio.wire.key_folders import RECEIPT
 from pyalluxio.wire.links.descriptor_socket import DescriptorClient
 from pyalluxio.wire.methods import method
@@ -630,7 +630,8 @@ async def test_a_deletion_does_not_bring_a_withdrawn_right_back(site: SecureClus
     """Whoever had the file open on a mount could read all of it again, for as long as he liked."""
     async with client(site, "root") as root, client(site, "bob") as bob:
         file = await root.get_status(await given_to_bob(root))
-        hold = method(holds.SERVICE, "HoldFiles"), HoldFilesRequest(holderId=1, fileIds=[file.file_id])
+        renewal = RenewSessionRequest(session={"id": 1}, heldFileIds=[file.file_id])
+        hold = method(sessions.SERVICE, "RenewSession"), renewal
         for fs in (root, bob):
             await fs.context.master.call(*hold)
         await WITHDRAWALS[kind](root, file.path)

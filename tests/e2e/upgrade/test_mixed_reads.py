@@ -1,4 +1,4 @@
-"""Clients of a release and of today read from a cluster that has one worker of each."""
+"""Clients of the last release and of today read from a cluster that has one worker of each."""
 
 from __future__ import annotations
 
@@ -46,9 +46,9 @@ with pyalluxio.FileSystem(properties=properties) as fs:
 """
 
 
-@pytest.fixture(scope="module", params=["100f9ef8", "6d7f78d7", "612c462d", LAST])
-def released(request, tmp_path_factory):
-    return source_of(request.param, tmp_path_factory.mktemp("released"))
+@pytest.fixture(scope="module")
+def released(tmp_path_factory):
+    return source_of(LAST, tmp_path_factory.mktemp("released"))
 
 
 @pytest.fixture(scope="module", params=["released master", "new master"])
@@ -96,7 +96,7 @@ def test_a_client_reads_from_both_workers(site, s3, released, client, host):
 
 
 async def test_files_on_either_worker_are_appended_to(site):
-    """A worker of 0.3 can neither extend blocks nor let its storage copy, and must not store the new bytes alone."""
+    """Neither may store the new bytes alone."""
     with site.file_system() as fs:
         workers = [worker.address for worker in fs.workers()]
     for worker in workers:

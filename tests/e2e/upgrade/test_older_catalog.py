@@ -1,13 +1,13 @@
-"""A worker goes back to 0.5, which leaves the catalog of owned objects on its disk, and then forward again."""
+"""The directories of a worker that has gone back from 0.6 to 0.5, which has left the catalog of owned objects there."""
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
 
 from tests.support.e2e import cluster
-from tests.support.e2e.older_program import source_of
 from tests.support.e2e.owning import read_owned
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
@@ -26,15 +26,12 @@ def test_its_rows_do_not_name_the_blocks_of_other_files(tmp_path: Path, s3: S3Se
         wait_until(owned.exists)
 
         assert servers.worker.stop() == 0
-        servers.worker.source = source_of("612c462d", tmp_path / "older")
-        servers.worker.start()
-        assert fs.read_bytes("/other") == b"secret"
-        assert servers.worker.stop() == 0
+        identity = other.with_name(".worker")
+        identity.write_text(json.dumps(json.loads(identity.read_text()) | {"format": 6}))
         assert (other.parent / ".saved/objects").exists()
         owned.unlink(missing_ok=True)
         owned.hardlink_to(other)  # with its checksums
 
-        servers.worker.source = None
         servers.worker.start()
         assert fs._run(read_owned(fs._core, "/b/object")).block_ids[0] != int(owned.name)
         assert (fs.read_bytes("/b/object"), fs.read_bytes("/other")) == (b"stored", b"secret")

@@ -1,4 +1,4 @@
-"""Mounts and endpoints of a release get the statuses of owned objects, whose ids the leader does not know."""
+"""Mounts and endpoints of the last release get the statuses of owned objects, whose ids the leader does not know."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import pytest
 
 from tests.support.e2e import cluster, mounted, proxy
 from tests.support.e2e.cluster import Cluster
-from tests.support.e2e.older_program import source_of
+from tests.support.e2e.older_program import LAST, source_of
 from tests.support.e2e.owning import read_owned
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
@@ -25,9 +25,9 @@ CONTENT = bytes(range(251)) * 3000
 HELD_AFTER_S = 5  # a mount names a file that was open at two of its checks
 
 
-@pytest.fixture(scope="module", params=["6d7f78d7", "612c462d", "0014dcfe"])
-def released(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return source_of(request.param, tmp_path_factory.mktemp("released"))
+@pytest.fixture(scope="module")
+def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return source_of(LAST, tmp_path_factory.mktemp("released"))
 
 
 @pytest.fixture(scope="module")

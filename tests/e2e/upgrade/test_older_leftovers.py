@@ -1,4 +1,4 @@
-"""What a killed client of 0.3 leaves. It has no session, so only an operator can remove its files."""
+"""What a killed client without a session leaves, such as an official one. Only an operator can remove its files."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 from tests.support.e2e import cluster
-from tests.support.e2e.older_program import source_of
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
@@ -20,10 +19,15 @@ pytestmark = pytest.mark.e2e
 
 TIMEOUT_S = 60
 WRITER = """
-import json, os, signal, sys, pyalluxio
+import json, os, signal, sys
 from pyalluxio.client import FileSystem
+from pyalluxio.client.masters.master_client import MasterClient
 
-assert pyalluxio.__file__.startswith(os.environ["PYTHONPATH"])
+def without_session(master, path, options, create_file=MasterClient.create_file):
+    options.ClearField("session")
+    return create_file(master, path, options)
+
+MasterClient.create_file = without_session
 fs, files = FileSystem(properties=json.loads(sys.argv[1])), []
 for path in sys.argv[2:]:
     files.append(fs.open(path, "wb", write_type=path.rpartition(".")[2]))
@@ -48,12 +52,12 @@ def test_the_doctor_finds_them_and_its_advice_removes_them(tmp_path: Path, s3: S
 
         servers.add_worker()
         bucket = s3.new_bucket()
-        s3.put(bucket, "old.CACHE_THROUGH", b"old")
+        s3.put(bucket, "old.THROUGH", b"old")
         fs.mount("/b", f"s3://{bucket}/", properties=s3.options)
         new = [f"{folder}/new.{write_type}" for folder in ("", "/b") for write_type in WRITE_TYPES]
         taken = [path.replace("new", "taken") for path in new]
-        environ = cluster.environment({}) | {"PYTHONPATH": str(source_of("100f9ef8", tmp_path / "older"))}
-        command = [sys.executable, "-P", "-c", WRITER, json.dumps(servers.client), *new, *taken, "/b/old.CACHE_THROUGH"]
+        environ = cluster.environment({})
+        command = [sys.executable, "-P", "-c", WRITER, json.dumps(servers.client), *new, *taken, "/b/old.THROUGH"]
         assert subprocess.run(command, env=environ, timeout=TIMEOUT_S, check=False).returncode == -signal.SIGKILL
         for write_type in WRITE_TYPES:  # the job is repeated without the cache
             s3.put(bucket, f"taken.{write_type}", b"theirs")
@@ -68,11 +72,11 @@ def test_the_doctor_finds_them_and_its_advice_removes_them(tmp_path: Path, s3: S
         assert done.returncode == 0, done.stdout + done.stderr
 
         assert not reported()
-        assert {file.name for file in servers.tier.rglob("*") if file.is_file()} == {".private", ".worker"}
+        wait_until(lambda: {file.name for file in servers.tier.rglob("*") if file.is_file()} == {".private", ".worker"})
         theirs = [f"taken.{write_type}" for write_type in sorted(WRITE_TYPES)]
         local = sorted(file.name for file in servers.ufs.rglob("*") if file.is_file())
-        assert (local, sorted(s3.keys(bucket))) == (theirs, ["old.CACHE_THROUGH", *theirs])
+        assert (local, sorted(s3.keys(bucket))) == (theirs, ["old.THROUGH", *theirs])
         assert {fs.read_bytes(path) for path in taken} == {b"theirs"}
-        assert fs.read_bytes("/b/old.CACHE_THROUGH") == b"old"
+        assert fs.read_bytes("/b/old.THROUGH") == b"old"
         for path in new:
             fs.write_bytes(path, b"again", write_type="CACHE_THROUGH")

@@ -1,4 +1,4 @@
-"""A rolling upgrade from each released version, the way back, and the point of no return, under a running job."""
+"""A rolling upgrade from the last release, the way back, and the point of no return, under a running job."""
 
 from __future__ import annotations
 
@@ -33,13 +33,11 @@ CALLS = 20 if IS_FULL else 8
 STORED_FILES = 5
 # Between calls. Without it the job takes both cores, and each restart takes three times as long.
 PAUSE_S = 0.0 if IS_FULL else 0.04
-# From 0.5 on, workers fetch the objects of a bucket for their readers.
-WITH_FOREIGN_OBJECTS = [release for release, level in LEVELS.items() if level >= 6]
-IN_GATE = (LAST, "two back")
+LEVEL = LEVELS[LAST]
 
 
 class ForeignObjects:
-    """Reads what another program puts into a bucket. Version 0.5 fetches that with tickets, and later ones own it."""
+    """Reads what another program puts into a bucket. The workers own these objects."""
 
     def __init__(self, fs: AsyncFileSystem, s3: S3Server, recorder: OddService) -> None:
         self._fs, self._s3, self._recorder, self._bucket = fs, s3, recorder, s3.new_bucket()
@@ -90,15 +88,14 @@ class ForeignObjects:
 class Job:
     """A client that writes and reads while processes are replaced."""
 
-    def __init__(self, fs: AsyncFileSystem, foreign: ForeignObjects | None = None) -> None:
+    def __init__(self, fs: AsyncFileSystem, foreign: ForeignObjects) -> None:
         self.fs, self.foreign = fs, foreign
         self.writer = Writer(fs, "/job", random.Random(7), retries=True, pause_s=PAUSE_S)
         self.reads = 0
 
     async def prepare(self) -> None:
         await self.writer.prepare()
-        if self.foreign:
-            await self.foreign.prepare()
+        await self.foreign.prepare()
         for number in range(STORED_FILES):
             await self.fs.write_bytes(f"/stored{number}", _content(number), write_type="CACHE_THROUGH")
 
@@ -106,9 +103,7 @@ class Job:
     async def goes_on(self) -> AsyncIterator[None]:
         """Work during the block and for some calls after it; then everything that was acknowledged must be there."""
         stop = asyncio.Event()
-        tasks = [asyncio.create_task(self.writer.run(stop)), asyncio.create_task(self._read(stop))]
-        if self.foreign:
-            tasks.append(asyncio.create_task(self.foreign.run(stop)))
+        tasks = [asyncio.create_task(work(stop)) for work in (self.writer.run, self._read, self.foreign.run)]
         try:
             yield
             target = self.writer.acknowledged + CALLS
@@ -176,34 +171,23 @@ async def until_reported(masters: Quorum, text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("release", "order"),
-    [
-        pytest.param(
-            release,
-            order,
-            id=f"{release} {order}",
-            marks=[pytest.mark.full] if (release, order) != IN_GATE else [],
-        )
-        for release in LEVELS
-        for order in ("at once", "back first", "two back", "masters first")
-        if order in ("at once", "back first") or release in WITH_FOREIGN_OBJECTS
-    ],
+    "order",
+    ["two back", *(pytest.param(each, marks=pytest.mark.full) for each in ("at once", "back first", "masters first"))],
 )
-async def test_from_a_release(tmp_path: Path, s3: S3Server, release: str, order: str) -> None:
+async def test_from_the_last_release(tmp_path: Path, s3: S3Server, order: str) -> None:
     """An upgrade without an interruption, which can be undone until the documented point."""
-    old = source_of(release, tmp_path / "released")
+    old = source_of(LAST, tmp_path / "released")
     with quorum.running(tmp_path / "masters", source=old) as masters, odd_service(s3.endpoint) as recorder:
-        if LEVELS[release]:
-            await until_reported(masters, f"Feature level {LEVELS[release]}.")
+        await until_reported(masters, f"Feature level {LEVEL}.")
         around = Cluster(tmp_path, masters.client, masters.masters[0])
         workers = [around.add_worker(source=old) for _ in range(2)]
         try:
             async with await AsyncFileSystem.connect(properties=masters.client) as fs:
-                job = Job(fs, ForeignObjects(fs, s3, recorder) if release in WITH_FOREIGN_OBJECTS else None)
+                job = Job(fs, ForeignObjects(fs, s3, recorder))
                 await job.prepare()
                 if order == "back first":
-                    await there_and_back(masters, workers, old, LEVELS[release], job)
-                late = workers if order == "masters first" else []  # they hold tickets when a new master takes over
+                    await there_and_back(masters, workers, old, job)
+                late = workers if order == "masters first" else []  # they hold leases when a new master takes over
                 if order == "two back":
                     await replace_all(masters, workers, None, "1h", job)
                     await two_back_and_forth(masters, workers[0], old, job)
@@ -215,12 +199,11 @@ async def test_from_a_release(tmp_path: Path, s3: S3Server, release: str, order:
                         await replace(masters, worker, None, "")
                 async with job.goes_on():
                     pass
-                if LEVELS[release] < HIGHEST:
-                    await too_late(masters, old, LEVELS[release])
+                if LEVEL < HIGHEST:
+                    await too_late(masters, old)
                 async with job.goes_on():
                     pass
-                if job.foreign:
-                    await job.foreign.verify()
+                await job.foreign.verify()
         finally:
             for worker in workers:
                 print(f"--- {worker.home.name}\n{worker.last_words(30)}")
@@ -228,17 +211,17 @@ async def test_from_a_release(tmp_path: Path, s3: S3Server, release: str, order:
                     worker.stop()
 
 
-async def there_and_back(masters: Quorum, workers: Sequence[ServerProcess], old: Path, level: int, job: Job) -> None:
+async def there_and_back(masters: Quorum, workers: Sequence[ServerProcess], old: Path, job: Job) -> None:
     """Upgrade all processes and keep the feature level; then one master returns, and then all do."""
     await replace_all(masters, workers, None, "1h", job)
-    if level < HIGHEST:
-        await until_reported(masters, f"Feature level {level}. It rises to {HIGHEST} in ")
+    if LEVEL < HIGHEST:
+        await until_reported(masters, f"Feature level {LEVEL}. It rises to {HIGHEST} in ")
         await wait_survives_failover(masters)
     behind = await standby(masters)
     async with job.goes_on():
         await replace(masters, behind, old, "")
-    if level < HIGHEST:
-        await until_reported(masters, f"{journal_address(behind)} supports only {level}")
+    if LEVEL < HIGHEST:
+        await until_reported(masters, f"{journal_address(behind)} supports only {LEVEL}")
     await replace_all(masters, workers, old, "", job)
 
 
@@ -275,17 +258,14 @@ async def two_back_and_forth(masters: Quorum, worker: ServerProcess, old: Path, 
     assert elected.returncode == 0, elected.stderr
 
 
-async def too_late(masters: Quorum, old: Path, level: int) -> None:
+async def too_late(masters: Quorum, old: Path) -> None:
     """A master that returns to the released version after the level has risen ends, and says why."""
     behind = await standby(masters)
     assert await asyncio.to_thread(behind.stop) == 0
     behind.source = old
     behind.spawn()
     await until(lambda: not behind.is_running, 120, "the end of a master of the released version")
-    if level:
-        assert f"has feature level {HIGHEST}, and this version supports only {level}" in behind.log_text()
-    else:
-        assert "which this version does not know. Start the version that wrote it." in behind.log_text()
+    assert f"has feature level {HIGHEST}, and this version supports only {LEVEL}" in behind.log_text()
     behind.source = None
     await asyncio.to_thread(behind.start)
     await until_caught_up(masters, behind)

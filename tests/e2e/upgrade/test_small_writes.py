@@ -1,4 +1,4 @@
-"""Small files in a secure cluster: their commits, and a leader or worker of 0.4 that takes a part of the write."""
+"""Small files in a secure cluster: their commits, and a leader or worker of the last release that takes part."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from pyalluxio.errors import PermissionDenied
 from pyalluxio.wire.auth.grants import NEW_BLOCK_VALID_MS
 from tests.support.e2e import secure
 from tests.support.e2e.cluster import HOST
-from tests.support.e2e.older_program import source_of
+from tests.support.e2e.older_program import LAST, source_of
 from tests.support.e2e.secure import SecureCluster
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import until, wait_until
@@ -38,7 +38,7 @@ TYPES = ("CACHE_THROUGH", "MUST_CACHE")
 
 @pytest.fixture(scope="module")
 def older(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return source_of("6d7f78d7", tmp_path_factory.mktemp("older"))
+    return source_of(LAST, tmp_path_factory.mktemp("older"))
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +50,7 @@ def site(tmp_path_factory: pytest.TempPathFactory, older: Path) -> Iterator[Secu
     }
     with s3_server() as s3, secure.running(tmp_path_factory.mktemp("small"), master=master) as running:
         process = running.cluster.master
-        for source in (older, None):  # the level stays that of 0.4, as during an upgrade
+        for source in (older, None):  # the level stays that of the release, as during an upgrade
             process.kill()
             process.source, process.properties[RISES] = source, "true" if source else "false"
             process.start()
@@ -107,7 +107,7 @@ async def test_a_reserved_file_is_stored_only_by_its_user(site: SecureCluster) -
 def test_the_next_leader_completes_them(
     site: SecureCluster, older: Path, successor: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One of 0.4 would complete a cached file without its block, and refuse one whose report it has not seen."""
+    """It could complete a cached file without its block, or refuse one whose report it has not seen."""
     master = site.cluster.master
     files = {
         f"/{top}/{successor}-{write_type}-{is_opened}.{step}": (write_type, is_opened)

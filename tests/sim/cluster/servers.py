@@ -279,7 +279,7 @@ class Worker:
         except asyncio.CancelledError:
             cluster.after(0.0, cluster.faults.kill_worker, self)
         except Exception as error:
-            reasons = ("Too many open files", "upgrade the masters")
+            reasons = ("Too many open files", "All storage directories")
             if isinstance(error, ConfigurationError) and any(each in str(error) for each in reasons):
                 cluster.after(0.0, cluster.faults.kill_worker, self)  # it cannot start, says why, and is restarted
             else:

@@ -21,7 +21,6 @@ from pyalluxio.errors import (
     PermissionDenied,
     Unimplemented,
 )
-from pyalluxio.wire.server.own_cluster import WITH_GROWN_FILES
 from pyalluxio.worker.rpc.extending import Extending
 from tests.sim.cluster.bucket import SimObjects
 from tests.sim.cluster.cluster import Cluster
@@ -253,7 +252,6 @@ def test_no_file_outgrows_its_block_at_feature_level_0(monkeypatch: pytest.Monke
             await cluster.grow(fs, 10, "MUST_CACHE")
         folder, last = cluster.workers["w1"].disk.path / "alluxioworker", (await fs.get_status(LOG)).blocks[-1]
         assert (folder / str(last.block_id)).stat().st_size == last.length
-        assert WITH_GROWN_FILES not in (folder / ".worker").read_text()
         await cluster.check(fs)
 
     Growing(script).run()

@@ -1,4 +1,4 @@
-"""Writes files in every way that the client of release 0.2.0 has; `test_writers.py` runs it with that library.
+"""Writes files in every way that the client of the last release has; `test_writers.py` runs it with that library.
 
 Its argument is the client's properties. It prints the library's path, and the write type and length of each file.
 """

@@ -147,7 +147,6 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
             "GetPage": refused(path=FILE, mayList=True),
         },
         "HoldService": {
-            "HoldFiles": reads(OK, fileIds=[it.file_id]),
             "GetDeletedFile": [Case({"fileId": it.file_id}, HIDDEN, HIDDEN)],
         },
         "SessionService": {

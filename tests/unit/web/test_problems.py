@@ -89,7 +89,7 @@ CASES = {
         "of w1:29999 expires on 2027-01-16 08:00 UTC",
         "init secure",
     ),
-    "mixed-versions": (with_worker(revision="0.4.0"), "the worker w1:29999 (0.4.0)", "upgrade"),
+    "mixed-versions": (with_worker(revision="0.6.0"), "the worker w1:29999 (0.6.0)", "upgrade"),
     "settings-differ": ({"differing_settings": {"a.b": ["h2:19998"]}}, "a.b on h2:19998", "doctor configuration"),
     "lost-files": ({"lost_file_count": 1_002, "lost_paths": ["/a", "/b"]}, ": /a, /b and 1,000 others.", "fs rm"),
     "cache-full": (with_directory(200, 200, 9_000, quota_mb=256), "w1:29999 (200 MB of 256 MB)", "fs unpin"),
@@ -189,6 +189,12 @@ def test_an_upgrade_is_unfinished_until_mounted_folders_and_clients_have_it() ->
     assert problem.servers == ("10.0.0.9", "g1")
     [problem] = master(facts(programs=programs, **with_worker(revision="0.6.0"))).problems
     assert problem.servers == ("g1", "w1:29999")
+
+
+def test_an_endpoint_before_the_last_release_is_too_old() -> None:
+    """The usual advice is a rolling upgrade, which does not work from there."""
+    [problem] = master(facts(programs=[Program("endpoint", "h1:39999", "0.5.0")])).problems
+    assert problem.fix.startswith("The endpoint h1:39999 is too old") and "upgrade to 0.6 first" in problem.fix
 
 
 def test_a_standby_lists_its_own_certificates() -> None:

@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import base64
 import os
-import random
-import struct
-import zlib
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
 
 import pytest
 
-from pyalluxio.errors import DataLoss, OutOfSpace
+from pyalluxio.errors import OutOfSpace
 from pyalluxio.ids import BlockId, block_id, file_id_of_block
 from pyalluxio.worker.disk import found_blocks, index_file, startup
 from pyalluxio.worker.disk.identity import Identity
@@ -23,7 +19,6 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.new_blocks import new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import BlockStore, DirectorySpec, Role
-from pyalluxio.worker.store.saved_policy import restore
 from pyalluxio.worker.store.saved_store import load, saved
 from tests.support.cache_traces import LOADS, Loads, Trace
 from tests.support.waiting import until
@@ -32,13 +27,6 @@ from tests.support.worker.stores import MB, cache, full_store, new_store, replay
 
 A, B, C, MISSED, NEW = (block_id(file, 0) for file in range(1, 6))
 IDENTITY = '{"format": 4, "workerId": 1, "clusterId": "ours", "directories": {}}'
-# What version 0.4 writes after `use`.
-OLD_HISTORY = base64.b64decode(
-    "cHlhbGx1eGlvIGhpc3RvcnkgMQoCGAAAAAAAAAEAAAAACQAAAAAAAAAHAAAAAQAAAAIYAAAAAAAAAgAAAAAEAAAAAAAAAAAAAAABAAAAABgAAAAA"
-    "AAADAAAAAAgAAAAAAAAAAAAAAAEAAABkGAAAAAAAAAQAAAAABwAAAAAAAAAAAAAAAQAAAGWBAAAAeyJjbG9jayI6OSwidHJpYWxfc2hhcmUiOjAu"
-    "MDEsImxlYWRfYnl0ZXMiOjQuMCwibGFzdF9nYWluIjo4LCJsYXN0X25ldyI6Nywic3Bhbl9zdGFydHMiOlswLDQsNiw3LDgsOV0sInNwYW5fYnl0"
-    "ZXMiOlswLDEsMCwxLDEsMV19YajUfA=="
-)
 
 
 def order(store: BlockStore) -> list[BlockId]:
@@ -57,7 +45,6 @@ async def started(folder: Path, quota_bytes: int = 3, *more: Path) -> AsyncItera
     directories = [TierDirectory(DirectorySpec(0, "MEM", "MEM", quota_bytes), str(path)) for path in (folder, *more)]
     with closing(LocalBlocks.open(directories, ".tmp_blocks", 16, saved=await index_file.load(directories))) as blocks:
         index = IndexFile(blocks, Identity(directories))
-        await index.import_history()
         blocks.store.validate()
         assert all(blocks.index.find(block.block_id) for block in blocks.store.blocks())
         yield blocks, index
@@ -226,24 +213,14 @@ async def test_a_damaged_file_is_ignored_and_replaced(
     assert caplog.text.count("Ignoring the saved index") == 1
 
 
-async def test_the_history_of_older_versions_is_taken_over(folder: Path) -> None:
-    (folder / ".history").write_bytes(OLD_HISTORY)
+async def test_the_history_of_format_4_is_dropped_and_the_blocks_stay(folder: Path) -> None:
+    (folder / ".history").write_bytes(b"pyalluxio history 1\n")
     async with started(folder) as (blocks, _):
-        assert order(blocks.store) == [C, B, A]
-        assert blocks.store.policy.history.take(MISSED) is not None
+        assert sorted(order(blocks.store)) == [A, B, C]
+        assert not (folder / ".history").exists()
 
 
-def test_any_old_history_with_a_right_checksum_is_refused_or_harmless() -> None:
-    """All users of a host can write that file."""
-    chance, trace, refused_count = random.Random(1), Loads(5, 1).epochs(), 0
-    for _ in range(150):
-        body, store = bytearray(OLD_HISTORY[:-4]), new_store(5 * MB)
-        for _ in range(chance.randint(1, 3)):
-            body[chance.randrange(len(body))] = chance.choice([0, 1, 45, 57, 127, 255])
-        assert all(store.adopt(block, MB, store.locations[0]) for block in (A, B, C))
-        try:
-            restore(store, bytes(body) + struct.pack("<I", zlib.crc32(body)))
-        except DataLoss:
-            refused_count += 1
-        replay(store, Trace([], trace.counted[:10]))
-    assert 0 < refused_count < 150
+def test_the_suffix_of_format_5_is_not_part_of_the_clusters_id(folder: Path) -> None:
+    """Its own masters would refuse the worker."""
+    (folder / ".worker").write_text(IDENTITY.replace("ours", "ours (needs pyalluxio 0.4)"))
+    assert Identity([TierDirectory(DirectorySpec(0, "MEM", "MEM", 3), str(folder))]).cluster_id == "ours"

@@ -608,7 +608,7 @@ async def test_a_full_direct_port_still_takes_read_links(start: Start, monkeypat
         for status in (Status.OK, Status.UNAVAILABLE):
             reader, writer = await asyncio.open_connection("127.0.0.1", site.offer.port)
             ending.callback(writer.close)
-            writer.write(call_frames.frame(0, call_frames.GREETING, greeting.SerializeToString()))
+            writer.write(call_frames.PREFACE + call_frames.frame(0, call_frames.GREETING, greeting.SerializeToString()))
             assert (await call_frames.FRAMING.read(reader.readexactly, 1000))[1] == status
         assert await (await site.connect()).read(A, 0, 10) == SMALL[:10]
 

@@ -48,7 +48,7 @@ class Auth:
     async def whoami(self) -> Identity:
         """Return this client's user and limits as the leader sees them. Its `method` is "" if it is not verified.
 
-        Raises:   Unimplemented: the masters are official ones, or older than version 0.3.
+        Raises:   Unimplemented: the masters are official ones.
         """
         from pyalluxio.wire.auth.auth_messages import identity_of
 
@@ -127,7 +127,7 @@ class Auth:
         try:
             return await self._master.call(rpc, rpc.request_class(**fields))
         except Unimplemented:
-            raise Unimplemented("These masters do not verify users: that needs pyalluxio 0.3 or later.") from None
+            raise Unimplemented("These masters do not verify users: that needs masters of pyalluxio.") from None
 
 
 def _token(message: Any) -> Token:

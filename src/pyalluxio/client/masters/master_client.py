@@ -375,10 +375,6 @@ class MasterClient:
         reply = await self.call(method(FILES, "GetStatus"), pb.GetStatusPRequest(path=path, options=options))
         return info.file_info(reply.fileInfo)
 
-    async def status_or_worker(self, path: str, options: Any) -> Any:
-        """Return the status of a path; versions before 0.5 could name a worker instead."""
-        return await self.get_status(path, options)
-
     async def exists(self, path: str, options: Any) -> bool:
         """Say whether a path exists."""
         reply = await self.call(method(FILES, "Exists"), pb.ExistsPRequest(path=path, options=options))

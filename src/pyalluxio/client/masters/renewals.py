@@ -1,8 +1,8 @@
-"""Renewing temporary files one by one, for masters without sessions (`session.py`).
+"""Renewing temporary files one by one, at feature level 0, which journals no sessions (`session.py`).
 
 A file written beside the one that it will replace is hidden from listings. Ten minutes after the last renewal its
-writer counts as dead, and the master deletes the file. Official masters create no such files. Python masters of earlier
-versions keep them for a week, and take a renewal for a change of the time to live.
+writer counts as dead, and the master deletes the file. Official masters create no such files. One that takes over in a
+mixed quorum takes a renewal for a change of the time to live.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """A client's session with the leader: one renewal for the files that it writes, those that it holds, and its locks.
 
-It is renewed only while it has any of these, so a file that is written within seconds costs no call. Older and
-official masters get the separate calls that they know. See docs/internals/sessions.md.
+It is renewed only while it has any of these, so a file that is written within seconds costs no call. Official
+masters have no sessions, and at feature level 0 files are renewed one by one. See docs/internals/sessions.md.
 """
 
 from __future__ import annotations
@@ -125,16 +125,9 @@ class Session:
 
     async def _renew(self) -> None:
         written, epoch = iter(list(self._written.values())), self.locks.epoch
-        try:
-            for _ in range(0, max(1, len(self._written)), WRITTEN_FILES_MAX):
-                file_ids = list(islice(written, WRITTEN_FILES_MAX))
-                request = pb.RenewSessionRequest(
-                    session=self._identity, writtenFileIds=file_ids, heldFileIds=self._held
-                )
-                reply = await self._master.call(method(SERVICE, "RenewSession"), request)
-        except Unimplemented:
-            rpc = method(holds.SERVICE, "HoldFiles")
-            await self._master.call(rpc, rpc.request_class(holderId=self._identity.id, fileIds=self._held))
-            return
+        for _ in range(0, max(1, len(self._written)), WRITTEN_FILES_MAX):
+            file_ids = list(islice(written, WRITTEN_FILES_MAX))
+            request = pb.RenewSessionRequest(session=self._identity, writtenFileIds=file_ids, heldFileIds=self._held)
+            reply = await self._master.call(method(SERVICE, "RenewSession"), request)
         self._interval_s = reply.renewalMs / 1000
         self.locks.note_epoch(epoch, reply.epoch)

@@ -9,7 +9,7 @@ from pyalluxio.client.file_info import WorkerInfo, worker_info
 
 
 class WorkerList:
-    """ask  calls GetWorkerInfoList. Official masters and those before 0.4 always send the whole list."""
+    """ask  calls GetWorkerInfoList. Official masters always send the whole list."""
 
     def __init__(self, ask: Callable[[Any], Awaitable[Any]]) -> None:
         self._ask = ask

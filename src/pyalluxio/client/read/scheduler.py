@@ -293,7 +293,7 @@ class Scheduler:
             try:
                 for worker, parts in (await watched.sources.cold_requests(ranges)).items():
                     await self._hint(worker, parts, watched.sources.timeout_s, into_cache=True)
-            except AlluxioError as error:  # also from workers before version 0.3
+            except AlluxioError as error:
                 watched.has_failed = True
                 log.debug("Nothing more of %s is fetched ahead: %s", watched.file.path, error)
 

@@ -6,7 +6,7 @@ from a dead one (`client/masters/session.py`). An abandoned file is deleted. Off
 delete the old file first, and keep the incomplete one.
 
 In a bucket, a worker stores the object of such a file at its final key, and CompleteFile includes the rename; see
-`master/ops/target_write.py`. Older servers store it under the temporary name, and the rename copies it.
+`master/ops/target_write.py`. At feature level 0 it is stored under the temporary name, and the rename copies it.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.placement import PATIENCE_S, Placement
 from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, ResourceExhausted, Unavailable
-from pyalluxio.ids import ROOT_INODE_ID, first_block_id
+from pyalluxio.ids import first_block_id
 from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.blocks.small_blocks import LENGTH_AS_STORED
 
@@ -264,7 +264,6 @@ class Attempt:
         renaming = request_options.replace_file(file.options) if file.is_beside else None
         if file.takes_only_block and length_bytes and not self.options.is_through:
             completing.onlyBlockId, completing.onlyBlockBytes = first_block_id(created.file_id), length_bytes
-            completing.fileId = ROOT_INODE_ID  # a leader of 0.4 has to refuse the call, or the file would be empty
         if renaming is not None and (self._names_target or not self.options.is_through):
             request_options.announce_rename(completing, created.path, file.path, renaming)
         if xattr and not file.knows_ids:
@@ -286,7 +285,7 @@ class Attempt:
             await master.set_attribute(file.path, request_options.set_ttl(defaults, common.ttl, common.ttlAction))
 
     def _mark_of_unstored_attributes(self) -> dict[str, bytes]:
-        """Return the mark by which the master keeps an object's attributes, if an older server may drop them."""
+        """Return the mark by which the master keeps an object's attributes, if an official server may drop them."""
         if all(worker.stores_attributes for worker in self.context.workers_known):
             return {}
         from pyalluxio.ufs.attributes import AS_OF, of_object  # late: short commands do not load that package

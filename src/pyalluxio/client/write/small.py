@@ -1,8 +1,8 @@
 """The small plan: the whole content is in memory, and takes one call to a worker instead of a stream.
 
 For a file that is written through that call is PutFile, which stores and caches it. If its worker fails or is silent,
-the next one is asked: the leader lets only one of them store the file. Older masters do not, so there the file goes to
-the first worker that answers a ping, and to no other.
+the next one is asked: the leader lets only one of them store the file. Official masters do not, so there the file goes
+to the first worker that answers a ping, and to no other.
 
 The block's id follows from the file's, so the writer does not ask for it if the leader lets CompleteFile add the block.
 
@@ -16,7 +16,6 @@ import logging
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from pyalluxio.client import options as request_options
 from pyalluxio.client.write.block_writer import greet, put_block, put_file
 from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.errors import (
@@ -24,7 +23,6 @@ from pyalluxio.errors import (
     AlreadyExists,
     NotFound,
     NothingStored,
-    PermissionDenied,
     PublishedElsewhere,
     TooManyOpenFiles,
     Unimplemented,
@@ -69,12 +67,6 @@ class SmallWrite:
             await self._ask_for_block()
             if attempt.file.created is not file.created:
                 await self.finish()
-        except PermissionDenied:
-            if not (attempt.options.is_through and file.takes_only_block) or file.is_beside:
-                raise
-            # A secure leader of 0.4 may have taken over, which has to see the object first.
-            comparing = request_options.get_status(attempt.settings.defaults, sync_interval_ms=0)
-            await attempt.context.master.get_status(file.path, comparing)
         await attempt.complete(length_bytes, content_hash, xattr)
 
     async def finish(self) -> str | None:
@@ -95,7 +87,7 @@ class SmallWrite:
         return await self._send()
 
     async def _ask_for_block(self) -> None:
-        """Add the block by a call, as leaders before 0.5 need. A hidden file that has expired is created again."""
+        """Add the block by a call, as official masters need. A hidden file that has expired is created again."""
         await self._attempt.block_id(0, length_bytes=len(self._content), may_begin_again=not self.may_be_stored)
 
     async def _send(self) -> str | None:
@@ -113,7 +105,7 @@ class SmallWrite:
             raise
         finally:
             self.cancel()
-        if attempt.options.is_cached and not reply.isCached:  # that worker is full, or older
+        if attempt.options.is_cached and not reply.isCached:  # that worker is full
             try:
                 await self._cache(block_id)
             except (AlluxioError, NeedsStream) as error:

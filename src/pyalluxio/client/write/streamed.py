@@ -5,7 +5,7 @@ committed when the file is closed: committed earlier, it could be evicted before
 of very many blocks are committed earlier, since each holds a stream open.
 
 A replica on the worker that stores the file needs neither: the file's stream carries it along. By default that is
-every block, so each byte travels once. Official workers and those before 0.5 get the bytes twice.
+every block, so each byte travels once. Official workers get the bytes twice.
 
 A full worker lets the writer wait until other files are persisted. If that cannot help, a block of an ASYNC_THROUGH
 file is sent as a stream, and the worker puts it into the under storage.

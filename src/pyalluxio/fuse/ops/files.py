@@ -45,7 +45,7 @@ from pyalluxio.fuse.read.holds import Holder
 from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.rules import drafts, logs, versions
 from pyalluxio.fuse.rules.drafts import AtClose, Write
-from pyalluxio.fuse.rules.restarts import RESTARTED_S, Open, Restarts
+from pyalluxio.fuse.rules.restarts import Open, Restarts
 from pyalluxio.fuse.rules.versions import NO_FILE_ID, AfterLock
 from pyalluxio.fuse.write import admission, linked_files, rotation
 from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget
@@ -86,7 +86,6 @@ class Files:
         self._budget = Budget(Staging(tree.options))
         self._handles: dict[int, Handle] = {}
         self._handle_ids = count(1)
-        self._continued_s = -math.inf  # when this process took the mount over
         self._drafts: dict[Node, Draft] = {}
         self._writes: dict[int, Write] = {}  # the running ones, by the id of their request
         self.restarts = Restarts()
@@ -259,7 +258,6 @@ class Files:
     def continue_ids(self, after: int) -> None:
         """Give new handles ids above a number, up to which earlier processes have used them."""
         self._handle_ids = count(after + 1)
-        self._continued_s = monotonic() if after else -math.inf
 
     def held_here(self) -> dict[Node, Draft]:
         """Return the open files whose content the cluster does not have at their paths."""
@@ -650,7 +648,7 @@ class Files:
         try:
             if not nodes.update(node, Attributes.of(status), asked_s):
                 raise stale()
-            # A master that grants leases also checks each open, unlike official ones and those before 0.3.
+            # A master that grants leases also checks each open, unlike official ones.
             if status.is_direct or not any(worker.holds_leases for worker in fs.context.workers_known):
                 await fs.require_readable(status, self._tree.acting.name)
         except BaseException:
@@ -703,8 +701,8 @@ class Files:
                 await self._check_access(self._tree.nodes.last_path(node), reads=reads)
             if replaces and not node.is_dirty:
                 node.parent = node.last_parent
-        # Only a lookup gives the kernel the new end. But a process of 0.4 may have used up the second attempt.
-        if appends and node.shown_bytes is not None and not is_last and monotonic() > self._continued_s + RESTARTED_S:
+        # Only a lookup gives the kernel the new end.
+        if appends and node.shown_bytes is not None and not is_last:
             raise self.restart_open(node.last_parent, node.name, pid)
 
     async def _is_incomplete(self, node: Node) -> bool:

@@ -19,7 +19,7 @@ from pyalluxio import __version__
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.auth.callers import Caller, address_of
 from pyalluxio.wire.gen.sasl_pb2 import SaslMessage
-from pyalluxio.wire.releases import UNSTATED, is_release
+from pyalluxio.wire.releases import UNSTATED, is_release, too_old
 from pyalluxio.wire.sessions import NAME_LENGTH_MAX
 
 MOUNT: Final = "mounted folder"
@@ -60,6 +60,11 @@ class Programs:
             address = _address(caller)
             self._logins[channel_id] = Program(CLIENT, address, _version(message.release), address)
         return lambda: self._logins.pop(channel_id, None)
+
+    def require_session(self, channel_id: str | None, *, has_session: bool) -> None:
+        """Raise `too_old` if one of our clients creates a file without a session, as those before 0.4 do."""
+        if not has_session and channel_id is not None and channel_id in self._logins:
+            raise too_old("This client or mounted folder")
 
     def name_login(self, channel_id: str | None, client: str) -> None:
         """Note the client of a login's session: `host:folder` for a mounted folder, and else `host:pid`."""

@@ -66,17 +66,15 @@ def beside(
     request: CreateFileRequest,
     number: int,
     *,
-    renews: bool = False,
     is_hidden: bool = False,
     if_file_id: int | None = None,
 ) -> CreateFileRequest:
     """Return the request for an overwrite that keeps the old file until the new one is complete.
 
     If there is a file at the path, the new one is created at a temporary path next to it, otherwise at the path itself,
-    which must still be free.
+    which must still be free. The writer has to renew the TTL of a temporary file; see `live_writers`.
 
     number     determines the temporary name: the same for every attempt of one call
-    renews     the writer renews the file's TTL while it is open; see `live_writers`
     is_hidden  use the temporary path also where there is no file yet
     if_file_id  the file that the path must have. The rename decides; this check only saves a useless upload
 
@@ -86,7 +84,7 @@ def beside(
         request,
         path=paths.beside(request.path, number),
         overwrite=False,
-        ttl_ms=live_writers.SILENT_MS if renews else live_writers.WITHOUT_RENEWAL_MS,
+        ttl_ms=live_writers.SILENT_MS,
         ttl_action=TtlAction.DELETE,
     )
     at_path = replace(request, overwrite=False)

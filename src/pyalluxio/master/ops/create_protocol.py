@@ -25,7 +25,7 @@ from pyalluxio.master.state.inode_tree import lookup
 
 
 class Writer(Struct, frozen=True):
-    """What a client says about itself in CreateFile. Official clients and the first release say nothing.
+    """What a client says about itself in CreateFile. Official clients say nothing.
 
     length_bytes            it will write exactly so many bytes; 0 if it does not know
     links_blocks            it links blocks of other files, and needs the ids of all blocks at once
@@ -33,7 +33,6 @@ class Writer(Struct, frozen=True):
     awaits_publication      it does so for a file that is written through, too
     replaces_when_complete  it renames its file over an existing one, which stays until then
     is_hidden               it renames its file also if the path is free
-    renews                  it shows that it is alive while the file has a temporary path
     if_file_id              it replaces only this file
     """
 
@@ -43,7 +42,6 @@ class Writer(Struct, frozen=True):
     awaits_publication: bool = False
     replaces_when_complete: bool = False
     is_hidden: bool = False
-    renews: bool = False
     if_file_id: int | None = None
 
 
@@ -75,32 +73,9 @@ def choose(
         pin_quotas.check_new_file(context, found, request.replication_min, writer.length_bytes)
     gets_blocks = create_small_file.gets_blocks(context, request, writer.length_bytes, all_blocks=writer.links_blocks)
     is_reserved = gets_blocks and may_reserve and _can_wait(context, request, writer)
-    is_hidden = writer.is_hidden and not _is_stored_in_place(request, writer)
-    if is_hidden or (request.overwrite and (writer.replaces_when_complete or is_reserved)):
-        request = create_file.beside(
-            context,
-            request,
-            number,
-            renews=writer.renews or is_reserved,
-            is_hidden=is_hidden,
-            if_file_id=writer.if_file_id,
-        )
+    if writer.is_hidden or (request.overwrite and (writer.replaces_when_complete or is_reserved)):
+        request = create_file.beside(context, request, number, is_hidden=writer.is_hidden, if_file_id=writer.if_file_id)
     return is_reserved, request
-
-
-def _is_stored_in_place(request: CreateFileRequest, writer: Writer) -> bool:
-    """Return whether a file takes a free path at once, although its writer has asked for a hidden one.
-
-    The proxy of release 0.2.0 completes uploads like that, and its masters stored them in place. Under a hidden name,
-    a bucket would get the whole object again, and then copy it.
-    """
-    return (
-        writer.can_start_over
-        and writer.replaces_when_complete
-        and writer.if_file_id is None
-        and request.overwrite
-        and request.write_type.is_through
-    )
 
 
 def _can_wait(context: ReadContext, request: CreateFileRequest, writer: Writer) -> bool:

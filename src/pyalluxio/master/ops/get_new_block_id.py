@@ -46,7 +46,6 @@ def run(
     if len(inode.block_ids) >= BLOCKS_MAX:
         raise Internal(f'File "{path}" has {BLOCKS_MAX} blocks, the maximum; use larger blocks.')
     pin_quotas.check_growth(context, path, inode, len(inode.block_ids) * inode.block_size_bytes + 1)
-    live_writers.asks_for_block(context, path, inode)
     context.emit(NewBlockEntry(inode.id))
     if inode.pinned:
         context.pins.note(context.tx, inode.id)

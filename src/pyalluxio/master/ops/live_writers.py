@@ -7,10 +7,9 @@ Rule 2: a file that is written under a lock is bound to an epoch of its session.
         neither published in the under storage, nor completed, nor renamed.
 Rule 3: the TTL of a temporary file is its writer's deadline, after which it is deleted (`given_up_files`).
 
-    a Python client      renews while the file is open: `SILENT_MS` from then on. Without a session it calls `renew`
+    a Python client      renews while the file is open: `SILENT_MS` from then on. At feature level 0 it calls `renew`
     a Python worker      renews as well while it receives a block of the file: the client's event loop may be busy
     a new leader         gives at least `TAKEOVER_MS`: without a leader, writers could not renew
-    an earlier client    cannot renew: it has `WITHOUT_RENEWAL_MS`, doubled by a new block in the second half
 
 Official clients write at the path itself. Their unfinished files are listed, and stay until a user deletes them.
 """
@@ -36,7 +35,6 @@ from pyalluxio.master.state.tx import EDGES, INODES, PUBLICATIONS, WRITERS
 
 SILENT_MS = 10 * 60_000
 TAKEOVER_MS = 2 * 60_000
-WITHOUT_RENEWAL_MS = 7 * 86_400_000
 
 
 class Session(NamedTuple):
@@ -218,12 +216,6 @@ def took_over(context: OpContext, file_ids: Iterable[int]) -> None:
         inode = context.tx.get(INODES, file_id)
         if inode is not None and _has_writer(inode) and _rest_ms(context, inode) < TAKEOVER_MS:
             _set_rest(context, inode, TAKEOVER_MS)
-
-
-def asks_for_block(context: OpContext, path: str, inode: Inode) -> None:
-    """Extend the deadline of a writer that cannot renew, if half of its time is over: it is still alive."""
-    if paths.is_temporary(path) and WITHOUT_RENEWAL_MS <= inode.ttl_ms < 2 * (context.now_ms - inode.creation_time_ms):
-        context.emit(UpdateInodeEntry(id=inode.id, ttl=2 * inode.ttl_ms))
 
 
 def _has_writer(inode: Inode) -> bool:

@@ -5,11 +5,11 @@ derived from its id, and reports it. The master then gives the file its final na
 records that. So a concurrent rename or delete never leaves a file under its old name.
 
 The worker with all blocks gets the file. If they are scattered, the worker of the first reads the others from its
-peers. Official workers cannot persist, and those before 0.5 cannot do that, so in such a cluster the master itself
-copies these files, a few at a time. It also writes empty files.
+peers. Official workers cannot persist, so the master itself copies their files, a few at a time. It also writes
+empty files.
 
 In a bucket a rename is a copy, so there the worker stores the file under its own key, with the leader's permission
-(`publications.py`). Only workers of release 0.2 use the temporary name there. Either way the storage decides the
+(`publications.py`). Only at feature level 0 is the temporary name used there. Either way the storage decides the
 condition that no other program's file is replaced; a file that meets one is moved aside (`ops/conflicts.py`).
 """
 
@@ -186,14 +186,12 @@ class Persistence:
         """
         self._hosts = hosts or HostReports()
         self._is_python = is_python
-        self._reading_peers: set[int] = set()
         self._append_wait_ms = append_wait_ms
         self._master = master
         self._holders = holders
         self._write = write
         self._queue = PersistQueue(wait_ms_max)
         self._asked_ms: dict[int, int] = {}
-        self._dropping_keys: set[int] = set()  # workers before 0.4, which store a grown file without its object's key
         self._dropping_options: set[int] = set()  # workers before 0.7
         self._registration_count = registration_count
         self._is_stored = is_stored
@@ -470,9 +468,7 @@ class Persistence:
         persisted: Mapping[int, str | None],
         failed: Mapping[int, str] = _NO_FAILURES,
         *,
-        keeps_encryption: bool = True,
         takes_options: bool = True,
-        reads_peers: bool = False,
         uploading: Iterable[int] = (),
     ) -> list[Order]:
         """Record the files that a worker has written or failed to write; return those to write next."""
@@ -493,9 +489,7 @@ class Persistence:
         self._asked_ms[worker_id] = now_ms
         for file_id in uploading:
             self._queue.renew(file_id, worker_id, now_ms)
-        (self._dropping_keys.discard if keeps_encryption else self._dropping_keys.add)(worker_id)
         (self._dropping_options.discard if takes_options else self._dropping_options.add)(worker_id)
-        (self._reading_peers.add if reads_peers else self._reading_peers.discard)(worker_id)
         registrations = self._registration_count(worker_id)
         if self._registrations.get(worker_id) != registrations:
             self._registrations[worker_id] = registrations
@@ -627,9 +621,7 @@ class Persistence:
         now_ms = self._now_ms()
         for worker_id in [one for one, asked_ms in self._asked_ms.items() if now_ms - asked_ms > ASKED_WITHIN_MS]:
             del self._asked_ms[worker_id]
-            self._dropping_keys.discard(worker_id)
             self._dropping_options.discard(worker_id)
-            self._reading_peers.discard(worker_id)
             self._registrations.pop(worker_id, None)
             # Other workers may have the same blocks; a file that is written twice is published once.
             self._queue.release(worker_id)
@@ -669,7 +661,7 @@ class Persistence:
             return able
         if with_all and all(one not in self._asked_ms and self._is_python(one) for one in with_all):
             return set()  # one of them is about to ask; if they are silent, no peer could read them either
-        readers = {one for one in self._reading_peers if self._is_able(one, inode)}
+        readers = {one for one in self._asked_ms if self._is_able(one, inode)}
         if inode.id in self._reasons:  # its worker may be unable to reach a peer
             return readers - {self._queue.last_worker_of(inode.id)} or readers
         return next(filter(None, map(readers.intersection, holders)), readers)
@@ -685,8 +677,7 @@ class Persistence:
     def _is_able(self, worker_id: int, inode: Inode) -> bool:
         if worker_id in self._dropping_options and attributes.lost_by_older(inode.xattr or {}, {}):
             return False
-        may_drop_key = worker_id in self._dropping_keys and append.extended_object(inode) is not None
-        return worker_id in self._asked_ms and not may_drop_key and bool(self._in_use({worker_id}, inode))
+        return worker_id in self._asked_ms and bool(self._in_use({worker_id}, inode))
 
     def _report_missing(self, inode: Inode, block_id: int) -> None:
         """Log once that a file waits for a block that no worker has, unless a worker may be restarting."""

@@ -194,7 +194,7 @@ class Publications:
     async def _begin(
         self, entry: PublicationEntry, write: TargetWrite, *, expires: bool = True, is_small: bool = False
     ) -> pb.Reply:
-        """A repeated BEGIN without a length means that a fence has failed; workers of 0.2 renew their lease so."""
+        """A repeated BEGIN without a length means that a fence has failed."""
         key = (entry.file_id, entry.number)
         earlier, lease = self._published.open.get(key), self._lease(key)
         asks_again = earlier is not None and entry.length < 0 and self._is_fenced(earlier.entry)
@@ -214,7 +214,7 @@ class Publications:
         raise (not lease.task.cancelled() and lease.task.exception()) or self._master.not_serving()
 
     def _is_fenced(self, entry: PublicationEntry) -> bool:
-        """Workers of 0.2, which announce no length, know no fence; and in a folder, no request can be sent twice."""
+        """A fence needs the announced length, and a bucket: in a folder, no request can be sent twice."""
         return entry.may_overwrite and (entry.kind == Kind.HIDDEN or (entry.length >= 0 and self._is_bucket(entry)))
 
     async def _end(self, report: PublicationEntry, write: TargetWrite, event: Event) -> None:
@@ -334,10 +334,10 @@ class Publications:
             if entry.kind == Kind.HIDDEN:
                 of_writer = self._master.read_context(context.tx, acting_user.of(file) or file.owner)
                 write = replace(write, is_superusers=checks.is_superuser(of_writer))
-            # A secure leader of 0.4 completes only what its journal shows as stored. Clients that can cope with that
-            # after a fail-over are those that have not asked for the block of a small file.
-            can_cope = is_small and not file.block_ids and not paths.is_temporary(entry.path)
-            needs_record = context.settings.is_secure and not can_cope
+            # A secure leader looks for the object only if the completion names its file, which official clients do not.
+            # So the report is journaled, unless the write is of a kind that only our clients make.
+            names_its_file = is_small and not file.block_ids and not paths.is_temporary(entry.path)
+            needs_record = context.settings.is_secure and not names_its_file
             granted = publish.grant(context, entry, write, seen_hash, is_bucket=is_bucket)
             return granted, publish.is_journaled(context) and not needs_record
 

@@ -480,7 +480,7 @@ class Reconciler:
             return what
         assert found is not None and there is not None
         if not entry.digest and entry.kind != Kind.PERSISTED:
-            # Folders and workers of 0.3 have no digest. An overwrite would have left no other version anyway.
+            # Folders have no digest. An overwrite would have left no other version anyway.
             is_unpredictable = not entry.content_hash or found.is_hash_opaque
             return (
                 Found.OWN if entry.kind == Kind.IN_PLACE and entry.may_overwrite and is_unpredictable else Found.OTHER

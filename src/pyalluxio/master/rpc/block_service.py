@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import re
 import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -48,6 +47,7 @@ from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
 from pyalluxio.wire.gen.common_pb2 import BuildVersion, Command, CommandType, Metric, MetricType, WorkerNetAddress
+from pyalluxio.wire.releases import is_release, is_too_old, too_old
 from pyalluxio.wire.server.handlers import Call
 
 log = logging.getLogger(__name__)
@@ -479,13 +479,15 @@ class BlockMasterWorkerService:
         return known
 
     def _begin(self, request: pb.RegisterWorkerPRequest) -> Registration:
+        if is_too_old(release := request.options.buildVersion.revision):
+            raise too_old(f"This worker ({release})")
         facts = RegisterFacts(
             storage_tiers=tuple(request.storageTiers),
             capacity_bytes=dict(request.totalBytesOnTiers),
             used_bytes=dict(request.usedBytesOnTiers),
             lost_storage=_paths(request.lostStorage),
             version=request.options.buildVersion.version,
-            revision=request.options.buildVersion.revision,
+            revision=release,
             vcpu_count=request.options.numVCpu,
             configuration=reported_properties(request.options.configs),
             report_session=request.reportSession,
@@ -575,10 +577,8 @@ def _info(worker: Worker, fields: frozenset[int], now_ms: int, cluster_id: str) 
         info.usedBytesOnTiers.update(worker.used_on_tiers)
     if wanted(field.BUILD_VERSION):
         info.buildVersion.CopyFrom(BuildVersion(version=worker.version, revision=worker.revision))
-        release = re.match(r"(\d{1,4})\.(\d{1,4})", worker.revision)  # an official worker has the id of a commit
-        if release and (int(release[1]), int(release[2])) >= (0, 3):
-            info.storesAttributes = info.cachesPages = True
-            info.passesParts = (int(release[1]), int(release[2])) >= (0, 6)
+        if is_release(worker.revision):  # an official worker has the id of a commit
+            info.storesAttributes = info.cachesPages = info.passesParts = True
         if worker.holds_leases:
             info.holdsLeases, info.clusterId = True, cluster_id
     if wanted(field.NUM_VCPU):

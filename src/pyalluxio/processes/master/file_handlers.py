@@ -20,8 +20,9 @@ from pyalluxio.master.rpc.security.reachable_paths import only_reachable
 from pyalluxio.web.actions.job_actions import Audit, without_audit
 from pyalluxio.wire import hidden_keys, holds, leases, sessions
 from pyalluxio.wire.auth import grants
+from pyalluxio.wire.gen.file_system_master_pb2 import CreateFilePRequest
 from pyalluxio.wire.server.dispatcher import OnRefused
-from pyalluxio.wire.server.handlers import Handler, handlers_of
+from pyalluxio.wire.server.handlers import Call, Handler, checked, handlers_of
 from pyalluxio.wire.server.own_cluster import of_own_cluster
 
 
@@ -41,7 +42,14 @@ def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handl
         master.publications,
         master.sessions,
     )
-    handlers = handlers_of(file_service.SERVICE, service)
+
+    async def refuse_old_writer(request: CreateFilePRequest, call: Call) -> None:
+        master.metrics.programs.require_session(call.channel_id, has_session=request.options.HasField("session"))
+
+    handlers = [
+        checked(handler, refuse_old_writer) if handler.method.name == "CreateFile" else handler
+        for handler in handlers_of(file_service.SERVICE, service)
+    ]
     if master.file_system.settings.is_secure:
         handlers = only_reachable(handlers, master.file_system)
     # Around that check, so that a closed folder is not forgotten before it.

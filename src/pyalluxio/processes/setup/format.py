@@ -19,7 +19,7 @@ from pyalluxio.journal.disk.format import format_journal, is_formatted, refuse_i
 from pyalluxio.processes.local.local_process import LocalProcess, make_folder
 from pyalluxio.processes.setup.memory_folder import refuse_foreign
 from pyalluxio.worker.disk import private_folder, saved_folder
-from pyalluxio.worker.disk.blocks import HISTORY_FILE, IDENTITY_FILE, is_in_use
+from pyalluxio.worker.disk.blocks import IDENTITY_FILE, is_in_use
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -40,7 +40,7 @@ _LETTERS = "rwxrwxrwx"
 # Counting stops here: an exact count of a million blocks is not needed to know that data would be lost.
 COUNT_MAX = 100_000
 # The files of an unused journal, and of a worker's directory without blocks: deleting them needs no confirmation.
-NOTHING_TO_LOSE = {"raft-meta", "raft-meta.conf", "in_use.lock", IDENTITY_FILE, HISTORY_FILE, private_folder.MARK_FILE}
+NOTHING_TO_LOSE = {"raft-meta", "raft-meta.conf", "in_use.lock", IDENTITY_FILE, private_folder.MARK_FILE}
 NOTHING_TO_LOSE |= {saved_folder.INDEX, saved_folder.SEAL, saved_folder.LEASES}
 
 

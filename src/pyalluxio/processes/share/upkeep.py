@@ -6,7 +6,6 @@ It runs in the proxy, which every host has. It also reports the mounted folders 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -16,7 +15,7 @@ from pyalluxio.client.masters.leader import META_MASTER
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, master_rpc_addresses
 from pyalluxio.conf.up_cluster import CACHE_SETTINGS
-from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.errors import AlluxioError
 from pyalluxio.processes import mount_reports
 from pyalluxio.processes.setup import authority, secure_files
 from pyalluxio.processes.share import host_certificate, settings
@@ -66,8 +65,7 @@ async def _refresh(conf: Configuration, client: MasterClient) -> None:
         request = join_pb2.HostCertificate(certificate=authority.certificate_pem(old))
         reply = await client.call(method(settings.SERVICE, "RenewCertificate"), request)
         await asyncio.to_thread(secure_files.write_file, folder / secure_files.NODE_FILE, reply.certificate.encode())
-    with contextlib.suppress(Unimplemented):  # by a leader of version 0.5
-        reply = await client.call(method(settings.SERVICE, "GetSettings"), join_pb2.Done())
-        role = settings.WORKER if (folder / secure_files.NODE_FILE).exists() else settings.CLIENT
-        properties = settings.passed_on(reply.properties, role)
-        await asyncio.to_thread(settings.write_settings, folder.parents[1], CACHE_SETTINGS, properties)
+    reply = await client.call(method(settings.SERVICE, "GetSettings"), join_pb2.Done())
+    role = settings.WORKER if (folder / secure_files.NODE_FILE).exists() else settings.CLIENT
+    properties = settings.passed_on(reply.properties, role)
+    await asyncio.to_thread(settings.write_settings, folder.parents[1], CACHE_SETTINGS, properties)

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.up_cluster import ADOPTED_SETTINGS, CACHE_SETTINGS
-from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.errors import AlluxioError
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.share import settings
 from pyalluxio.processes.share.settings import MASTER
@@ -60,11 +60,7 @@ def publish(cache: HostCache, given: Mapping[str, str]) -> None:
     if cache.share.role != MASTER:
         cache.report(f"Only this host has {_listed(common)}. For all hosts, run `alluxio up` with that on a master.")
         return
-    try:
-        cache.call(partial(shared_cluster.ask, name="ChangeSettings", properties=common))
-    except Unimplemented:
-        cache.report(f"Warning: Only this host has {_listed(common)}. Repeat this when all masters are upgraded.")
-        return
+    cache.call(partial(shared_cluster.ask, name="ChangeSettings", properties=common))
     for file in (CACHE_SETTINGS, ADOPTED_SETTINGS):
         settings.write_settings(cache.folder, file, up_cluster.read_settings(str(cache.folder), file) | common)
     cache.report(

@@ -60,7 +60,6 @@ async def open_disks(conf: Configuration, on_exit: AsyncExitStack) -> Disks:
     lost = {path for paths in blocks.lost_storage.values() for path in paths}
     identity = Identity(tier_directories(conf), lost)
     index = index_file.IndexFile(blocks, identity)
-    await index.import_history()
     on_exit.push_async_callback(index.close)
     blocks.abandoned = await _abandoned(identity)
     return Disks(blocks, identity, index)

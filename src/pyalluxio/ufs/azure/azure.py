@@ -37,7 +37,7 @@ from pyalluxio.ufs.azure.credentials import credentials_of
 from pyalluxio.ufs.azure.keys import IS_FOLDER, AzureKeys
 from pyalluxio.ufs.azure.requests import AzureRequests
 from pyalluxio.ufs.azure.settings import AzureSettings
-from pyalluxio.ufs.azure.uploads import SCOPE, BlobWriter
+from pyalluxio.ufs.azure.uploads import BlobWriter
 from pyalluxio.ufs.interface import UfsChecksums, UfsWriter
 from pyalluxio.ufs.object_options import shown_by
 from pyalluxio.ufs.objects import metadata_names
@@ -209,9 +209,6 @@ class AzureObjects(ObstoreObjects):
     ) -> UfsWriter:
         stored_form, name = metadata_names.as_stored(attributes, self.type_name), f"{self._place.bucket}/{key}"
         return BlobWriter(name, stored_form, partial(self._upload, key), partial(self._look_at, key))
-
-    async def has_encryption_key(self, key: str) -> bool:
-        return SCOPE in (await self._look_at(key) or {})
 
     async def _upload(
         self, key: str, body: Callable[[], BinaryIO], headers: Mapping[str, str], query: Mapping[str, str]

@@ -127,9 +127,6 @@ class GcsObjects(ObstoreObjects):
             return found
         return found[0], replace(found[1], kept=shown_by(await self._keys.headers(key), self.type_name))
 
-    async def has_encryption_key(self, key: str) -> bool:
-        return bool(await self._kms_key(key))
-
     async def _kms_key(self, key: str) -> str:
         return kms_key_in(await self._keys.headers(key))
 

@@ -423,9 +423,6 @@ class ObjectUfs(Ufs):
     async def default_encryption(self) -> Mapping[str, str]:
         return await self._objects.default_encryption()
 
-    async def has_encryption_key(self, path: str) -> bool:
-        return await self._objects.has_encryption_key(key_of(path))
-
     async def describe(self, path: str, *, with_tags: bool = False) -> UfsStatus | None:
         described = await self._objects.describe(key_of(path), with_tags=with_tags)
         if described is None:

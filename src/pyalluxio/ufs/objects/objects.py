@@ -217,10 +217,6 @@ class Objects(ABC):
         """Return those that the bucket gives an object without any, as far as it shows them; rarely a request."""
         return {}
 
-    async def has_encryption_key(self, key: str) -> bool:
-        """Return whether an object names a KMS key or an encryption scope, which a new one need not get."""
-        return False
-
     @abstractmethod
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         """Copy an object with its attributes, replacing one with the target's key.

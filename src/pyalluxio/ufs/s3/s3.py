@@ -623,9 +623,6 @@ class S3Objects(ObstoreObjects):
         options = option_arguments_of(attributes, self.type_name, self.encryption)
         return arguments_of(attributes, self.type_name) | options
 
-    async def has_encryption_key(self, key: str) -> bool:
-        return bool(await self.kept_keys.of(key, ""))
-
     async def _head_to_extend(self, key: str) -> Any:
         reply = await self.head_reply(key)
         await require_default_key(self, key, key_at_google(reply), self._drop_probe)

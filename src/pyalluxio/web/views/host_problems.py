@@ -30,7 +30,7 @@ from pyalluxio.web.views.quorum import QuorumView
 from pyalluxio.web.views.words import NAMED_MAX, named
 from pyalluxio.wire.auth import expiry
 from pyalluxio.wire.gen.problems_pb2 import ExpiringCertificate, StorageFault
-from pyalluxio.wire.releases import is_release
+from pyalluxio.wire.releases import is_release, is_too_old, too_old
 
 STEADY_MS = 15_000
 OLDER = "0.5 or older"
@@ -176,7 +176,8 @@ def of_versions(facts: MasterFacts) -> Iterator[Problem]:
     if rest_count := len(others) - len(names):
         names.append(f"and {rest_count:,} more")
     text = f"The leader runs version {__version__}, but these do not: {', '.join(names)}."
-    fix = "Finish the upgrade, host by host."
+    oldest = next((each for each in others if each.version == OLDER or is_too_old(each.version)), None)
+    fix = "Finish the upgrade, host by host." if oldest is None else str(too_old(f"The {oldest.kind} {oldest.name}"))
     if any(each.kind in (MOUNT, CLIENT) for each in others):
         fix += " `alluxio status` on a host lists its mounted folders, and `alluxio fuse upgrade FOLDER` upgrades one."
     yield Problem(MIXED_VERSIONS, WARNING, text, fix, servers=tuple(sorted({each.server for each in others})))

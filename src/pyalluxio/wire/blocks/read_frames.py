@@ -20,8 +20,7 @@ each request behind its length (`MESSAGE`), and then `END_OF_REQUESTS`. Closing 
 is not used again after an error.
 
 A worker chooses a link's process before the handshake, so the preface is all that it knows. A *call link* therefore
-begins with `CALL_PREFACE`; the answer and all the rest are the same. Workers of version 0.4 offer none: they take calls
-on read links, and only without TLS.
+begins with `CALL_PREFACE`; the answer and all the rest are the same.
 
 A range of a few bytes and the stream of a whole block are the same request. The range of a PATH counts in the file,
 from its end if the offset is negative, and is cut at that end. It is sent only if it lies in one block and fits into

@@ -274,38 +274,25 @@ class Channel:
     def _take_offer(self, reply: Any) -> None:
         from pyalluxio.wire.gen import sasl_pb2
 
-        offer, options = Offer(reply.linkPort or reply.directPort, reply.directSecret, reply.rpcPort), self.options
+        offer, options = Offer(reply.linkPort, reply.directSecret, reply.rpcPort), self.options
         self._read_links, self._call_links, self._idle_links = None, None, []
-        if not (offer.port or reply.readPort) or not self.address.endswith(f":{offer.rpc_port}"):
+        if not offer.port or not self.address.endswith(f":{offer.rpc_port}"):
             return
-        # The channel's id is the proof of its login. Only servers of version 0.2 read the names, and need no password.
-        greeting = sasl_pb2.SaslMessage(
-            messageType=sasl_pb2.CHALLENGE,
-            authenticationScheme=sasl_pb2.SIMPLE,
-            clientId=self._channel_id,
-            message=build_plain(options.user, options.impersonated),
-            directSecret=offer.secret,
-        )
-        text = greeting.SerializeToString()
-        if offer.port:
-            keepalive = options.keepalive_time_ms, options.keepalive_timeout_ms
-            limits = LinkLimits(options.inbound_message_bytes_max, *keepalive)
-            self._link = DirectLink(self.address, offer, text, limits, options.tls)
-            self._end_with_login(self._link.end_soon)
+        # The channel's id is the proof of its login.
+        greeting = sasl_pb2.SaslMessage(clientId=self._channel_id, directSecret=offer.secret).SerializeToString()
+        limits = LinkLimits(options.inbound_message_bytes_max, options.keepalive_time_ms, options.keepalive_timeout_ms)
+        self._link = DirectLink(self.address, offer, greeting, limits, options.tls)
+        self._end_with_login(self._link.end_soon)
         if reply.readPort and not IS_WINDOWS:  # which has no `poll`, and whose event loop watches no sockets
             from pyalluxio.wire.links.read_links import ReadLinks
 
             links = partial(ReadLinks, self.address, local_sockets=options.local_sockets)
-            self._read_links = links(reply.readPort, text, options.tls, on_blocked=options.on_unlinked)
+            self._read_links = links(reply.readPort, greeting, options.tls, on_blocked=options.on_unlinked)
             self._idle_links = self._read_links.idle
             self._end_with_login(self._read_links.end_soon)
-            if reply.callPort:
-                self._call_links = links(reply.callPort, text, options.tls, for_calls=True)
-                self._end_with_login(self._call_links.end_soon)
-            elif options.tls is None:  # a worker of version 0.4
-                self._call_links = self._read_links
-            if self._call_links is not None:
-                self._sasl.add_done_callback(partial(_interrupt_if_silent, self._call_links))
+            self._call_links = links(reply.callPort, greeting, options.tls, for_calls=True)
+            self._end_with_login(self._call_links.end_soon)
+            self._sasl.add_done_callback(partial(_interrupt_if_silent, self._call_links))
 
     def _end_with_login(self, end_soon: Callable[[], None]) -> None:
         # Also when a program drops its file system without closing it.

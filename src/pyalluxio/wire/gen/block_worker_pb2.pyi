@@ -245,20 +245,18 @@ class UfsReadOptions(_message.Message):
     def __init__(self, tag: _Optional[str] = ..., position_short: _Optional[bool] = ..., bandwidth: _Optional[int] = ..., user: _Optional[str] = ...) -> None: ...
 
 class Block(_message.Message):
-    __slots__ = ("block_id", "length", "ufs_path", "offset_in_file", "mountId", "crc32c")
+    __slots__ = ("block_id", "length", "ufs_path", "offset_in_file", "mountId")
     BLOCK_ID_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
     UFS_PATH_FIELD_NUMBER: _ClassVar[int]
     OFFSET_IN_FILE_FIELD_NUMBER: _ClassVar[int]
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
-    CRC32C_FIELD_NUMBER: _ClassVar[int]
     block_id: int
     length: int
     ufs_path: str
     offset_in_file: int
     mountId: int
-    crc32c: int
-    def __init__(self, block_id: _Optional[int] = ..., length: _Optional[int] = ..., ufs_path: _Optional[str] = ..., offset_in_file: _Optional[int] = ..., mountId: _Optional[int] = ..., crc32c: _Optional[int] = ...) -> None: ...
+    def __init__(self, block_id: _Optional[int] = ..., length: _Optional[int] = ..., ufs_path: _Optional[str] = ..., offset_in_file: _Optional[int] = ..., mountId: _Optional[int] = ...) -> None: ...
 
 class LoadResponse(_message.Message):
     __slots__ = ("status", "block_status", "verifiedBytes", "mendedBlocks", "sums")
@@ -373,14 +371,12 @@ class CreateLocalBlockRequest(_message.Message):
     def __init__(self, block_id: _Optional[int] = ..., tier: _Optional[int] = ..., space_to_reserve: _Optional[int] = ..., only_reserve_space: _Optional[bool] = ..., cleanup_on_failure: _Optional[bool] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., plannedBytes: _Optional[int] = ..., fileBytes: _Optional[int] = ..., refusedBytes: _Optional[int] = ..., checksums: _Optional[bytes] = ..., uploadsEarly: _Optional[bool] = ...) -> None: ...
 
 class CreateLocalBlockResponse(_message.Message):
-    __slots__ = ("path", "isSource", "takesChecksums")
+    __slots__ = ("path", "takesChecksums")
     PATH_FIELD_NUMBER: _ClassVar[int]
-    ISSOURCE_FIELD_NUMBER: _ClassVar[int]
     TAKESCHECKSUMS_FIELD_NUMBER: _ClassVar[int]
     path: str
-    isSource: bool
     takesChecksums: bool
-    def __init__(self, path: _Optional[str] = ..., isSource: _Optional[bool] = ..., takesChecksums: _Optional[bool] = ...) -> None: ...
+    def __init__(self, path: _Optional[str] = ..., takesChecksums: _Optional[bool] = ...) -> None: ...
 
 class RemoveBlockRequest(_message.Message):
     __slots__ = ("block_id",)

@@ -16,21 +16,17 @@ _sym_db = _symbol_database.Default()
 from pyalluxio.wire.gen import common_pb2 as pyalluxio_dot_wire_dot_gen_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dpyalluxio/wire/gen/hold.proto\x12\x0fpyalluxio.block\x1a\x1fpyalluxio/wire/gen/common.proto\"5\n\x10HoldFilesRequest\x12\x10\n\x08holderId\x18\x01 \x01(\x06\x12\x0f\n\x07\x66ileIds\x18\x02 \x03(\x03\"\x13\n\x11HoldFilesResponse\"\'\n\x15GetDeletedFileRequest\x12\x0e\n\x06\x66ileId\x18\x01 \x01(\x03\"j\n\x16GetDeletedFileResponse\x12\x13\n\x0blengthBytes\x18\x01 \x01(\x03\x12\x12\n\nblockBytes\x18\x02 \x01(\x03\x12\'\n\x06\x62locks\x18\x03 \x03(\x0b\x32\x17.alluxio.grpc.BlockInfo2\xc4\x01\n\x0bHoldService\x12R\n\tHoldFiles\x12!.pyalluxio.block.HoldFilesRequest\x1a\".pyalluxio.block.HoldFilesResponse\x12\x61\n\x0eGetDeletedFile\x12&.pyalluxio.block.GetDeletedFileRequest\x1a\'.pyalluxio.block.GetDeletedFileResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dpyalluxio/wire/gen/hold.proto\x12\x0fpyalluxio.block\x1a\x1fpyalluxio/wire/gen/common.proto\"\'\n\x15GetDeletedFileRequest\x12\x0e\n\x06\x66ileId\x18\x01 \x01(\x03\"j\n\x16GetDeletedFileResponse\x12\x13\n\x0blengthBytes\x18\x01 \x01(\x03\x12\x12\n\nblockBytes\x18\x02 \x01(\x03\x12\'\n\x06\x62locks\x18\x03 \x03(\x0b\x32\x17.alluxio.grpc.BlockInfo2p\n\x0bHoldService\x12\x61\n\x0eGetDeletedFile\x12&.pyalluxio.block.GetDeletedFileRequest\x1a\'.pyalluxio.block.GetDeletedFileResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.hold_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_HOLDFILESREQUEST']._serialized_start=83
-  _globals['_HOLDFILESREQUEST']._serialized_end=136
-  _globals['_HOLDFILESRESPONSE']._serialized_start=138
-  _globals['_HOLDFILESRESPONSE']._serialized_end=157
-  _globals['_GETDELETEDFILEREQUEST']._serialized_start=159
-  _globals['_GETDELETEDFILEREQUEST']._serialized_end=198
-  _globals['_GETDELETEDFILERESPONSE']._serialized_start=200
-  _globals['_GETDELETEDFILERESPONSE']._serialized_end=306
-  _globals['_HOLDSERVICE']._serialized_start=309
-  _globals['_HOLDSERVICE']._serialized_end=505
+  _globals['_GETDELETEDFILEREQUEST']._serialized_start=83
+  _globals['_GETDELETEDFILEREQUEST']._serialized_end=122
+  _globals['_GETDELETEDFILERESPONSE']._serialized_start=124
+  _globals['_GETDELETEDFILERESPONSE']._serialized_end=230
+  _globals['_HOLDSERVICE']._serialized_start=232
+  _globals['_HOLDSERVICE']._serialized_end=344
 # @@protoc_insertion_point(module_scope)

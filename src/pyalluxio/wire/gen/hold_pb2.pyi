@@ -7,18 +7,6 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
-class HoldFilesRequest(_message.Message):
-    __slots__ = ("holderId", "fileIds")
-    HOLDERID_FIELD_NUMBER: _ClassVar[int]
-    FILEIDS_FIELD_NUMBER: _ClassVar[int]
-    holderId: int
-    fileIds: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, holderId: _Optional[int] = ..., fileIds: _Optional[_Iterable[int]] = ...) -> None: ...
-
-class HoldFilesResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
-
 class GetDeletedFileRequest(_message.Message):
     __slots__ = ("fileId",)
     FILEID_FIELD_NUMBER: _ClassVar[int]

@@ -47,7 +47,7 @@ CALLS_BEFORE_LINK = 8
 OPEN_TIMEOUT_S = 3.0
 OPEN_AGAIN_AFTER_S = 60.0
 IDLE_S = 120.0
-# A serving process, or a server of version 0.2, forgets a channel that gRPC has not used for days.
+# A serving process forgets a channel that gRPC has not used for days.
 GRPC_CALL_EVERY_S = 3600.0
 # Further calls use gRPC.
 CALLS_MAX = 256

@@ -13,8 +13,7 @@ Other users can see a name once it is bound, but cannot derive the other from it
 late to pose as the worker. If they take the name of a client that has given up, they get a link without a login.
 
 The names also depend on the kernel, the network namespace and the client's TCP port. So the worker finds no socket if
-there is a tunnel or the border of a container between them. It then answers as usual, and the link keeps its TLS, as it
-does with a worker up to version 0.5, which ignores the key.
+there is a tunnel or the border of a container between them. It then answers as usual, and the link keeps its TLS.
 """
 
 from __future__ import annotations

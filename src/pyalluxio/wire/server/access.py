@@ -109,7 +109,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.lease.OwnerService": {
         NODE: "CheckLoaded ComparePage FindObjects FreeObjects HandOver LoadObjects SumFolders"
     },
-    "pyalluxio.block.HoldService": {READER: "HoldFiles GetDeletedFile"},
+    "pyalluxio.block.HoldService": {READER: "GetDeletedFile"},
     "pyalluxio.keys.HiddenKeyService": {
         READER: "ListHiddenKeys FindLeftOut DescribeKey OpenKey",
         WRITER: "CreateKey DeleteKey TagKey",

@@ -4,7 +4,6 @@ In both protocols the client speaks first. Its first bytes are only peeked at, s
 also to another process. After that, sharing the port costs nothing.
 
     FF FF FF FF   the preface of a link, which comes before TLS
-    ?? ?? 00 00   the length of the greeting with which clients up to version 0.4 begin a direct link without TLS
     all else      HTTP/2 ("PRI ") or TLS (16 03 01)
 """
 
@@ -30,5 +29,4 @@ async def is_link(connection: socket.socket) -> bool:
             await has_bytes.wait()
     finally:
         loop.remove_reader(connection.fileno())
-    first = connection.recv(4, socket.MSG_PEEK)
-    return first[:1] == b"\xff" or first[2:] == b"\0\0"
+    return connection.recv(1, socket.MSG_PEEK) == b"\xff"

@@ -14,8 +14,6 @@ from pyalluxio.errors import FailedPrecondition
 from pyalluxio.wire.server.handlers import Call, Handler, checked
 
 HEADER = "alluxio-cluster-id"
-# Follows the id on disks that have grown files. Only a worker that is too old for them sends it along.
-WITH_GROWN_FILES = " (needs pyalluxio 0.4)"
 
 
 def of_own_cluster(handlers: Iterable[Handler], cluster_id: Callable[[], str]) -> list[Handler]:
@@ -24,11 +22,6 @@ def of_own_cluster(handlers: Iterable[Handler], cluster_id: Callable[[], str]) -
     async def check(request: Any, call: Call) -> None:
         theirs = dict(call.metadata).get(HEADER, "")
         own = cluster_id() if theirs else ""
-        if str(theirs).endswith(WITH_GROWN_FILES):
-            raise FailedPrecondition(
-                "The directories of this worker have format 5, and its version would delete blocks of files that were "
-                "appended to. Install pyalluxio 0.4 or later on it."
-            )
         if own and theirs != own:
             raise FailedPrecondition(
                 f"The blocks of this worker belong to cluster {theirs!s}, and this master to cluster {own}. Set the "

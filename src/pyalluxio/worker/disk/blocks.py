@@ -58,7 +58,6 @@ log = logging.getLogger(__name__)
 TEMPORARY_FOLDER = ".tmp_blocks"
 PARTIAL_FOLDER, PARTIAL_SUFFIX = ".partial", ".pages"
 IDENTITY_FILE = ".worker"
-HISTORY_FILE = ".history"
 FORMAT = 7
 FORMAT_WITH_MARKS, FORMAT_WITH_CATALOG = 2, 7
 SUBFOLDERS_MAX = 1024
@@ -751,8 +750,6 @@ class BlockFiles:
                     self._found_count[location] = next(progress)
                     continue
                 if entry.name in (self._temporary_folder, IDENTITY_FILE, private_folder.MARK_FILE):
-                    continue
-                if entry.name == HISTORY_FILE and entry.is_file(follow_symlinks=False):
                     continue
                 if name in (records.FOLDER, PARTIAL_FOLDER, saved_folder.FOLDER) and entry.is_dir(
                     follow_symlinks=False

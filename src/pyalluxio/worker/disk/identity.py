@@ -5,9 +5,6 @@ another name or address keep its id, so that masters do not also list the old on
 was copied and the original worker is still alive, the copy gets its own id.
 
 A directory that is no longer configured but still has blocks is reported, since its space is wasted.
-
-Workers before 0.4 delete a block whose file has grown (`extensions`), and ignore the number of the format. But they
-show the stored id of the cluster to a master before they delete anything. So it gets a suffix that masters refuse.
 """
 
 from __future__ import annotations
@@ -20,13 +17,16 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from pyalluxio.errors import ConfigurationError, Unavailable
-from pyalluxio.wire.server.own_cluster import HEADER, WITH_GROWN_FILES
+from pyalluxio.errors import ConfigurationError
+from pyalluxio.wire.server.own_cluster import HEADER
 from pyalluxio.worker.disk.blocks import FORMAT, IDENTITY_FILE
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 
 log = logging.getLogger(__name__)
+
+# Releases 0.4 to 0.6 have stored this behind the id of the cluster, on disks with appended files.
+_OLD_SUFFIX = " (needs pyalluxio 0.4)"
 
 
 def _now(path: str, function: Callable[[], None]) -> None:
@@ -44,8 +44,6 @@ class Identity:
         self._directories = {directory.path: directory.spec.tier_alias for directory in directories}
         self.worker_id = 0  # 0: unknown
         self.cluster_id = ""  # "": unknown, as from official masters
-        self._has_grown_files = False
-        self._are_older_locked_out = False  # by this process, on all disks
         self._earlier: dict[str, str] = {}  # path -> tier alias
         self._left: dict[str, str] = {}  # those of the earlier ones that still have blocks
         for path in self._directories:
@@ -66,8 +64,7 @@ class Identity:
         if self.worker_id and worker_id != self.worker_id:
             log.warning("%s belongs to worker %d, earlier directories to worker %d", file, worker_id, self.worker_id)
         self.worker_id = self.worker_id or worker_id
-        self.cluster_id = self.cluster_id or cluster_id.removesuffix(WITH_GROWN_FILES)
-        self._has_grown_files |= cluster_id.endswith(WITH_GROWN_FILES)
+        self.cluster_id = self.cluster_id or cluster_id.removesuffix(_OLD_SUFFIX)
         self._earlier |= earlier
 
     def require_same_cluster(self, path: str) -> None:
@@ -78,7 +75,6 @@ class Identity:
             stored._read(Path(path, IDENTITY_FILE))
         if stored.cluster_id not in ("", self.cluster_id) and _has_blocks(path):
             raise ConfigurationError(f"{path} has blocks of another cluster, {stored.cluster_id}. Empty it.")
-        self._has_grown_files |= stored._has_grown_files
 
     def abandoned(self) -> dict[str, list[str]]:
         """Return, by tier alias, the directories that are no longer configured, but still contain blocks."""
@@ -103,28 +99,13 @@ class Identity:
 
         post  runs a function on the disk of a path; by default at once
         """
-        if cluster_id and cluster_id != self.cluster_id:  # only empty disks can join another cluster
-            self._has_grown_files = self._are_older_locked_out = False
         self.worker_id, self.cluster_id = worker_id, cluster_id or self.cluster_id
         for path in self._directories:
             post(path, partial(_write_if_possible, path, self._text()))
 
-    async def lock_out_older(self, blocks: LocalBlocks) -> bool:
-        """Keep workers before 0.4 from starting with these directories; return whether every disk has that record."""
-        if self.cluster_id and not self._are_older_locked_out:
-            self._has_grown_files = True
-            with suppress(OSError, UnicodeError, Unavailable):  # `storage_check` reports a failing disk
-                for directory in blocks.store.directories:
-                    if (disk := blocks.disk(directory.location)).is_usable and directory.is_writable:
-                        await disk.change(_write, disk.path, self._text())
-                        await disk.change(_sync, Path(disk.path))  # an earlier attempt may have failed at that
-                self._are_older_locked_out = True
-        return self._are_older_locked_out
-
     def _text(self) -> str:
-        cluster_id = self.cluster_id + (WITH_GROWN_FILES if self._has_grown_files else "")
         directories = {**self._left, **self._directories}
-        facts = {"format": FORMAT, "workerId": self.worker_id, "clusterId": cluster_id, "directories": directories}
+        facts = {"format": FORMAT, "workerId": self.worker_id, "clusterId": self.cluster_id, "directories": directories}
         return json.dumps(facts, indent=1)
 
 

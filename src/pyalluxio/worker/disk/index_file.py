@@ -12,8 +12,6 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
-import os
-import stat
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -23,14 +21,14 @@ from msgspec import DecodeError, msgpack
 from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.errors import AlluxioError, DataLoss
 from pyalluxio.worker.disk import found_blocks
-from pyalluxio.worker.disk.blocks import HISTORY_FILE, Stamp, stamp_of
+from pyalluxio.worker.disk.blocks import Stamp, stamp_of
 from pyalluxio.worker.disk.disk import Disk, in_own_thread
 from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.saved_folder import INDEX, SEAL, SavedFolder
 from pyalluxio.worker.disk.startup import Saved
 from pyalluxio.worker.disk.tier_config import TierDirectory
-from pyalluxio.worker.store import BlockStore, Location, saved_policy, saved_store
+from pyalluxio.worker.store import BlockStore, Location, saved_store
 
 log = logging.getLogger(__name__)
 
@@ -39,8 +37,6 @@ INTERVAL_S_MIN, BLOCKS_PER_S = 60.0, 2000
 READ_TIMEOUT_S, STOP_TIMEOUT_S, STOP_S_PER_BLOCK = 60.0, 5.0, 10e-6
 WRITE_BYTES = 64 << 10
 ROOM_SLACK_BYTES = 1 << 20  # new blocks measure their disk only once a second, and their files are rounded up
-# `.history` has about 72 bytes for each block, and a history for each account. A much larger one is not ours.
-BYTES_PER_BLOCK_MAX, SPARE_BYTES = 256, 128 << 20
 
 
 async def load(directories: Sequence[TierDirectory], *, is_lru: bool = False) -> Saved:
@@ -167,33 +163,8 @@ class IndexFile:
         await disk.after_changes(folder.append, INDEX, bytes(pending))
         await disk.after_changes(folder.publish, INDEX)
 
-    async def import_history(self) -> None:
-        """Take over the file `.history` of versions 0.3 and 0.4; call it before any block is used."""
-        store = self._blocks.store
-        bytes_max = SPARE_BYTES + BYTES_PER_BLOCK_MAX * (store.block_count + store.partial_count)
-        for disk in map(self._blocks.disk, reversed(store.usable_locations)):
-            path = f"{disk.path}/{HISTORY_FILE}"
-            try:
-                data = await disk.probe(_take_history, path, bytes_max, timeout_s=READ_TIMEOUT_S)
-                await in_own_thread(saved_policy.restore, store, data)
-                return
-            except FileNotFoundError:
-                continue
-            except (OSError, AlluxioError) as error:
-                log.warning("Ignoring %s, so the cache learns anew which blocks to keep: %s", path, error)
-
 
 def _seal(folder: SavedFolder, stamps: dict[Location, Stamp]) -> None:
     folder.begin(SEAL)
     folder.append(SEAL, msgpack.encode(stamps))
     folder.publish(SEAL)
-
-
-def _take_history(path: str, bytes_max: int) -> bytes:
-    # Any user may put something else into the directory, such as a pipe.
-    with os.fdopen(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
-        os.unlink(path)  # noqa: PTH108
-        found = os.fstat(file.fileno())
-        if not stat.S_ISREG(found.st_mode) or found.st_size > bytes_max:
-            raise DataLoss(f"it is not a file of at most {bytes_max} bytes")
-        return file.read(found.st_size)

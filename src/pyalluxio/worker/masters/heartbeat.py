@@ -143,7 +143,7 @@ class MasterReporter:
         # Changes when there is a new master to report to; 0 from official ones.
         self.masters_version = 0
         self.worker_id = 0
-        self.worker_count = 0  # of the cluster; 0 from official and older masters
+        self.worker_count = 0  # of the cluster; 0 from official masters
         self.last_contact_s: float | None = None
         self.last_error: AlluxioError | None = None
 
@@ -245,12 +245,16 @@ class MasterReporter:
             self._registered.clear()
             paths = ", ".join(path for paths in self._blocks.lost_storage.values() for path in paths)
             raise ConfigurationError(
-                f"All storage directories of this worker have failed: {paths}. Repair one, or upgrade the masters: "
-                "before 0.6 they would give up the files that are only there."
+                f"All storage directories of this worker have failed: {paths}. Repair one: official masters would give "
+                "up the files that are only there."
             )
 
     async def _ask_for_id(self, master: ReportCalls) -> tuple[int, str]:
-        return await master.worker_id(self._address, self._settings.rpc_timeout_s, self._identity.worker_id)
+        timeout_s = self._settings.rpc_timeout_s
+        worker_id, cluster_id = await master.worker_id(self._address, timeout_s, self._identity.worker_id)
+        if cluster_id:  # one of our masters, which shows in this call whether it is too old
+            await master.notify_worker_id(worker_id, self._address, timeout_s)
+        return worker_id, cluster_id
 
     async def _wait_for_lease(self) -> None:
         retry = Retry(LEASE_RETRY)

@@ -11,6 +11,7 @@ from pyalluxio.errors import AlluxioError, DeadlineExceeded, Unavailable
 from pyalluxio.wire.client.channel import Channel, ChannelOptions, Stream
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.methods import Method, method
+from pyalluxio.wire.releases import too_old
 
 BLOCKS = "alluxio.grpc.block.BlockMasterWorkerService"
 
@@ -38,13 +39,18 @@ class ReportCalls(ABC):
         return int(reply.workerId), str(reply.clusterId)
 
     async def notify_worker_id(self, worker_id: int, address: Any, timeout_s: float) -> tuple[str, int]:
-        """Send a master the id that the leader has assigned; return the ids of its cluster and its process, if any."""
+        """Send a master the id that the leader has assigned; return the ids of its cluster and its process, if any.
+
+        Raises:   FailedPrecondition: the master is too old.
+        """
         request = pb.NotifyWorkerIdPRequest(workerId=worker_id, workerNetAddress=address)
         reply = await self.once(method(BLOCKS, "NotifyWorkerId"), request, timeout_s)
+        if reply.clusterId and not reply.masterRun:
+            raise too_old("A master of this worker")
         return str(reply.clusterId), int(reply.masterRun)
 
     async def awaits_disks(self, worker_id: int, address: Any, timeout_s: float) -> bool:
-        """Return whether the master waits for the failed disks of a live worker, as ours do from 0.6 on."""
+        """Return whether the master waits for the failed disks of a live worker, unlike an official one."""
         request = pb.NotifyWorkerIdPRequest(workerId=worker_id, workerNetAddress=address, hasNoDisk=True)
         reply = await self.once(method(BLOCKS, "NotifyWorkerId"), request, timeout_s)
         return bool(reply.awaitsDisks)

@@ -237,8 +237,8 @@ class Reporting:
                 await asyncio.wait([(await self._leading_reporter()).report_now()])
 
     async def may_grow_files(self) -> bool:
-        """Return whether appends may lengthen the files of blocks; the first time, the disks record that."""
-        return self._link.may_grow_files and await self._identity.lock_out_older(self._blocks)
+        """Return whether appends may lengthen the files of blocks."""
+        return self._link.may_grow_files
 
     async def commit_all(self, blocks: Sequence[CommittedBlock]) -> None:
         """Like `commit_small` for the blocks of a file whose length is announced, with one call for each directory."""

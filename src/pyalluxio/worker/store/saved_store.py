@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from itertools import islice
+from itertools import islice, pairwise
 from typing import Final, Literal
 
 from msgspec import DecodeError, Struct, msgpack
@@ -21,7 +21,8 @@ from pyalluxio.ids import BlockId, InodeId
 from pyalluxio.worker.store.block_store import BlockStore
 from pyalluxio.worker.store.block_table import CommittedBlock, Location, PartialBlock
 from pyalluxio.worker.store.history import History
-from pyalluxio.worker.store.saved_policy import Numbers
+from pyalluxio.worker.store.policy import Policy
+from pyalluxio.worker.store.recency import SPANS_MAX
 from pyalluxio.worker.store.use_order import Role
 
 BUCKETS_PER_FRAME: Final = 128
@@ -29,6 +30,38 @@ IDS_PER_FRAME: Final = 10_000
 _LENGTH_BYTES: Final = 4
 
 _Payer = tuple[str | None, str]  # the user and the folder of an account
+
+
+class Numbers(Struct):
+    """What a policy has learned, apart from the uses of single blocks."""
+
+    clock: int
+    trial_share: float
+    lead_bytes: float
+    last_gain: int
+    last_new: int
+    span_starts: list[int]
+    span_bytes: list[int]
+
+    def __post_init__(self) -> None:
+        times = [*self.span_starts, self.clock + 1, 1 << 62]
+        if times[0] != 0 or any(one >= other for one, other in pairwise(times)):
+            raise ValueError("its times are out of order")
+        if len(self.span_starts) != len(self.span_bytes) or not 0 < len(self.span_bytes) <= SPANS_MAX:
+            raise ValueError("its spans are incomplete")
+        if not 0 <= self.trial_share <= 1 or not all(0 <= size < 1 << 62 for size in self.span_bytes):
+            raise ValueError("its sizes are out of range")
+
+    @classmethod
+    def of(cls, policy: Policy) -> Numbers:
+        spans = policy.recency.starts, policy.recency.span_bytes
+        return cls(policy.clock, policy.trial_share, policy.lead_bytes, policy.last_gain, policy.last_new, *spans)
+
+    def apply_to(self, policy: Policy) -> None:
+        policy.clock = max(policy.clock, self.clock)
+        policy.trial_share, policy.lead_bytes = self.trial_share, self.lead_bytes
+        policy.last_gain, policy.last_new = self.last_gain, self.last_new
+        policy.recency.starts, policy.recency.span_bytes = self.span_starts, self.span_bytes
 
 
 class _Head(Struct, tag="head"):

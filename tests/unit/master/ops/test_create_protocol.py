@@ -32,7 +32,7 @@ async def create(cluster: Harness, path: str, write_type: int, **options: Any) -
 
 
 async def test_the_choice_of_a_protocol() -> None:
-    """Released clients send all of these, and learn from the reply which protocol applies."""
+    """Clients learn from the reply which protocol applies."""
     cache, through = messages.MUST_CACHE, CACHE_THROUGH
     rows = [
         # path, write type, options; the file is: reserved, given its blocks, at a temporary path
@@ -53,9 +53,6 @@ async def test_the_choice_of_a_protocol() -> None:
         ("/d/no session", through, PUBLISHED | {"session": None}, (False, True, False)),
         ("/missing/in the storage", through, PUBLISHED, (False, True, False)),
         ("/nor/stored", through, UPLOAD | REPLACING, (False, True, True)),
-        ("/d/released upload", through, UPLOAD | REPLACING | {"mayBeDeferred": True}, (False, True, False)),
-        ("/d/first", through, UPLOAD | REPLACING | {"mayBeDeferred": True}, (False, True, True)),
-        ("/d/if absent", through, UPLOAD | {"mayBeDeferred": True}, (False, True, True)),
         ("/d/uncached", messages.THROUGH, REPEATABLE, (False, False, False)),
     ]
     async with Disk().master() as cluster:
@@ -67,7 +64,7 @@ async def test_the_choice_of_a_protocol() -> None:
 
 
 class Put:
-    """The calls of the S3 endpoint of release 0.2.0 for the object /d/f, and those of its worker."""
+    """The calls of a writer of the object /d/f, and those of its worker."""
 
     def __init__(self, info: Any) -> None:
         self.info = info

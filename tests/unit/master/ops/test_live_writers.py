@@ -8,7 +8,7 @@ import pytest
 
 from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.errors import AccessDenied, DirectoryNotEmpty, FileDoesNotExist
-from pyalluxio.master.ops.live_writers import SILENT_MS, TAKEOVER_MS, WITHOUT_RENEWAL_MS
+from pyalluxio.master.ops.live_writers import SILENT_MS, TAKEOVER_MS
 from pyalluxio.master.persist import given_up_files
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -29,12 +29,12 @@ def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
 async def written_beside(cluster: Harness, path: str = "/d/f", **options: Any) -> Any:
     """Let a Python client begin to overwrite a file."""
     await cluster.create(path, **options)
-    return await overwrite(cluster, path, renewsWhileOpen=True, **options)
+    return await overwrite(cluster, path, **options)
 
 
 async def renew(cluster: Harness, path: str, file_id: int, user: str = OWNER) -> None:
     options = messages.SetAttributePOptions(writtenFileId=file_id)
-    options.commonOptions.ttl = 1  # what earlier masters heed
+    options.commonOptions.ttl = 1  # what official masters heed
     await cluster.call("set_attribute", messages.SetAttributePRequest(path=path, options=options), user)
 
 
@@ -82,7 +82,7 @@ async def test_a_read_only_file_is_renewed_by_its_owner() -> None:
     async with Disk().master() as cluster:
         await cluster.mkdir("/ann", mode=0o777)
         await cluster.create("/ann/f", user="ann")
-        new = await overwrite(cluster, "/ann/f", renewsWhileOpen=True, user="ann")
+        new = await overwrite(cluster, "/ann/f", user="ann")
         await cluster.set(new.path, mode=0o444)
         cluster.clock.ms += MINUTE_MS
         with pytest.raises(AccessDenied):
@@ -129,18 +129,6 @@ async def test_a_new_leader_gives_writers_time_to_find_it() -> None:
         await eventually(lambda: rest_ms(cluster, new), TAKEOVER_MS)
         cluster.clock.ms += TAKEOVER_MS
         await until_answered(lambda: is_gone(cluster, new.path))
-
-
-async def test_clients_that_cannot_renew_have_a_week() -> None:
-    """Earlier versions know nothing of renewals; a new block in the second half of the time doubles it."""
-    async with Disk().master() as cluster:
-        await cluster.create("/d/f")
-        new = await overwrite(cluster, "/d/f")
-        assert new.ttl == WITHOUT_RENEWAL_MS
-        worker = await cluster.worker()
-        cluster.clock.ms += WITHOUT_RENEWAL_MS - 1
-        await cluster.block(new.path, worker, 5)
-        assert (await cluster.status(new.path)).ttl == 2 * WITHOUT_RENEWAL_MS
 
 
 async def test_a_directory_with_a_live_writer_says_so() -> None:

@@ -62,7 +62,7 @@ async def test_the_file_is_persisted_and_its_blocks_are_deleted() -> None:
 
 
 async def test_a_file_on_a_worker_and_in_the_storage() -> None:
-    """The worker got full in the middle of it, so no worker has the whole file."""
+    """The worker got full in the middle of it, so no worker has the whole file. An official one cannot persist it."""
     async with Disk().master() as cluster:
         written = []
 
@@ -71,7 +71,6 @@ async def test_a_file_on_a_worker_and_in_the_storage() -> None:
 
         cluster.master.persistence._write = write
         worker = await cluster.worker()
-        await cluster.heartbeat(worker)
         await cluster.create("/f", write_type=ASYNC_THROUGH, blockSizeBytes=4)
         first = await cluster.block("/f", worker, 4)
         second = (await cluster.call("get_new_block_id_for_file", messages.GetNewBlockIdForFilePRequest(path="/f"))).id

@@ -440,13 +440,11 @@ async def test_empty_file() -> None:
     disk.check()
 
 
-async def test_blocks_on_two_workers() -> None:
+async def test_blocks_on_two_official_workers() -> None:
     disk = Disk()
     async with disk.master() as cluster:
         writer = Writer(cluster)
         workers = [await cluster.worker("w1"), await cluster.worker("w2")]
-        for worker in workers:
-            await cluster.heartbeat(worker)
         await cluster.create("/f", write_type=messages.ASYNC_THROUGH, blockSizeBytes=4)
         blocks = [await cluster.block("/f", workers[0], 4), await cluster.block("/f", workers[1], 1)]
         await cluster.complete("/f", asyncPersistOptions=messages.ScheduleAsyncPersistencePOptions())

@@ -120,7 +120,7 @@ async def test_the_object_of_a_dead_worker_is_noticed(monkeypatch: pytest.Monkey
         if end == "the writer gives up":
             await cluster.delete(info.path, unfinishedFileId=info.fileId)
         else:
-            disk.clock.ms += 2 * live_writers.WITHOUT_RENEWAL_MS
+            disk.clock.ms += 2 * live_writers.SILENT_MS
             cluster.master.given_up_files.add(info.fileId)
             await cluster.master.given_up_files.delete()
         assert await length_here(cluster) == len(NEW)

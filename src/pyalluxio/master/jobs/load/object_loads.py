@@ -24,7 +24,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio.client.ownership import slot_of
-from pyalluxio.errors import AlluxioError, NotLeader, Status
+from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.blocks.workers import WorkerRegistry
 from pyalluxio.master.jobs import cursor as cursors
@@ -178,13 +178,8 @@ class ObjectLoads:
     async def _load(self, address: str, worker_id: int, groups: Sequence[ObjectGroup]) -> Verified:
         """Record in some groups what their worker has cached."""
         work, objects = self._work, [each for group in groups for each in group.objects]
-        try:
-            verifies = work.verifies and work.pass_number == 1
-            reply = await self._ownership.calls.load_objects(address, work.user, objects, verifies=verifies)
-        except AlluxioError as error:
-            if error.status is Status.UNIMPLEMENTED:  # a worker before 0.6
-                return _UNVERIFIED
-            raise
+        verifies = work.verifies and work.pass_number == 1
+        reply = await self._ownership.calls.load_objects(address, work.user, objects, verifies=verifies)
         answers = zip(reply.blockIds, reply.wereCached, strict=True)
         for group in groups:
             result = group.result

@@ -114,7 +114,6 @@ def writer_of(options: CreateFilePOptions, if_file_id: int | None) -> Writer:
         awaits_publication=options.mayAwaitPublication,
         replaces_when_complete=options.replaceWhenComplete,
         is_hidden=options.hiddenUntilComplete,
-        renews=options.renewsWhileOpen,
         if_file_id=if_file_id,
     )
 

@@ -116,8 +116,6 @@ class FileSystemMasterWorkerService:
             step = request.options.publication
             if step.kind != END and not (step.isRenewal or step.isPersisted):
                 await self._sessions.resume(step.fileId, None)
-            if step.kind == BEGIN and not (step.keepsEncryption or step.isRenewal or step.isPersisted):
-                await self._refuse_dropped_key(request.mountId, step)
             if step.kind == BEGIN and not (step.takesOptions or step.isRenewal or step.isPersisted or step.uploadId):
                 self._refuse_dropped_options(request.mountId, step)
             reply = await self._publications.answer(request.mountId, step)
@@ -136,19 +134,6 @@ class FileSystemMasterWorkerService:
         return messages.GetUfsInfoPResponse(
             ufsInfo=messages.UfsInfo(uri=mount.ufs_uri, properties=options, inode=inode, mounts=mounts)
         )
-
-    async def _refuse_dropped_key(self, mount_id: int, step: Any) -> None:
-        """Keep a worker before 0.4 from writing an append through to an object that has an encryption key."""
-        with self._master.view() as context:
-            file = context.tx.get(INODES, step.fileId)
-        if file is None or origin_of(file.xattr, UNKNOWN_ID) is None:
-            return
-        storage = self._master.under_storages.of_mount(mount_id)
-        if isinstance(storage, ObjectUfs) and await storage.has_encryption_key(step.targetUfsPath or step.ufsPath):
-            raise StorageRefused(
-                f"A worker before 0.4 would drop the encryption key of {step.targetUfsPath}. Upgrade all workers, or "
-                "append with ASYNC_THROUGH."
-            )
 
     def _refuse_dropped_options(self, mount_id: int, step: Any) -> None:
         """Keep a worker before 0.7 from writing an object through without its options."""
@@ -184,9 +169,7 @@ class FileSystemMasterWorkerService:
             request.workerId,
             persisted,
             failed,
-            keeps_encryption=request.options.keepsEncryption,
             takes_options=request.options.takesOptions,
-            reads_peers=request.options.readsPeers,
             uploading=request.options.uploadingFiles,
         )
         files = [_persist_file(order) for order in orders]

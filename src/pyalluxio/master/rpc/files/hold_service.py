@@ -1,4 +1,4 @@
-"""`HoldService`: mounts name the files that they have open, and find the blocks of those that were deleted since."""
+"""`HoldService`: mounts find the blocks of open files that were deleted. Their sessions name these files."""
 
 from __future__ import annotations
 
@@ -31,12 +31,8 @@ class HoldService:
         self._objects = objects
         self._waiting: dict[tuple[str, int], Sequence[int]] = {}  # holders that wait for inodes, with their latest ids
 
-    def hold_files(self, request: pb.HoldFilesRequest, call: Call) -> pb.HoldFilesResponse:
-        self.replace(call.user, request.holderId, request.fileIds)
-        return pb.HoldFilesResponse()
-
     def replace(self, user: str, holder_id: int, file_ids: Sequence[int]) -> None:
-        """Set the files of a session, or of an older mount."""
+        """Set the files of a session. Those that the user may not read are left out, without an error."""
         if len(file_ids) > FILES_MAX:
             raise InvalidArgument(f"A client cannot hold {len(file_ids)} files; the limit is {FILES_MAX}.")
         with self._master.view(user) as context:
