@@ -22,11 +22,11 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import mount_point_at
-from pyalluxio.master.state.intents import FOLDER, UNSHARED, text_at
+from pyalluxio.master.state.intents import FOLDER, FOLDER_MARK, UNSHARED, text_at
 from pyalluxio.master.state.mount_table import MountInfo, is_local
 from pyalluxio.master.state.tx import MOUNTS, View
 from pyalluxio.path import ROOT
-from pyalluxio.ufs.local.known_folder import HOST_DISKS, KnownFolder, is_on_host_disk, is_unmounted, look_at
+from pyalluxio.ufs.local.known_folder import HOST_DISKS, KnownFolder, is_on_host_disk, is_unmounted, look_at, mark_of
 from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.local.thread_pool import in_thread
 
@@ -93,27 +93,37 @@ class UnsharedFolders:
         now = await _own_folder(mount, recorded) if is_root or self._records.has_remote_masters else None
         if is_root:
             self.is_root_own_default = now is not None and await in_thread(self._is_default, now)
-        first_record = {}
+        new_record = {}
         if now is not None and self._records.has_remote_masters:
+            mark = await in_thread(mark_of, now.path)
             is_unshared |= is_root and self.is_root_own_default
-            is_unshared |= is_checked and self._is_another(mount, now, recorded)
-            if now.inode != MISSING and (recorded is None or recorded.path != now.path):
-                first_record[FOLDER] = now.text()
+            is_unshared |= is_checked and self._is_another(mount, now, mark, recorded)
+            if now.inode != MISSING:
+                new_record[FOLDER_MARK] = mark
+                if recorded is None or recorded.path != now.path:
+                    new_record[FOLDER] = now.text()
         # In this order: with only the new record, the next attempt would take the folder for that of earlier leaders.
-        await self.record(mount, {UNSHARED: mount.ufs_uri if is_unshared else "", **first_record})
+        await self.record(mount, {UNSHARED: mount.ufs_uri if is_unshared else "", **new_record})
 
     def _is_default(self, now: KnownFolder) -> bool:
         folder = Path(now.path)
         is_replaced = folder.is_symlink() or folder.resolve() == Path(now.mount_point)
         return not (self._conf.is_set_by_user(ROOT_KEY) or is_replaced)
 
-    def _is_another(self, mount: MountInfo, now: KnownFolder, recorded: KnownFolder | None) -> bool:
+    def _is_another(self, mount: MountInfo, now: KnownFolder, mark: str, recorded: KnownFolder | None) -> bool:
         """Return whether an earlier leader may have stored files in another folder at the same path."""
-        if recorded is not None:
-            return recorded.path == now.path and recorded.inode != now.inode
-        # Releases before 0.7 did not record a folder in the file system at `/`.
         top = self._mount_point(mount)
-        return now.mount_point == "/" and top is not None and top.child_count > 0
+        is_used = top is not None and top.child_count > 0
+        if recorded is None:  # releases before 0.7 did not record a folder in the file system at `/`
+            return now.mount_point == "/" and is_used
+        if recorded.path != now.path:
+            return False
+        if recorded.inode != now.inode:
+            return True
+        if recorded.kind not in HOST_DISKS:  # this master is the file server of the earlier leader
+            return False
+        recorded_mark = self.attribute(mount, FOLDER_MARK)
+        return recorded_mark != mark if recorded_mark else is_used  # nor did they set marks
 
     def _writable_folders(self) -> list[MountInfo]:
         with self._committed_state() as tx:

@@ -35,6 +35,8 @@ HIDDEN_KEYS = f"{FOLDER}.hidden-keys"
 BYPASSED_TREES = f"{FOLDER}.bypassed-trees"
 # Set on mount points: the folder, if the masters have different ones (`cluster/unshared_folders.py`).
 UNSHARED = f"{FOLDER}.unshared"
+# Set on mount points: the mark of a folder on a master's own disk (`ufs/local/known_folder.py`).
+FOLDER_MARK = f"{FOLDER}.mark"
 # Set on the root while it is the default folder: the first worker on the leader's host, and the first on another one.
 LOCAL_WORKER, REMOTE_WORKER = f"{FOLDER}.local-worker", f"{FOLDER}.remote-worker"
 # Set on the root of a shared cache: the properties of all its hosts (`ops/cache_settings.py`).

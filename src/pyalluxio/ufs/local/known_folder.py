@@ -11,7 +11,10 @@ from __future__ import annotations
 
 import json
 import os
+import socket
+from contextlib import suppress
 from pathlib import Path
+from uuid import uuid4
 
 from msgspec import Struct
 
@@ -22,6 +25,7 @@ from pyalluxio.ufs.local.shared_folder import OWN_DISKS
 # The disks of a host, and the file system of a container. They may be below a mount point.
 HOST_DISKS = OWN_DISKS | {"overlay"}
 LINKS_MAX = 40  # as in the kernel
+MARK_XATTR = "user.pyalluxio.folder"
 
 
 class KnownFolder(Struct, frozen=True):
@@ -93,6 +97,21 @@ def look_at(path: str) -> KnownFolder:
     _, inode = number_of(path)
     mount = mount_of(f"{path}/.")
     return KnownFolder(path, inode, mount.point, mount.kind)
+
+
+def mark_of(path: str) -> str:
+    """Return the random mark of a folder, which gets one if it has none. Blocks.
+
+    Numbers do not tell the folders of two hosts apart: the top of each ext4 disk is inode 2, and the copies of one
+    image have equal disks. Nor do the names of the hosts, since containers can share a volume. But a folder that takes
+    no mark has to count as this host's own.
+    """
+    with suppress(OSError):
+        os.setxattr(path, MARK_XATTR, uuid4().hex.encode(), os.XATTR_CREATE)
+    try:
+        return os.getxattr(path, MARK_XATTR).decode(errors="replace")
+    except OSError:
+        return f"host {socket.gethostname()}"
 
 
 def is_on_host_disk(path: Path) -> bool:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import errno
+import os
+import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -261,8 +264,49 @@ async def test_a_new_leader_keeps_the_files_of_an_attached_folder(hosts: Hosts, 
     hosts.disk.check()
 
 
+def refuse(*arguments: object) -> None:
+    raise OSError(errno.ENOTSUP, "no extended attributes")
+
+
+@pytest.mark.parametrize("case", ["marks", "no marks", "upgrade"])
+@pytest.mark.parametrize("path", ["/", "/data"])
+async def test_disks_with_equal_inode_numbers_are_told_apart(
+    hosts: Hosts, attached: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str, case: str
+) -> None:
+    """The top of each ext4 disk is inode 2, so a new leader took its empty disk for the storage, and dropped all."""
+    hosts.mounts[str(attached)] = "ext4"
+    hosts.disk.properties |= {KEY: str(attached)} if path == "/" else {}
+    file = f"{path.rstrip('/')}/first"
+    if case == "no marks":
+        monkeypatch.setattr(os, "setxattr", refuse)
+    async with hosts.disk.master() if case == "upgrade" else hosts.leader() as leader:
+        if path != "/":
+            await leader.mount(path, str(attached))
+        await leader.create(file, write_type=CACHE_THROUGH)
+        (attached / "first").write_bytes(b"12345")
+        await leader.complete(file, ufsLength=5)
+    (attached / "first").rename(tmp_path / "of-h1")
+    for name in os.listxattr(attached):
+        os.removexattr(attached, name)
+    monkeypatch.setattr(socket, "gethostname", lambda: "h2")
+    for _ in range(2):
+        async with hosts.leader() as leader:
+            leader.clock.ms += HOUR_MS
+            assert await leader.names(path) == [file]
+            root = leader.master.unshared_root
+            assert str(attached) in str(root.problem() if path == "/" else root.folders.problem())
+    for is_checked in ("false", "true"):
+        hosts.disk.properties[CHECK_KEY] = is_checked
+        async with hosts.leader() as leader:
+            root = leader.master.unshared_root
+            assert (root.problem(), root.folders.problem()) == (None, None)
+    hosts.disk.check()
+
+
 @pytest.mark.parametrize("case", ["the same disk", "NFS", "read-only", "one host", "the advice"])
-async def test_other_attached_folders_keep_their_maximum_age(hosts: Hosts, attached: Path, case: str) -> None:
+async def test_other_attached_folders_keep_their_maximum_age(
+    hosts: Hosts, attached: Path, monkeypatch: pytest.MonkeyPatch, case: str
+) -> None:
     """After a false alarm, the changes of other programs would never appear."""
     hosts.mounts |= {str(attached): "nfs4"} if case == "NFS" else {}
     if case == "one host":
@@ -275,6 +319,7 @@ async def test_other_attached_folders_keep_their_maximum_age(hosts: Hosts, attac
         attached.rename(attached.with_name("before"))
         attached.mkdir()
     (attached / "erased").unlink(missing_ok=True)
+    monkeypatch.setattr(socket, "gethostname", lambda: "h2")  # containers share a volume under different names
     if case == "the advice":
         async with hosts.leader() as leader:
             assert CHECK_KEY in str(leader.master.unshared_root.folders.problem())

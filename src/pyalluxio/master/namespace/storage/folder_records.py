@@ -14,11 +14,12 @@ from pyalluxio.master.namespace.storage.mounted_folder import FolderRecord
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import mount_point_at
-from pyalluxio.master.state.intents import FOLDER
+from pyalluxio.master.state.intents import FOLDER, FOLDER_MARK
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.master.state.tx import ReadTx, Store
-from pyalluxio.ufs.local.known_folder import KnownFolder
+from pyalluxio.ufs.local.known_folder import HOST_DISKS, KnownFolder, mark_of
 from pyalluxio.ufs.local.nested_mounts import KnownMount, mounts_of, text_of
+from pyalluxio.ufs.local.thread_pool import in_thread
 
 # Not part of the folder's own record, which earlier versions read; they hide every attribute with this prefix.
 _INSIDE = f"{FOLDER}.inside"
@@ -37,7 +38,7 @@ class FolderRecords:
     def of_mount(self, mount_id: int) -> FolderRecord:
         return FolderRecord(
             known=lambda: self._known(mount_id),
-            record=lambda folder: self.record(mount_id, FOLDER, folder.text()),
+            record=lambda folder: self.record_folder(mount_id, folder),
             mounts=lambda: self._mounts(mount_id),
             record_mounts=lambda mounts: self.record(mount_id, _INSIDE, text_of(mounts)),
             term=lambda: self._pipeline.term,
@@ -63,6 +64,13 @@ class FolderRecords:
             inode = self._mount_point(tx, mount_id)
         value = None if inode is None else (inode.xattr or {}).get(key)
         return None if value is None else value.decode("utf-8", "replace")
+
+    async def record_folder(self, mount_id: int, folder: KnownFolder) -> bool:
+        """Journal a folder, with its mark if another master may have its own one; False if there is no such mount."""
+        mount = self._mount_by_id(mount_id)
+        if self.has_remote_masters and folder.kind in HOST_DISKS and mount is not None and not mount.read_only:
+            await self.record(mount_id, FOLDER_MARK, await in_thread(mark_of, folder.path))
+        return await self.record(mount_id, FOLDER, folder.text())
 
     async def record(self, mount_id: int, key: str, text: str) -> bool:
         """Journal an attribute of a mount point; False if there is no such mount."""
