@@ -94,7 +94,14 @@ def for_masters(configuration: Configuration, addresses: Sequence[str]) -> Confi
     if not configuration.text_or_none(ID) or configuration.text_or_none("alluxio.master.rpc.addresses.file"):
         return configuration
     own = f"{configuration.text_or_none(HOSTNAME)}:{configuration.integer(RPC_PORT)}"
-    return configuration if list(addresses) == [own] else configuration.with_overrides({ID: ANY_ID})
+    is_own = [_spelled(each) for each in addresses] == [_spelled(own)]
+    return configuration if is_own else configuration.with_overrides({ID: ANY_ID})
+
+
+def _spelled(address: str) -> str:
+    """Return one spelling for all common names of a port on loopback."""
+    host, _, port = address.lower().rpartition(":")
+    return f"localhost:{port}" if host in ("127.0.0.1", "[::1]") else f"{host}:{port}"
 
 
 def read_settings(folder: str, file: str) -> dict[str, str]:
