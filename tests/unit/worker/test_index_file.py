@@ -110,6 +110,16 @@ async def test_a_clean_stop_keeps_everything_and_spares_the_disk(folder: Path, e
         assert not blocks.is_as_saved
 
 
+async def test_closing_the_directory_to_other_users_keeps_everything(folder: Path) -> None:
+    """The first start of a local cache after 0.6 does that, and would drop its leases and report every block."""
+    async with started(folder) as (_, index):
+        await index.save(is_last=True)
+    directories = [TierDirectory(DirectorySpec(0, "MEM", "MEM", 3), str(folder))]
+    left = await index_file.load(directories)
+    with closing(LocalBlocks.open(directories, ".tmp_blocks", 16, saved=left, is_private=True)) as blocks:
+        assert blocks.is_as_saved and (folder / str(A)).stat().st_mode & 0o077 == 0
+
+
 async def test_pins_and_later_blocks_of_a_file_are_kept(folder: Path) -> None:
     """An only copy would be evicted."""
     async with started(folder, 4) as (blocks, index):

@@ -280,11 +280,12 @@ class BlockFiles:
         def attempt() -> list[FoundBlock]:
             self.unlock(location)
             self._make_directory(path)
+            stamp = stamp_of(path)  # closing the directory to other users renews it, but moves no block
             self._lock(location, path)
             self._check_room(location, path, capacity_bytes)
             if 0 < _format_of(path) < FORMAT_WITH_CATALOG:
                 saved_folder.SavedFolder(path).delete(saved_folder.OBJECTS)
-            is_unchanged = stamp_of(path) == known.stamp and _has_marks(path)
+            is_unchanged = stamp == known.stamp and _has_marks(path)
             self._empty_temporary_folder(path)
             if is_unchanged:
                 self.found_partial[location] = sorted(self._scan_partial(location))
