@@ -18,6 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.runtime import durable
 from pyalluxio.wire.server.own_cluster import HEADER
 from pyalluxio.worker.disk.blocks import FORMAT, IDENTITY_FILE
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -122,19 +123,7 @@ def _write(path: str, text: str) -> None:
     """Replace the file durably: after a power cut, an empty one would let any cluster take the directory's blocks."""
     file = Path(path, IDENTITY_FILE)
     if not file.exists() or file.read_text() != text:
-        fresh = file.with_name(f"{IDENTITY_FILE}.new")
-        fresh.write_text(text)
-        _sync(fresh)
-        fresh.replace(file)
-        _sync(file.parent)
-
-
-def _sync(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+        durable.replace_file(file, text.encode())
 
 
 def _write_if_possible(path: str, text: str) -> None:
