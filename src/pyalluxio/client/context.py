@@ -17,6 +17,7 @@ from pyalluxio.client.options import Defaults
 from pyalluxio.concurrency import retry
 from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.concurrency.shielding import shield
+from pyalluxio.conf.sources import UNSHARED_ROOT
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.runtime.forks import cached_property
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
@@ -91,6 +92,10 @@ def _report_unlinked(context: ref[Context], worker: str) -> None:
         alive.moved.unlinked(worker)
 
 
+def names_unshared_root(advice: Advice) -> bool:
+    return any(source == UNSHARED_ROOT for _, _, source in advice.cluster)
+
+
 class Context:
     """Shared by the readers and writers of one event loop."""
 
@@ -122,6 +127,7 @@ class Context:
         self._defaults_at: dict[str | None, Defaults] = {None: settings.defaults} if settings else {}
         self._path_defaults: Mapping[str, Mapping[str, str]] = {}
         self._path_defaults_end_s = math.inf
+        self.had_unshared_root = False  # when this client connected
         self.clock = clock
         self.chance = chance or retry.JITTER
         self.no_short_circuit: set[WorkerAddress] = set()
@@ -219,6 +225,21 @@ class Context:
         if (now_s := self.clock()) >= self._path_defaults_end_s:
             self.follow_path_defaults((await self.master.advice(cluster=False, paths=True)).paths, now_s)
         return self.defaults_at(path)
+
+    async def with_condition(self, write_type: str) -> str:
+        """Return the type of a write with a condition. Only the storage knows its other writers, so it has to decide.
+
+        A file that is only cached never meets them.
+        """
+        is_too_late = write_type == "ASYNC_THROUGH" and not await self.has_unshared_root()
+        return "CACHE_THROUGH" if is_too_late else write_type
+
+    async def has_unshared_root(self) -> bool:
+        """Return whether the only storage is a folder that workers lack. The master alone decides conditions there.
+
+        The leader is asked each time, since a bucket may have been mounted meanwhile.
+        """
+        return self.had_unshared_root and names_unshared_root(await self.master.advice(cluster=True, paths=False))
 
     def _configuration_at(self, prefix: str | None) -> Configuration:
         return self._configuration if prefix is None else self._configuration.at_path(prefix)

@@ -30,7 +30,7 @@ from typing import IO, TYPE_CHECKING, Any, TypeVar, Unpack
 
 from pyalluxio import path as paths
 from pyalluxio.client.arguments import AppendArguments, Buffer, WriteArguments
-from pyalluxio.client.context import Context
+from pyalluxio.client.context import Context, names_unshared_root
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.master_client import Advice, MasterClient
@@ -151,6 +151,7 @@ class AsyncFileSystem(PathCalls):
             # A cluster default must not change the user of a client that is already connected.
             streaming = channel_options(configuration, streaming=True, token=token)._replace(**login)
             context = Context(master, streaming, configuration, only_workers=only_workers, fallback=fallback)
+            context.had_unshared_root = advice is not None and names_unshared_root(advice)
             if advice is not None and path_defaults:
                 context.follow_path_defaults(advice.paths, asked_s)
             if fallback is not None:

@@ -35,14 +35,6 @@ _HALVES = struct.Struct("qq")
 _GIVEN_ID: ContextVar[list[bytes] | None] = ContextVar("given_id", default=None)  # empty once it is used
 
 
-def with_condition(write_type: str) -> str:
-    """Return the type of a write with a condition. Only the storage knows its other writers, so it has to decide.
-
-    A file that is only cached never meets them.
-    """
-    return "CACHE_THROUGH" if write_type == "ASYNC_THROUGH" else write_type
-
-
 class Defaults(NamedTuple):
     """The options of calls that set none; `sync_interval_ms` is None unless the property is set."""
 

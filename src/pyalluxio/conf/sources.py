@@ -10,6 +10,9 @@ from pyalluxio.conf.problem import Problem
 from pyalluxio.conf.table import MISTAKEN, TABLE
 from pyalluxio.errors import ConfigurationError
 
+# The source with which a leader hands out the write type for a root folder that its workers lack.
+UNSHARED_ROOT = "UNSHARED_ROOT"
+
 
 class Source(IntEnum):
     """The sources of 2.9.6 from weak to strong; names travel over the wire."""

@@ -289,8 +289,9 @@ class Master:
             choose_container=lambda path, draw: self.leases.container_for(path, draw),
             on_listed=lambda folder, span, recursive: self.leases.listed(folder, span, recursive),
             had_calls=under_way.had_calls,
+            has_unshared_root=lambda: bool(self.unshared_root.client_defaults()),
         )
-        self.unshared_root = UnsharedRoot(conf, self.file_system, store.read)
+        self.unshared_root: UnsharedRoot = UnsharedRoot(conf, self.file_system, store.read)
         self.calls = LeaderCalls(self.file_system.check_serving, self.pipeline.confirmation, under_way)
         options = ChannelOptions(user=user, tls=Tls.of(conf))
         self.metadata = Metadata(self.file_system, conf, lambda: self.owned)

@@ -22,7 +22,7 @@ from pyalluxio.client.append.extension import Extension, NewBytes, SameWorkers
 from pyalluxio.client.append.failures import Failures
 from pyalluxio.client.append.marks import Mark
 from pyalluxio.client.object_attributes import with_attributes
-from pyalluxio.client.options import WRITE_TYPES, one_of, with_condition
+from pyalluxio.client.options import WRITE_TYPES, one_of
 from pyalluxio.client.write.attempt import WRITTEN_THROUGH, WriteOptions
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.concurrency.retry import now_s
@@ -214,7 +214,7 @@ class Appender:
         if kind == "ASYNC_THROUGH" and wait_ms != -1 and (failures.is_cache_full or is_too_long):
             kind = "THROUGH"
         if target.if_file_id is not None:
-            kind = with_condition(kind)
+            kind = await context.with_condition(kind)
         durable = options.get("replication_durable") or defaults.replication_durable
         replicas = max(1, old.replication_min, durable if kind == "ASYNC_THROUGH" else 1)
         serving, failed = {each.address for each in workers}, failures.workers_without(old)

@@ -316,8 +316,10 @@ class Names:
 
     async def _store(self, path: str) -> None:
         """Wait for the upload of a file: only then is its rename one in the storage, which refuses a taken name."""
-        if (await self._tree.fs.get_status(path)).persistence_state == "TO_BE_PERSISTED":
-            await self._tree.fs.persist(path, wait_s=PERSIST_WAIT_S)
+        fs = self._tree.fs
+        is_waiting = (await fs.get_status(path)).persistence_state == "TO_BE_PERSISTED"
+        if is_waiting and not await fs.context.has_unshared_root():
+            await fs.persist(path, wait_s=PERSIST_WAIT_S)
 
     async def _retarget(self, link: Node, behind_link: Node | None, new_parent: Node, new: str) -> None:
         """Have the kernel look a renamed link of the storage up again, since its target depends on its place."""

@@ -6,7 +6,7 @@ write to a folder that is not the leader's, so no file could be written through.
 That is known once the masters have different folders (`unshared_folders.py`), or a worker on another host has joined
 (REMOTE_WORKER, a hidden attribute of the root). Both are listed as a problem. After either, clients get ASYNC_THROUGH
 as their default while the default folder is the only storage. A user who names a storage expects files to arrive there,
-so a write that cannot be stored then fails.
+so a write that cannot be stored then fails. For as long as that default lasts, no condition waits for the storage.
 
 Python clients try further workers, so they go on writing through if there is one beside the only master (LOCAL_WORKER).
 """
@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from pyalluxio.conf import Configuration
+from pyalluxio.conf.sources import UNSHARED_ROOT
 from pyalluxio.errors import DiskFull, NotLeader
 from pyalluxio.master.cluster.unshared_folders import ROOT_KEY, UnsharedFolders
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -76,7 +77,7 @@ class UnsharedRoot:
         with self._committed_state() as tx:
             has_other_storages = len(self._files.settings.mounts(tx.get(MOUNTS, 0)).mounts) > 1
         # Python clients prefer their own default to one that is merely that of 2.9.
-        source = "DEFAULT" if self._can_write_through else "RUNTIME"
+        source = "DEFAULT" if self._can_write_through else UNSHARED_ROOT
         return () if has_other_storages else (ConfigProperty(name=WRITE_TYPE, value="ASYNC_THROUGH", source=source),)
 
     def problem(self) -> tuple[str, str] | None:

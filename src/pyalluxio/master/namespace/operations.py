@@ -165,8 +165,13 @@ class FileSystemMaster:
         choose_container: ChooseContainer,
         on_listed: Callable[[str, Span, bool], None],
         had_calls: Callable[[], bool],
+        has_unshared_root: Callable[[], bool] = bool,
     ) -> None:
-        """user  the master's own user, who owns the root and runs background work"""
+        """
+        user               the master's own user, who owns the root and runs background work
+        has_unshared_root  whether the only storage is a folder that workers lack, so that no upload may be awaited
+        """
+        self.has_unshared_root = has_unshared_root
         self.settings = settings
         self.pipeline = pipeline
         self.locks = locks

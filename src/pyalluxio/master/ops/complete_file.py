@@ -28,11 +28,18 @@ from pyalluxio.master.state.features import Feature, is_on
 from pyalluxio.master.state.inode import UNKNOWN_LENGTH, Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import EXTENDS, visible
+from pyalluxio.master.state.mount_table import is_local
 from pyalluxio.master.state.tx import BLOCKS, INODES
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import kept_of
 from pyalluxio.ufs.object_options import has_kms
 from pyalluxio.ufs.stored_etag import ETAG, etag_of
+
+# A worker cannot tell its own disk from the leader's if both folders have the same inode number.
+_IF_FOLDER = (
+    " Or the worker's host has a folder of its own at the storage's path: then mount the same one on all hosts, or "
+    "use a bucket. The root is set by alluxio.master.mount.table.root.ufs."
+)
 
 # As a word of the name: `_temporary` of Hadoop, `tmp-checkpoint-500`, `500.orbax-checkpoint-tmp`, `step-500.tmp`.
 TEMPORARY_FOLDER = re.compile(r"(?<![a-z])(?:tmp|temp|temporary)(?![a-z])", re.IGNORECASE)
@@ -103,7 +110,10 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
     inode = file_to_write(context, request.path, request.file_id)
     length = _length(context, inode, request)
     is_persisted = inode.persistence_state == PERSISTED
-    fingerprint = checked_fingerprint(request, length, results.at(request.path)) if is_persisted else ""
+    fingerprint = ""
+    if is_persisted:
+        is_folder = is_local(context.mounts.mount_of(request.path).ufs_uri)
+        fingerprint = checked_fingerprint(request, length, results.at(request.path), is_folder=is_folder)
     blocks = _blocks(inode, length)
     if not is_persisted:
         pin_quotas.check_growth(context, request.path, inode, length)
@@ -165,7 +175,7 @@ def xattr_of_stored(request: CompleteFileRequest, found: StepResult, file: Inode
     return {ETAG: etag_of(request.content_hash, is_opaque=is_opaque)} | (request.xattr or {})
 
 
-def checked_fingerprint(request: CompleteFileRequest, length: int, found: StepResult) -> str:
+def checked_fingerprint(request: CompleteFileRequest, length: int, found: StepResult, *, is_folder: bool) -> str:
     """Return the fingerprint of the stored file, which must be the one that the caller has written.
 
     Official clients only name the path: one whose file was replaced would complete the file of another writer, which is
@@ -176,7 +186,7 @@ def checked_fingerprint(request: CompleteFileRequest, length: int, found: StepRe
         there = f"has one of {found.length_bytes} bytes" if found.fingerprint else "has none"
         raise FileDoesNotExist(
             f'File "{request.path}" cannot be completed: its writer stored {length} bytes, but the under storage '
-            f"{there}. Another writer has replaced the file."
+            f"{there}. Another writer has replaced the file.{_IF_FOLDER if is_folder else ''}"
         )
     return found.fingerprint
 

@@ -12,7 +12,6 @@ from msgspec import Struct
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.options import with_condition
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.proxy.exchange import Exchange, header_lines
 from pyalluxio.proxy.payload import Payload
@@ -69,7 +68,8 @@ class Request(Struct):
         """Return the write type of the key's folder, else the endpoint's; with a condition, the storage decides."""
         defaults = await self.fs.context.defaults_for_write(self.address.text)
         kind = defaults.write_type if defaults.is_write_type_of_path else self.settings.write_type
-        return with_condition(kind) if self.exchange.headers.keys() & {"if-none-match", "if-match"} else kind
+        has_condition = self.exchange.headers.keys() & {"if-none-match", "if-match"}
+        return await self.fs.context.with_condition(kind) if has_condition else kind
 
     # --- finding ----------------------------------------------------------------------------------------------------
 

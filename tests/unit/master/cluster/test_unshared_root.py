@@ -344,3 +344,11 @@ async def test_a_fail_over_asks_no_network_file_system(
     monkeypatch.setattr(unshared_folders, "look_at", asked.append)
     async with hosts.leader():
         assert asked == []
+
+
+async def test_a_file_on_the_own_disk_of_a_worker_is_refused_with_that_reason(hosts: Hosts) -> None:
+    """Each write failed with the claim that another writer had replaced the file."""
+    async with hosts.leader() as leader:
+        await leader.create("/f", write_type=CACHE_THROUGH)
+        with pytest.raises(AlluxioError, match=f"a folder of its own.*{KEY}"):
+            await leader.complete("/f", ufsLength=5)

@@ -99,7 +99,7 @@ async def _store_commit(master: FileSystemMaster, user: str, request: RenameRequ
         if (inode := inode_at(context.tx, request.path)) is not None and _awaits_upload(inode):
             schedule_persist.queue(context, inode, request.path, 0)
 
-    if not _awaits_upload(master.inode_at(request.path)):
+    if not _awaits_upload(master.inode_at(request.path)) or master.has_unshared_root():
         return
     with master.view(user) as context:
         plan(context, request)  # refuses what the namespace can, such as a caller without the permission

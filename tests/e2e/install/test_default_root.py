@@ -1,0 +1,54 @@
+"""A cluster after the installation guide, which names no storage: its worker's host lacks the root folder."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.hosts.users import site_and_listener
+
+pytestmark = [pytest.mark.e2e, pytest.mark.hosts]
+
+PORTS = (19998, 29999)
+INSTALL = """mkdir conf && printf '%s\\n' alluxio.master.hostname=h1 alluxio.worker.ramdisk.size=64MB \
+> conf/alluxio-site.properties"""
+JOB = """
+import ctypes, errno, os, pyalluxio, pytest
+from pyalluxio.errors import Aborted, AlreadyExists, Unavailable
+
+fs = pyalluxio.FileSystem()
+fs.write_bytes("/t/_delta_log/new", b"1", overwrite=False, recursive=True)
+with pytest.raises(AlreadyExists):
+    fs.write_bytes("/t/_delta_log/new", b"2", overwrite=False)
+fs.rename("/t/_delta_log/new", "/t/_delta_log/0.json")
+fs.write_bytes("/t/_delta_log/late", b"2")
+with pytest.raises(AlreadyExists):
+    fs.rename("/t/_delta_log/late", "/t/_delta_log/0.json")
+
+fs.write_bytes("/t/log", b"1")
+first = fs.get_status("/t/log").file_id
+fs.append("/t/log", b"2", if_file_id=first)
+with pytest.raises(Aborted):
+    fs.write_bytes("/t/log", b"3", if_file_id=first)
+assert fs.read_bytes("/t/log") == b"12"
+
+with open("m/t/x", "x") as file:
+    file.write("x")
+os.link("m/t/x", "m/t/linked")
+libc = ctypes.CDLL(None, use_errno=True)
+assert libc.renameat2(-100, b"m/t/x", -100, b"m/t/moved", 1) == 0, errno.errorcode[ctypes.get_errno()]
+assert fs.read_bytes("/t/linked") == fs.read_bytes("/t/moved") == b"x"
+
+fs.mount("/shared", "/mnt/ufs/data")
+fs.write_bytes("/shared/commit", b"1", overwrite=False)
+assert os.listdir("/mnt/ufs/data") == ["commit"]
+"""
+
+
+def test_the_master_decides_conditions_until_a_storage_is_mounted() -> None:
+    """They waited for a folder that no worker has, and failed. A storage with other writers has to decide again."""
+    with site_and_listener(PORTS, {}) as (site, _):
+        for host in ("h1", "w1"):
+            site.run(host, INSTALL)
+        site.run("h1", "mkdir /mnt/ufs/data && alluxio init format --yes && alluxio process start master")
+        site.run("w1", "alluxio process start worker && mkdir m && alluxio fuse mount / m")
+        site.python("w1", JOB)
