@@ -134,8 +134,7 @@ class Appender:
                 return Appended(old.file_id, old.origin_id, old.length)
             else:
                 await hard_links.require_single_name(self._fs, old.path, hard_links.marks_in(old.xattr, old.origin_id))
-                if old.origin_id == old.stable_id:  # later appends get them from the first
-                    old = await with_attributes(self._fs, old)
+                old = await with_attributes(self._fs, old)
                 extension = Extension(self._fs, old, new, *await self._plan(target, old, new, options, failures))
                 try:
                     return Appended(await extension.run(mark), old.origin_id, old.length + new.length)
