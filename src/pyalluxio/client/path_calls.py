@@ -789,7 +789,7 @@ class PathCalls:
         if kind == "ASYNC_THROUGH" and wait_ms != -1 and not linked and await self._exceeds_cache(expected_bytes or 0):
             kind = "THROUGH"
         if (overwrite is False or if_file_id is not None) and not weak:
-            kind = options.with_condition(kind)
+            kind = await self._context.with_condition(kind)
         if deferred and overwrite and kind == "CACHE_THROUGH":
             hidden = False  # in a bucket the rename would be a copy, and at a free path it is not needed
         wanted = options.create_file(

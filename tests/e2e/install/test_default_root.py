@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from tests.support.hosts.users import site_and_listener
@@ -9,11 +11,12 @@ from tests.support.hosts.users import site_and_listener
 pytestmark = [pytest.mark.e2e, pytest.mark.hosts]
 
 PORTS = (19998, 29999)
-INSTALL = """mkdir conf && printf '%s\\n' alluxio.master.hostname=h1 alluxio.worker.ramdisk.size=64MB \
-> conf/alluxio-site.properties"""
+INSTALL = """mkdir -p .alluxio work && printf '%s\\n' alluxio.master.hostname=h1 alluxio.work.dir=$PWD/work \
+alluxio.worker.ramdisk.size=64MB alluxio.worker.tieredstore.level0.dirs.path=$PWD/work/tier \
+> .alluxio/alluxio-site.properties"""
 JOB = """
-import ctypes, errno, os, pyalluxio, pytest
-from pyalluxio.errors import Aborted, AlreadyExists, Unavailable
+import ctypes, errno, os, time, pyalluxio, pytest
+from pyalluxio.errors import Aborted, AlreadyExists
 
 fs = pyalluxio.FileSystem()
 fs.write_bytes("/t/_delta_log/new", b"1", overwrite=False, recursive=True)
@@ -38,9 +41,19 @@ libc = ctypes.CDLL(None, use_errno=True)
 assert libc.renameat2(-100, b"m/t/x", -100, b"m/t/moved", 1) == 0, errno.errorcode[ctypes.get_errno()]
 assert fs.read_bytes("/t/linked") == fs.read_bytes("/t/moved") == b"x"
 
-fs.mount("/shared", "/mnt/ufs/data")
+fs.write_bytes("/t/done", b"")
+while not fs.exists("/shared"):
+    time.sleep(0.1)
 fs.write_bytes("/shared/commit", b"1", overwrite=False)
-assert os.listdir("/mnt/ufs/data") == ["commit"]
+print(*os.listdir("/mnt/ufs/data"))
+"""
+ATTACH = """
+import time, pyalluxio
+
+fs = pyalluxio.FileSystem()
+while not fs.exists("/t/done"):
+    time.sleep(0.1)
+fs.mount("/shared", "/mnt/ufs/data")
 """
 
 
@@ -51,4 +64,7 @@ def test_the_master_decides_conditions_until_a_storage_is_mounted() -> None:
             site.run(host, INSTALL)
         site.run("h1", "mkdir /mnt/ufs/data && alluxio init format --yes && alluxio process start master")
         site.run("w1", "alluxio process start worker && mkdir m && alluxio fuse mount / m")
-        site.python("w1", JOB)
+        with ThreadPoolExecutor(1) as thread:
+            attached = thread.submit(site.python, "h1", ATTACH, 120)
+            assert site.python("w1", JOB, 120).split() == ["commit"]
+            attached.result()

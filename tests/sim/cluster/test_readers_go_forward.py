@@ -122,8 +122,10 @@ class Story:
 def test_no_reader_goes_back(seed):
     async def script(site: Site) -> None:
         rng = random.Random(seed)
-        for story in [Story(site, rng, f"/far/{number}/set") for number in range(FOLDER_COUNT)]:
+        stories = [Story(site, rng, f"/far/{number}/set") for number in range(FOLDER_COUNT)]
+        for story in stories:
             await story.tell()
+        assert any(any(story.shown.values()) for story in stories), "no change was ever shown"
 
     Site(script, "1h").run()
 

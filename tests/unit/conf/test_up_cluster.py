@@ -21,6 +21,6 @@ from tests.support.configuration import conf_of
 )
 def test_each_name_of_loopback_leads_to_the_cache(address: str, is_guarded: bool) -> None:
     """After a reboot, `alluxio://localhost:19998` wrote into any cluster that had taken the port."""
-    announced = conf_of(**{up_cluster.ID: "mine", up_cluster.HOSTNAME: "127.0.0.1"})
+    announced = conf_of({up_cluster.ID: "mine", up_cluster.HOSTNAME: "127.0.0.1"})
     expected = up_cluster.for_masters(announced, [address]).text(up_cluster.ID)
     assert expected == ("mine" if is_guarded else up_cluster.ANY_ID)
