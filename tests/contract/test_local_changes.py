@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import AlluxioError, InvalidArgument
 from pyalluxio.ufs import ABSENT, CreateOptions
 from pyalluxio.ufs.local import names
 from pyalluxio.ufs.local.local import LocalUfs
@@ -136,7 +136,7 @@ async def test_the_target_of_a_link_is_not_given_away(tmp_path: Path) -> None:
     """A link to a file looks like that file, so `chown -R` as root would reach any file that a user has linked to."""
     (tmp_path / "private").touch()
     (tmp_path / "link").symlink_to("private")
-    with pytest.raises(PermissionError, match="is a symbolic link"):
+    with pytest.raises(InvalidArgument, match="is a symbolic link"):
         await LocalUfs(str(tmp_path)).set_owner(f"{tmp_path}/link", "54321", "")
     assert (tmp_path / "private").stat().st_uid == os.geteuid()
 

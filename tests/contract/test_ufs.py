@@ -302,7 +302,7 @@ class TestLocalUfs(UfsContract):
         status = await store.status(f"{root}/f")
         assert status is not None and status.owner == pwd.getpwuid(os.getuid()).pw_name
         await store.set_owner(f"{root}/f", status.owner, "")
-        with pytest.raises(UfsError, match="nobody-knows-me"):
+        with pytest.raises(UfsAccessDenied, match="nobody-knows-me"):
             await store.set_owner(f"{root}/f", "nobody-knows-me", "")
 
     @pytest.mark.skipif(os.getuid() == 0, reason="root may read everything")

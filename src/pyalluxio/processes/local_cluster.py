@@ -164,6 +164,8 @@ class LocalCluster:
                 ),
                 "alluxio.master.mount.table.root.ufs": str(self.ufs),
             }
+            if "alluxio.master.mount.table.root.ufs" not in self.overrides:  # no other program uses that folder
+                properties["alluxio.master.mount.table.root.option.alluxio.underfs.allow.set.owner.failure"] = "true"
             if JOB in ports:
                 properties[PORT_KEYS["master"][JOB]] = str(ports[JOB])
         else:

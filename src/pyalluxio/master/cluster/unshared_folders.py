@@ -20,6 +20,7 @@ from pyalluxio.conf.addresses import journal_addresses, split
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY
+from pyalluxio.master.namespace.storage.under_storages import ROOT_KEY
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import mount_point_at
 from pyalluxio.master.state.intents import FOLDER, FOLDER_MARK, UNSHARED, text_at
@@ -32,7 +33,6 @@ from pyalluxio.ufs.local.thread_pool import in_thread
 
 log = logging.getLogger(__name__)
 
-ROOT_KEY = "alluxio.master.mount.table.root.ufs"
 MISSING = 0  # the inode of a folder that does not exist
 
 

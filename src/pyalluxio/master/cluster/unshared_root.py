@@ -20,9 +20,10 @@ from contextlib import suppress
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.sources import UNSHARED_ROOT
 from pyalluxio.errors import DiskFull, NotLeader
-from pyalluxio.master.cluster.unshared_folders import ROOT_KEY, UnsharedFolders
+from pyalluxio.master.cluster.unshared_folders import UnsharedFolders
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY
+from pyalluxio.master.namespace.storage.under_storages import ROOT_KEY
 from pyalluxio.master.state.intents import LOCAL_WORKER, REMOTE_WORKER
 from pyalluxio.master.state.tx import MOUNTS, View
 from pyalluxio.wire.gen.common_pb2 import ConfigProperty

@@ -13,7 +13,7 @@ import stat
 import time
 from collections.abc import Callable
 
-from pyalluxio.errors import UfsAccessDenied, UfsError
+from pyalluxio.errors import AlluxioError, InvalidArgument, UfsAccessDenied
 from pyalluxio.ufs.local.inherited_group import group_id_given, is_first_group, may_keep_bit
 
 log = logging.getLogger(__name__)
@@ -81,15 +81,15 @@ def set_owner(path: str, owner: str, group: str) -> None:
 
     A link to a file is shown as that file. So root's `chown -R` would give away whatever a user has linked to.
 
-    Raises:  UfsError: this host does not know the name.  UfsAccessDenied: the path is such a link.
+    Raises:  UfsAccessDenied: this host does not know the name.  InvalidArgument: the path is such a link.
     """
     is_directory = os.path.isdir(path)
     if os.path.islink(path) and not is_directory:
-        raise UfsAccessDenied(f"Under storage denies access to {path}: it is a symbolic link. Name its target.")
+        raise InvalidArgument(f"Cannot set the owner of {path}: it is a symbolic link. Name its target.")
     try:
         uid, gid = _ids_of(owner, group, this_minute())
     except KeyError as error:
-        raise UfsError(
+        raise UfsAccessDenied(
             f"Cannot set owner {owner!r} and group {group!r} of {path}: {socket.gethostname()} does not know {error}."
         ) from error
     os.chown(path, uid, gid, follow_symlinks=is_directory)
@@ -117,5 +117,5 @@ def try_owner(path: str, owner: str, group: str) -> None:
         return
     try:
         set_owner(path, owner, group)
-    except (OSError, UfsError) as error:
+    except (OSError, AlluxioError) as error:
         log.debug("kept the owner of %s: %s", path, error)

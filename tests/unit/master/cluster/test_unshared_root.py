@@ -14,9 +14,10 @@ import pytest
 from pyalluxio.errors import AlluxioError
 from pyalluxio.journal.entries import UpdateInodeEntry
 from pyalluxio.master.cluster import unshared_folders
-from pyalluxio.master.cluster.unshared_folders import ROOT_KEY as KEY
 from pyalluxio.master.cluster.unshared_root import WRITE_TYPE
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY
+from pyalluxio.master.namespace.storage.under_storages import OWNER_FAILURE_KEY
+from pyalluxio.master.namespace.storage.under_storages import ROOT_KEY as KEY
 from pyalluxio.master.rpc.configuration_service import MetaMasterConfigurationService
 from pyalluxio.ufs.local import host_mounts, known_folder
 from pyalluxio.ufs.local.host_mounts import HostMount
@@ -352,3 +353,21 @@ async def test_a_file_on_the_own_disk_of_a_worker_is_refused_with_that_reason(ho
         await leader.create("/f", write_type=CACHE_THROUGH)
         with pytest.raises(AlluxioError, match=f"a folder of its own.*{KEY}"):
             await leader.complete("/f", ufsLength=5)
+
+
+async def test_an_owner_without_an_account_is_kept_in_the_default_folder(hosts: Hosts, attached: Path) -> None:
+    """`fs mkdir` and `fs chown alluxio-proxy`, as in the manual, failed once new directories were written through."""
+    async with hosts.leader() as leader:
+        await leader.mount("/named", str(attached))
+        (allowing := attached.with_name("allowing")).mkdir()
+        await leader.mount("/allowing", str(allowing), properties={OWNER_FAILURE_KEY: "true"})
+        for path in ("/d", "/allowing/d"):
+            await leader.mkdir(path, write_type=CACHE_THROUGH)
+            await leader.set(path, owner="no-account", mode=0o700)
+        await leader.mkdir("/named/d", write_type=CACHE_THROUGH)
+        with pytest.raises(AlluxioError, match=f"does not know.*no-account.*{OWNER_FAILURE_KEY}"):
+            await leader.set("/named/d", owner="no-account")
+        leader.clock.ms += HOUR_MS
+        assert [(await leader.status(path)).owner for path in ("/d", "/allowing/d")] == ["no-account"] * 2
+        assert [each.owner for each in await leader.infos("/") if each.name == "d"] == ["no-account"]
+    assert (hosts.root / "d").stat().st_mode & 0o777 == 0o700

@@ -24,6 +24,7 @@ from pyalluxio.errors import (
     InvalidArgument,
     NotLeader,
     ReadOnly,
+    UfsAccessDenied,
     UfsError,
     UfsFileDoesNotExist,
     UfsRefused,
@@ -61,6 +62,8 @@ from pyalluxio.ufs.registry import require_allowed
 log = logging.getLogger(__name__)
 
 COMPARED_BYTES = 1 << 20
+ROOT_KEY = "alluxio.master.mount.table.root.ufs"
+OWNER_FAILURE_KEY = "alluxio.underfs.allow.set.owner.failure"
 
 
 class UnderStorages:
@@ -304,10 +307,23 @@ class UnderStorages:
             case steps.LookAgain():
                 return await _look_again(ufs, step)
             case steps.SetAttributes():
-                return await _set_attributes(ufs, step, self._names, is_repeated=is_repeated)
+                needs_owner = not self._allows_other_owners(step.mount_id)
+                return await _set_attributes(ufs, step, self._names, is_repeated=is_repeated, needs_owner=needs_owner)
             case steps.PublishPersisted():
                 return await self._with_parents(ufs, step.path, fence, lambda: _publish(ufs, step))
         raise InvalidArgument(f"The under storage does not support {type(step).__name__}.")
+
+    def _allows_other_owners(self, mount_id: int) -> bool:
+        """Return whether an owner that a storage refuses is set in the cluster alone.
+
+        That is so in the default root folder: it serves no other program, and its host need not know the users.
+        """
+        mount = self._mount_by_id(mount_id)
+        if mount is None:
+            return False
+        is_default_root = mount.path == paths.ROOT and not self._conf.is_set_by_user(ROOT_KEY)
+        options = {name: value for name, value in mount.properties if name == OWNER_FAILURE_KEY}
+        return is_default_root or self._conf.with_mount_options(options).boolean(OWNER_FAILURE_KEY)
 
     async def _delete_file(self, ufs: Ufs, step: steps.DeleteFile) -> None:
         is_own = True
@@ -686,7 +702,19 @@ async def _check_known(ufs: Ufs, step: steps.DeleteKnownDirectory) -> None:
             )
 
 
-async def _set_attributes(ufs: Ufs, step: steps.SetAttributes, names: CurrentNames, *, is_repeated: bool) -> StepResult:
+async def _set_owner(ufs: Ufs, step: steps.SetAttributes, *, is_needed: bool) -> None:
+    try:
+        await ufs.set_owner(step.ufs_path, step.owner or "", step.group or "")
+    except UfsAccessDenied as error:
+        if is_needed:
+            advice = f"With {OWNER_FAILURE_KEY}=true, the cluster alone keeps such an owner"
+            raise UfsAccessDenied(f"{str(error).rstrip('.')}. {advice}") from error
+        log.debug("%s keeps its owner in the storage: %s", step.ufs_path, error)
+
+
+async def _set_attributes(
+    ufs: Ufs, step: steps.SetAttributes, names: CurrentNames, *, is_repeated: bool, needs_owner: bool
+) -> StepResult:
     if isinstance(ufs, ObjectUfs) and names.is_current(step.path):
         await asyncio.sleep(0)  # a tree has a step for each path, and other calls must get their turn
         # The inode takes only owner, group and mode from this, which are the same for the whole bucket.
@@ -697,7 +725,7 @@ async def _set_attributes(ufs: Ufs, step: steps.SetAttributes, names: CurrentNam
     try:
         before = await ufs.status(step.ufs_path) if isinstance(ufs, LocalUfs) else None
         if step.owner is not None or step.group is not None:
-            await ufs.set_owner(step.ufs_path, step.owner or "", step.group or "")
+            await _set_owner(ufs, step, is_needed=needs_owner)
         is_of_mode = True
         if step.mode is not None:
             await ufs.set_mode(step.ufs_path, step.mode)
