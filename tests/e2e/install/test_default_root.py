@@ -45,7 +45,7 @@ fs.write_bytes("/t/done", b"")
 while not fs.exists("/shared"):
     time.sleep(0.1)
 fs.write_bytes("/shared/commit", b"1", overwrite=False)
-print(*os.listdir("/mnt/ufs/data"))
+print(open("/mnt/ufs/data/commit").read())
 """
 ATTACH = """
 import time, pyalluxio
@@ -66,5 +66,5 @@ def test_the_master_decides_conditions_until_a_storage_is_mounted() -> None:
         site.run("w1", "alluxio process start worker && mkdir m && alluxio fuse mount / m")
         with ThreadPoolExecutor(1) as thread:
             attached = thread.submit(site.python, "h1", ATTACH, 120)
-            assert site.python("w1", JOB, 120).split() == ["commit"]
+            assert site.python("w1", JOB, 120).split() == ["1"]
             attached.result()
