@@ -20,10 +20,8 @@ from pyalluxio.path import has_prefix, is_plain, upwards
 SERVICE: Final = "pyalluxio.lease.LeaseService"
 OWNERS: Final = "pyalluxio.lease.OwnerService"
 # Tables outlive an upgrade. Raise this if the statuses that the last release has handed out would be wrong now.
-STATUS_FORMAT: Final = 1
-# In secure mode, version 0.5 has leased backups with grants for all their readers, and version 0.6 the user metadata of
-# folders for all who may pass them.
-SECURE_STATUS_FORMAT: Final = STATUS_FORMAT + 2
+# Those of 0.6 never expire for folders and HDFS, and show a folder's user metadata to all who may pass it.
+STATUS_FORMAT: Final = 4
 LEASE_S: Final = 2.9
 IDLE_WAIT_S: Final = 20.0  # the longest time for which the leader holds a renewal back
 PATH_BYTES_MAX: Final = 500  # a key of LMDB; the leader answers for longer paths

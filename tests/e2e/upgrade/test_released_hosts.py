@@ -48,12 +48,12 @@ def until_logged(site: Site, name: str, text: str) -> None:
     wait_until(lambda: text in log.read_text(), 60, f"{text!r} in the worker's log")
 
 
-def test_a_worker_continues_with_its_index_and_its_leases(site: Site) -> None:
-    """Otherwise an upgrade examines millions of files, and the leader hands out their statuses again."""
+def test_a_worker_continues_with_its_index_and_its_content(site: Site) -> None:
+    """Otherwise an upgrade examines or fetches millions of files. But statuses up to 0.6 may never expire."""
     sample.python(site, PRIVATE, sample.RESEAL)
     run(site, PRIVATE, "alluxio up")
     until_logged(site, PRIVATE, f"Found {len(sample.FILES)} blocks, as at the last stop")
-    until_logged(site, PRIVATE, "Keeping the saved table of leases")
+    until_logged(site, PRIVATE, "the leader has other settings")
     site.gets.clear()
     sample.python(site, PRIVATE, sample.READ_ALL)
     assert site.gets == []

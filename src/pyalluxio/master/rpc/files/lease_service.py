@@ -36,7 +36,6 @@ from pyalluxio.wire.leases import (
     IDLE_WAIT_S,
     PATH_BYTES_MAX,
     REPORTED_MAX,
-    SECURE_STATUS_FORMAT,
     STATUS_FORMAT,
     TREES_MAX,
 )
@@ -98,8 +97,7 @@ class LeaseService:
         access = own.permission_enabled, own.is_secure, own.supergroup, master.access_times.due_ms(0)
         # Each master of a shared cache has an empty root of its own.
         root_uri = "" if conf.text_or_none("alluxio.master.share.folder") else own.root_mount.ufs_uri
-        status_format = SECURE_STATUS_FORMAT if own.is_secure else STATUS_FORMAT
-        self._settings = _hash_of(status_format, supply.is_enabled, root_uri, root, ages, access)
+        self._settings = _hash_of(STATUS_FORMAT, supply.is_enabled, root_uri, root, ages, access)
         of_root = [(name, text) for name, text in own.root_mount.properties if name in OBJECT_PROPERTIES]
         self._object_settings = _hash_of(of_root, *map(conf.text_or_none, OBJECT_PROPERTIES))
 
