@@ -20,7 +20,7 @@ from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.listed_page import ListedPage
 from pyalluxio.master.ops.sync_tree import Area
-from pyalluxio.master.state.inode_tree import children, lookup
+from pyalluxio.master.state.inode_tree import Lookup, children, lookup
 from pyalluxio.master.state.object_times import ROUNDING_MS
 from pyalluxio.ufs.interface import PAGE_ENTRIES
 from pyalluxio.ufs.key_order import END, among_children, just_before
@@ -60,6 +60,9 @@ class Pages:
         now_s = self._master.freshness.now_s()
         with self._master.view() as context:
             ages, top = self._master.freshness.ages_at(context, folder, Wanted(), Descendants.ONE)
+            found = lookup(context.tx, folder)
+        if self._was_missing(found, top):
+            return pb.Page(isFolderMissing=True)
         may_list &= ages is not IMMUTABLE  # there, a listing that no user has asked for would hide all later objects
         oldest_s = now_s - (ages.listing_s if may_list else ages.known_s)
         revalidation = self._metadata.revalidation
@@ -78,6 +81,11 @@ class Pages:
             return pb.Page()
         with self._master.view() as context:
             return self._message(context, folder, segment, slots, now_s)
+
+    def _was_missing(self, found: Lookup, top: str) -> bool:
+        """Return whether a listing of any age has lacked a folder, or one above it."""
+        without_inodes = map(found.path_of, range(len(found.inodes), len(found.names) + 1))
+        return any((listed := self._times.entry(each, top)) and listed.status is None for each in without_inodes)
 
     def _message(self, context: ReadContext, folder: str, segment: Segment, slots: bytes, now_s: float) -> pb.Page:
         span = segment.span

@@ -226,7 +226,7 @@ class PageRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., mayList: _Optional[bool] = ...) -> None: ...
 
 class Page(_message.Message):
-    __slots__ = ("listing", "names", "lengths", "modifiedMs", "hashes", "areHashesOpaque", "others", "folders", "slots", "leadership", "holder", "hasOnlyFolders")
+    __slots__ = ("listing", "names", "lengths", "modifiedMs", "hashes", "areHashesOpaque", "others", "folders", "slots", "leadership", "holder", "hasOnlyFolders", "isFolderMissing")
     LISTING_FIELD_NUMBER: _ClassVar[int]
     NAMES_FIELD_NUMBER: _ClassVar[int]
     LENGTHS_FIELD_NUMBER: _ClassVar[int]
@@ -239,6 +239,7 @@ class Page(_message.Message):
     LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     HASONLYFOLDERS_FIELD_NUMBER: _ClassVar[int]
+    ISFOLDERMISSING_FIELD_NUMBER: _ClassVar[int]
     listing: Listing
     names: _containers.RepeatedScalarFieldContainer[str]
     lengths: _containers.RepeatedScalarFieldContainer[int]
@@ -251,7 +252,8 @@ class Page(_message.Message):
     leadership: int
     holder: int
     hasOnlyFolders: bool
-    def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ..., hasOnlyFolders: _Optional[bool] = ...) -> None: ...
+    isFolderMissing: bool
+    def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ..., hasOnlyFolders: _Optional[bool] = ..., isFolderMissing: _Optional[bool] = ...) -> None: ...
 
 class LoadObjectsRequest(_message.Message):
     __slots__ = ("user", "paths", "lengths", "modifiedMs", "hashes", "verifies")

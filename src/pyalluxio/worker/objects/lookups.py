@@ -207,6 +207,7 @@ class Lookups:
         if facts.is_folder or facts.state in (RowState.ABSENT, RowState.VOID):
             facts.page = self.pages.kept(lease, path)
             facts.has_had_misses = self.pages.has_had_misses(path)
+            facts.is_folder_missing = facts.known is None and not reader.listed and self.pages.is_folder_missing(path)
             facts.must_probe = facts.page is not None and reader.wish.is_open and self.pages.must_probe(lease, path)
 
     def _state_of(self, lookup: _Lookup, known: Known) -> RowState:

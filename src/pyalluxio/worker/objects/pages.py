@@ -9,6 +9,8 @@ Rule 4: an open asks the bucket for a missing name, until PROBES_MAX of them wer
         a prefetcher that guesses deleted files would hide a new one from a program.
 Rule 5: under `immutable` the leader lists only for users, since its page would hide all later objects. There the worker
         lists by itself, at the same price. It keeps no such page, but only confirms its void rows with it.
+Rule 6: the leader answers for a folder that it has found missing, since a GET there would only repeat its own request.
+        So after a miss, the next new folder asks for a page before its first GET.
 """
 
 from __future__ import annotations
@@ -55,6 +57,7 @@ class _Folder(Struct):
     has_had_misses: bool = False
     probed: set[str] = field(default_factory=set)
     probed_s: float = -math.inf
+    missing_until_s: float = -math.inf  # by rule 6
     has_listed_start: bool = False  # by rule 5
 
 
@@ -68,6 +71,7 @@ class Pages:
         self._questions = questions
         self._folders: BoundedMap[str, _Folder] = BoundedMap(FOLDERS_MAX, lambda _, folder: self._keep(folder, []))
         self._name_count = 0
+        self._miss_credit = 0  # so many new folders ask for a page first
 
     def kept(self, lease: FolderLease, path: str) -> Page | None:
         """Return a page that is young enough for what it says about a path."""
@@ -83,8 +87,15 @@ class Pages:
         return None
 
     def has_had_misses(self, path: str) -> bool:
+        """Return whether names were missing in the folder of a path, or just now in another one if that is new."""
         folder = self._folders.get(paths.parent(path)) if self._folders else None
-        return folder is not None and folder.has_had_misses and self._catalog.now_s() < folder.ends_s
+        if folder is None:
+            return self._miss_credit > 0
+        return folder.has_had_misses and self._catalog.now_s() < folder.ends_s
+
+    def is_folder_missing(self, path: str) -> bool:
+        folder = self._folders.get(paths.parent(path)) if self._folders else None
+        return folder is not None and self._catalog.now_s() < folder.missing_until_s
 
     async def get(self, lease: FolderLease, path: str) -> None:
         """Count a lookup that no page has answered, and ask for one if that is due."""
@@ -102,12 +113,16 @@ class Pages:
         folder.credit = 0 if request.mayList else folder.credit
         folder.use_count = 0
         folder.calling = asyncio.Event()
+        self._miss_credit = max(0, self._miss_credit - 1)
         try:
             stamp = self._catalog.leases.next_stamp()
             asked_s = self._catalog.now_s()
             reply = await self._questions.call("GetPage", request)
             if reply is not None and reply.HasField("listing") and self._renewals.last.holder:
                 self._add(folder, Page(reply, min(asked_s + reply.listing.askedS, self._catalog.now_s()), stamp))
+            elif reply is not None and reply.isFolderMissing:
+                folder.missing_until_s = asked_s + min(lease.listing_age_s, KEPT_S)
+                self._earn_credit()
             elif request.mayList and lease.listing_age_s == math.inf and self._catalog.get(path) is not None:
                 await self._list_own(folder, lease, path)
         finally:
@@ -156,6 +171,7 @@ class Pages:
         folder = self._folder(path)
         now_s = self._catalog.now_s()
         folder.has_had_misses = True
+        self._earn_credit()
         if not is_open:
             return
         if now_s >= folder.probed_s + lease.listing_age_s:
@@ -165,6 +181,9 @@ class Pages:
             folder.probed.add(path)
             if len(folder.probed) == _probes_max(lease):  # a writer that looks before it creates is not probing
                 folder.probed = set(filter(self._catalog.leases.covering, folder.probed))
+
+    def _earn_credit(self) -> None:
+        self._miss_credit = min(PROBES_MAX, self._miss_credit + 2)
 
     def drop(self, top: str, after: str = "", upto: str = END, *, recursive: bool = False) -> None:
         """Drop the pages in a range of which something newer is known."""

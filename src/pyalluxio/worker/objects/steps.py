@@ -74,7 +74,8 @@ class Facts(Struct, gc=False):
     is_requested: bool = False  # by another lookup
     has_room: bool = True  # for a row
     has_id: bool = True
-    has_had_misses: bool = False  # other names in its folder were missing
+    has_had_misses: bool = False  # other names near it were missing
+    is_folder_missing: bool = False  # as the leader has said
     must_probe: bool = False  # a page does not prove to this reader that a name is missing
 
 
@@ -166,7 +167,7 @@ def next_step(facts: Facts) -> Step:
         return _for_folder(facts, lease)
     if facts.is_requested:
         return ShareRequest()
-    if not facts.has_room:
+    if not facts.has_room or facts.is_folder_missing:
         return AskLeader()
     if not facts.has_id:
         return GetIds()
