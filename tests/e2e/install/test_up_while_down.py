@@ -50,8 +50,10 @@ print(outcome(lambda: running.write_bytes("/lake/running", b"x")))
 print(outcome(lambda: pyalluxio.FileSystem().write_bytes("/lake/new", b"x")))
 print(outcome(lambda: fsspec.filesystem("alluxio").pipe("alluxio:///lake/fsspec", b"x")))
 print(outcome(lambda: pickle.loads(pickle.dumps(running)).write_bytes("/lake/pickled", b"x")))
+address, meant = f"localhost:{master_port}", {"alluxio.up.id": "any"}
+print(outcome(lambda: pyalluxio.FileSystem(address).write_bytes("/lake/address", b"x")))
 print(outcome(lambda: pyalluxio.storage_options("polars")))
-print(outcome(lambda: pyalluxio.FileSystem(f"localhost:{master_port}").write_bytes("/lake/named", b"x")))
+print(outcome(lambda: pyalluxio.FileSystem(address, properties=meant).write_bytes("/lake/named", b"x")))
 """
 
 
@@ -117,7 +119,8 @@ def test_another_cluster_on_its_ports_is_refused(user: User, tmp_path: Path) -> 
                 job.communicate(address.partition(":")[2].encode(), TIMEOUT_S)[0].decode().splitlines()
             )
         writes.append(user.alluxio("fs", "touch", "/lake/command", code=1))
-        assert all(f"Another cluster has taken the port of your cache, {address}" in each for each in writes), writes
+        refusal = f"Another cluster has taken the port of your cache, {address}"
+        assert all(refusal in each.replace("localhost:", "127.0.0.1:") for each in writes), writes
         assert "does not answer as the S3 endpoint of your cache" in endpoint
         assert (named, [each.name for each in other.home.glob("lake/[a-z]*")]) == ("written", ["named"])
 
