@@ -9,12 +9,14 @@ from __future__ import annotations
 import asyncio
 import random
 from contextlib import suppress
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, NotFound
+from tests.sim.cluster.bucket import SimObjects
 from tests.sim.cluster.data_set import PATHS, TOP, Site
 from tests.sim.cluster.workload import key_of
 from tests.support.scale import rounds
@@ -23,6 +25,11 @@ OLD, NEW = ("0", "1", "2", "deep/3"), ("new", "deep/new")
 PAUSES_S = (0.4, 2.0, 5.0, 8.0)
 EVENTS = ("pause", "pause", "pause", "pause and fail-over", "crash", "fail-over", "nothing")
 FOLDER_COUNT = 2
+
+
+async def attempt(site: Site, path: str) -> None:
+    with suppress(AlluxioError):
+        await site.fs.read_bytes(path)
 
 
 class Story:
@@ -99,8 +106,29 @@ class Story:
         for path in some:
             await (self.read([path]) if self.rng.random() < 0.5 else self.list_folder(paths.parent(path)))
 
+    async def overtake(self, path: str) -> None:
+        """The reply to a first read arrives after the object has changed, and a listing has shown that."""
+        is_sent, is_listed, fetch = asyncio.Event(), asyncio.Event(), SimObjects.fetch
+
+        async def fetch_slowly(*arguments, **options):
+            fetched = await fetch(*arguments, **options)
+            is_sent.set()
+            await is_listed.wait()
+            return fetched
+
+        with patch.object(SimObjects, "fetch", fetch_slowly):
+            reading = asyncio.create_task(attempt(self.site, path))
+            await is_sent.wait()
+        self.change(path)
+        listed = await self.site.fs.list_status(paths.parent(path), with_ids=False)
+        self.see("a listing", path, next((each.length for each in listed if each.path == path), None))
+        is_listed.set()
+        await reading
+        await self.read([path])
+
     async def tell(self) -> None:
-        await self.site.own(self.old)
+        await self.site.own(self.old[1:])
+        await (self.overtake(self.old[0]) if self.rng.random() < 0.5 else self.site.own(self.old[:1]))
         for _ in range(2):
             changed = self.rng.sample(list(self.lengths), 4)
             if self.rng.random() < 0.5:
@@ -146,9 +174,5 @@ def test_a_paused_worker_keeps_its_objects_for_an_outage(pause_s):
         assert await site.read(PATHS) == [path.encode() for path in PATHS]
         await asyncio.sleep(5.0)
         assert sum(worker.blocks.store.block_count for worker in site.workers.values()) == len(PATHS)
-
-    async def attempt(site: Site, path: str) -> None:
-        with suppress(AlluxioError):
-            await site.fs.read_bytes(path)
 
     Site(script).run()

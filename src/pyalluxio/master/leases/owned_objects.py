@@ -267,7 +267,7 @@ class OwnedObjects:
         replies = []
         for holder, reply in zip(holders, await asyncio.gather(*calls), strict=True):
             if reply is None:
-                self._recalls.go_on_without(holder, area.path)
+                await self._calls.go_on_without(holder, area.path)
             else:
                 replies.append(reply)
         for differing in (each for reply in replies for each in reply.objects):
@@ -294,7 +294,7 @@ class OwnedObjects:
         claim = Claim[Recall](loans.next_number(), None)
         sent_s = self._master.freshness.now_s()
         if (reply := await self._calls.call(request.holder, "HandOver", request)) is None:
-            self._recalls.go_on_without(request.holder, request.path or request.range.folder)
+            await self._calls.go_on_without(request.holder, request.path or request.range.folder)
             return False
         for path in [request.path] if request.path else [each.path for each in reply.objects]:
             loans.claimed(path, claim, is_tree=False)

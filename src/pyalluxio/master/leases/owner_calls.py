@@ -1,7 +1,7 @@
 """The leader's calls to the workers that own objects.
 
 A call waits as long as its worker may answer readers: until the lease has run out. A busy worker renews it, so it is
-waited for. A caller that then shows the bucket's word has to use `Recalls.go_on_without`.
+waited for. A caller that then shows the bucket's word has to use `go_on_without`.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class OwnerCalls:
     async def call(self, holder: int, name: str, request: Message, timeout_s: float = TIMEOUT_S) -> Any:
         """Return a holder's response, whose type depends on the `name`; None if it fails, falls silent or ends."""
         ledger = self._recalls.ledger
-        if not self._may_answer(holder) or now_s() < self._avoided_s.get(holder, 0.0):
+        if not self._may_answer(holder) or self._is_avoided(holder):
             return None
         loans = ledger.loans.get(holder)
         number = loans.next_number() if loans else 0
@@ -74,6 +74,13 @@ class OwnerCalls:
             if loans is not None and reply.vacated:
                 loans.claimed(reply.vacated, Claim(number, None), is_tree=True)
         return reply
+
+    async def go_on_without(self, holder: int, top: str) -> None:
+        """Claim a tree after a failed call. Only a timeout leaves a worker alive: that of a refused call has ended."""
+        await self._recalls.go_on_without(holder, top, is_alive=self._is_avoided(holder))
+
+    def _is_avoided(self, holder: int) -> bool:
+        return now_s() < self._avoided_s.get(holder, 0.0)
 
     def answering_holder(self, path: str) -> int:
         """Return the holder of a path's present worker; 0 if that has ended, or owes a sign of life."""

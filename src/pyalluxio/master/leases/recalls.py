@@ -170,17 +170,21 @@ class Recalls:
         """Recall a tree for a reason that is not journaled, without waiting."""
         self._wake_holders(self._withdraw(path))
 
-    def go_on_without(self, holder: int, top: str) -> None:
+    async def go_on_without(self, holder: int, top: str, *, is_alive: bool) -> None:
         """Claim a tree from a holder that has not answered a call about it, before the bucket's word there is shown.
 
-        Nothing waits for that claim. A silent holder ends now, and the next leader learns that from the journal.
+        A silent holder ends now, and the next leader learns that from the journal.
+
+        is_alive  its worker cannot be called, but may renew its lease and answer readers. So the claim is waited for
         """
         ledger = self.ledger
         ledger.note_unheard(holder)
         if holder in ledger.loans and holder not in ledger.parked:
             ledger.absence_count += 1
-            self._wake_holders([ledger.claim_from(holder, {top: True}, self._now_s())])
+            self._wake_holders([claim := ledger.claim_from(holder, {top: True}, self._now_s())])
             self.end_overdue()
+            if is_alive and (wait := self._wait_for([claim])) is not None:
+                await wait
 
     async def withdraw(self, top: str) -> None:
         """Like `recall`, but also claim the objects there."""

@@ -1,7 +1,7 @@
 """The answer for a path that the tables lack, or have only with an old or void row.
 
 A lookup gathers the facts, has `steps.py` choose a step, and takes it. Anything may change during a wait, so it then
-begins again. A reader gets an answer only from facts that were gathered while the lease ran, and without a wait since.
+begins again. Its version is chosen from facts that were gathered while the lease ran, and without a wait since.
 
     a hit             Serve
     a shared request  ShareRequest, Serve

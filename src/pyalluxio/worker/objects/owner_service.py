@@ -143,7 +143,7 @@ class OwnerService:
         if request.leadership == self._renewals.last.leadership:
             confirmed_s = min(catalog.now_s(), self._renewals.own_time_of(listing.askedS) + catalog.head.shift_s)
         page = Page(request, confirmed_s)
-        self._pages.drop(folder, after, listing.upto, recursive=listing.isRecursive)
+        self._pages.note_shown(page, recursive=listing.isRecursive)
         if not listing.isRecursive:
             await self._void_lacking_folders(request.holder, page)
         next_rows = partial(catalog.rows, folder, upto=listing.upto, recursive=listing.isRecursive)

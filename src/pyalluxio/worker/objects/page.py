@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pyalluxio import path as paths
 from pyalluxio.client.ownership import slot_of
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import has_slot
@@ -30,6 +31,18 @@ class Page:
     def reaches(self, name: str) -> bool:
         """As a folder, a name would have a later position."""
         return name in self.versions or (self.after < name and f"{name}/" <= self.upto)
+
+    def position_of(self, path: str, *, recursive: bool) -> str | None:
+        """Return the name under which this page has a path, or lacks it; None if it says nothing about the path."""
+        if not paths.is_below(path, self.folder):
+            return None
+        name = paths.relative(path, self.folder)
+        subfolder, slash, _ = name.partition("/")
+        if slash and not recursive:
+            if subfolder in self.folders:
+                return None
+            name = subfolder + slash
+        return name if self.after < name <= self.upto else None
 
     def lacks(self, name: str) -> bool:
         return name not in self.versions and name not in self._others

@@ -70,6 +70,7 @@ class Pages:
         self._catalog = renewals.catalog
         self._questions = questions
         self._folders: BoundedMap[str, _Folder] = BoundedMap(FOLDERS_MAX, lambda _, folder: self._keep(folder, []))
+        self.listed_meanwhile: dict[str, list[Version | None]] = {}  # for each path with a request under way
         self._name_count = 0
         self._miss_credit = 0  # so many new folders ask for a page first
 
@@ -184,6 +185,13 @@ class Pages:
 
     def _earn_credit(self) -> None:
         self._miss_credit = min(PROBES_MAX, self._miss_credit + 2)
+
+    def note_shown(self, page: Page, *, recursive: bool) -> None:
+        """Note a page that the leader is about to show. It ends older ones, and may overtake requests."""
+        self.drop(page.folder, page.after, page.upto, recursive=recursive)
+        for path, listed in self.listed_meanwhile.items():
+            if (name := page.position_of(path, recursive=recursive)) is not None:
+                listed.append(page.versions.get(name))
 
     def drop(self, top: str, after: str = "", upto: str = END, *, recursive: bool = False) -> None:
         """Drop the pages in a range of which something newer is known."""

@@ -1,6 +1,6 @@
 """Sends the GET or HEAD of a lookup, and writes the row from its reply.
 
-Rule 1: a reply counts only if no claim has come since the request.
+Rule 1: a reply counts only if no claim has come since the request, and no page that shows another version.
 Rule 2: a version that the leader's listings may lack is reported before a reader gets it.
 Rule 3: after a claim, a slow GET goes on for the read of the block that the leader names. So none is sent twice.
 Rule 4: readers do not wait for a bucket that has failed, until it answers a probe. A load does wait.
@@ -89,7 +89,13 @@ class Request:
         self.get = get
         self.is_get = get.length_max > 0
         self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self.listed_meanwhile: list[Version | None] = []
         self._contents = contents
+
+    def is_overtaken(self) -> bool:
+        """Return whether a page has shown something else than the reply. Either of them may be the newer one."""
+        found = self.version
+        return not all(each is found or versions.is_listed(found, each) for each in self.listed_meanwhile)
 
     def void(self) -> None:
         """Leave the path to the leader, and the content to the readers of the block that it gets there."""
@@ -148,6 +154,7 @@ class Requests:
             raise Declined
         request = self.under_way[path] = Request(get, self._contents)
         self._catalog.leases.requests[path] = request.void
+        self._pages.listed_meanwhile[path] = request.listed_meanwhile
         self._requested_bytes += fetched_bytes
         try:
             asked = self._renewals.now()
@@ -166,6 +173,7 @@ class Requests:
         finally:
             self._requested_bytes -= fetched_bytes
             self._catalog.leases.requests.pop(path, None)
+            del self._pages.listed_meanwhile[path]
             del self.under_way[path]
             request.end()
 
@@ -210,7 +218,7 @@ class Requests:
 
     def _require_valid(self, request: Request) -> None:
         """Apply rule 1. A worker without a holder hears of no claims."""
-        if request.is_void or not self._renewals.last.holder:
+        if request.is_void or request.is_overtaken() or not self._renewals.last.holder:
             request.void()
             raise Declined
 
