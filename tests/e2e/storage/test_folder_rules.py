@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import getpass
 import os
 import stat
 import tempfile
@@ -175,6 +176,18 @@ def test_a_mount_shows_links_and_caches_what_they_point_to(
     (here / "inputs").rename(here / "latest")
     assert (here / "latest/a").read_text() == DATA_SET["a"] and (run / "v1/weights").exists()
     assert os.system(f"rm -r {here}") == 0 and not run.exists()
+
+
+def test_a_recursive_change_skips_links_to_files(fs: FileSystem, run: Path, top: str, tmp_path: Path) -> None:
+    """`chmod -R 777` would open a key that somebody has linked into the tree, and `chown -R` would stop at it."""
+    (key := tmp_path / "key").touch(0o600)
+    (run / "link").symlink_to(key)
+    (run / "own").touch(0o600)
+    fs.list_status(top)
+    fs.set_attribute(top, mode=0o777, recursive=True)
+    fs.set_attribute(top, owner=getpass.getuser(), recursive=True)
+    for name, mode in (("link", 0o600), ("own", 0o777)):
+        assert (run / name).stat().st_mode & 0o777 == fs.get_status(f"{top}/{name}").mode == mode
 
 
 # --- rewrites --------------------------------------------------------------------------------------------------------

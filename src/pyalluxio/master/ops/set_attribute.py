@@ -373,7 +373,9 @@ def _is_pushed(request: SetAttributeRequest, inode: Inode) -> bool:
 def _step(context: ReadContext, request: SetAttributeRequest, path: str) -> SetAttributes:
     """Name only what changes: the storage may not know the file's owner in the cluster."""
     ufs_path, mount = context.mounts.resolve(path)
-    return SetAttributes(path, ufs_path, mount.mount_id, request.owner, request.group, request.mode)
+    return SetAttributes(
+        path, ufs_path, mount.mount_id, request.owner, request.group, request.mode, path != request.path
+    )
 
 
 def _fingerprint(inode: Inode, result: StepResult) -> str | None:
@@ -410,6 +412,8 @@ def _change(
         result = results.at(path)
         if result.error is not None:
             refused.append((context.mounts.resolve(path).ufs_path, result))
+            return
+        if result.is_skipped:
             return
         fingerprint = _fingerprint(inode, result)
     loaded = None if has_forgotten(inode) else request.direct_children_loaded

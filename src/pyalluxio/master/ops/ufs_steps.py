@@ -166,6 +166,8 @@ class SetAttributes(Struct, frozen=True):
     Object stores are skipped. The result's `fingerprint` is that after the change, "" for an object store; a failure
     becomes the result's `error`, also for all later steps of this kind, which are not tried; `is_of_mode` means that
     the mode was refused.
+
+    skips_link  the path lies inside a named tree, where a symbolic link stays as it is
     """
 
     path: str
@@ -174,6 +176,7 @@ class SetAttributes(Struct, frozen=True):
     owner: str | None
     group: str | None
     mode: int | None
+    skips_link: bool = False
 
 
 class PublishPersisted(Struct, frozen=True):
@@ -281,6 +284,7 @@ class StepResult(Struct, frozen=True):
     may_pass      the storage itself failed, and may succeed at another attempt
     is_of_mode    SetAttributes: the storage refused the mode, not the owner or group
     has_vanished  SetAttributes: it failed because the storage no longer has the path
+    is_skipped    SetAttributes: the path is a symbolic link
     is_refused    PublishPersisted: the storage is full or read-only
     is_taken      PublishPersisted: another program's file or directory has the name
     """
@@ -301,6 +305,7 @@ class StepResult(Struct, frozen=True):
     may_pass: bool = False
     is_of_mode: bool = False
     has_vanished: bool = False
+    is_skipped: bool = False
     is_refused: bool = False
     is_taken: bool = False
     is_hash_opaque: bool = False  # ReadFingerprint: as in `UfsStatus`

@@ -82,6 +82,9 @@ class LocalUfs(Ufs):
     async def status(self, path: str) -> UfsStatus | None:
         return await self._find(status_of, local_path(path), self.root)
 
+    async def is_link(self, path: str) -> bool:
+        return await self._run(os.path.islink, local_path(path))
+
     async def link_above(self, path: str, top: str) -> str | None:
         """Return the topmost symbolic link through which a path leads, from the directory `top` on."""
         return await self._run(first_link, local_path(path), local_path(top), self.root)

@@ -723,6 +723,8 @@ async def _set_attributes(
         return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status(step.ufs_path)))
     is_of_mode = False
     try:
+        if step.skips_link and isinstance(ufs, LocalUfs) and await ufs.is_link(step.ufs_path):
+            return StepResult(is_skipped=True)
         before = await ufs.status(step.ufs_path) if isinstance(ufs, LocalUfs) else None
         if step.owner is not None or step.group is not None:
             await _set_owner(ufs, step, is_needed=needs_owner)
