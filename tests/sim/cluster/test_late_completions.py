@@ -26,6 +26,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import completing, deleting, uploads
 from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.part_files import NewPart
+from pyalluxio.proxy.s3.request import Request
 from pyalluxio.proxy.s3.upload_checksums import NamedChecksums
 from pyalluxio.proxy.s3.uploads import PARTS_MAX, SameWorker, Uploads
 from pyalluxio.ufs import Condition, UfsWriter
@@ -141,6 +142,7 @@ class Endpoint:
         request = SimpleNamespace(fs=self.admin.fs, address=self.address, user=USER, status=self._status)
         request.exchange = SimpleNamespace(headers=self.headers)
         request.settings = SimpleNamespace(write_type="CACHE_THROUGH", part_bytes_min=0, deletes_stored=True)
+        request.write_type = partial(Request.write_type, request)
         return request
 
     async def complete(self, upload_id: str, data: bytes, *, may_be_lost: bool = False) -> bytes | None:

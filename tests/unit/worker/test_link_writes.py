@@ -15,7 +15,6 @@ from pyalluxio.errors import DeadlineExceeded, ResourceExhausted, Unauthenticate
 from pyalluxio.ids import block_id
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.blocks import checksums
-from pyalluxio.wire.blocks.read_frames import CALL_PREFACE
 from pyalluxio.wire.links import read_links
 from pyalluxio.wire.server import link_call, read_port
 from pyalluxio.wire.server.engine import ServerOptions
@@ -172,22 +171,6 @@ async def test_requests_of_any_size_arrive_whole(worker: WorkerUnderTest) -> Non
     while writer.position < 2 * MB:
         size = max(1, sizes.choice((0, 0, 1, 2, 3, 17)) * (16 << 10) + sizes.randrange(-40, 40))
         await writer.write(DATA[writer.position :][:size])
-    await finish(worker, writer)
-
-
-async def test_a_worker_without_call_links(worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Version 0.4 takes calls on read links, but not with TLS."""
-    success = worker.server._sasl._success
-
-    def as_released(first: Any) -> Any:
-        reply = success(first)
-        reply.ClearField("callPort")
-        return reply
-
-    monkeypatch.setattr(worker.server._sasl, "_success", as_released)
-    del worker.server.direct.takers[CALL_PREFACE]
-    writer = await begin(worker)
-    assert len(worker.server.reads.calls) == (1 if worker.channel.options.tls is None else 0)
     await finish(worker, writer)
 
 

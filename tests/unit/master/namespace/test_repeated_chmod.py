@@ -21,6 +21,6 @@ async def test_only_an_unexplained_change_time_is_a_new_version(tmp_path, is_rep
     wait_until(lambda: file.chmod(0o640) or file.stat().st_ctime_ns != first_ns)
 
     step = SetAttributes("/f", str(file), 1, None, None, 0o640)
-    result = await under_storages._set_attributes(ufs, step, None, is_repeated=is_repeated)
+    result = await under_storages._set_attributes(ufs, step, None, is_repeated=is_repeated, needs_owner=True)
     recorded = fingerprint.after_own_change(known, *result.versions)
     assert fingerprint.is_same_content(recorded, result.fingerprint) == is_repeated
