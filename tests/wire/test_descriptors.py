@@ -193,7 +193,7 @@ ADDITIONS = {
         "isRecovering": 10005,
         "rpcAddress": 10006,
     },
-    "alluxio.grpc.file.UfsInfo": {"inode": 10001, "mounts": 10002},
+    "alluxio.grpc.file.UfsInfo": {"inode": 10001, "mounts": 10002, "mark": 10003},
     "alluxio.grpc.file.GetUfsInfoPOptions": {"publication": 10001},
     "alluxio.grpc.file.GetUfsInfoPResponse": {"publication": 10001},
     "alluxio.proto.dataserver.CreateUfsFileOptions": {

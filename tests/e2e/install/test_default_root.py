@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.support.hosts.network import USER
 from tests.support.hosts.users import site_and_listener
 
 pytestmark = [pytest.mark.e2e, pytest.mark.hosts]
@@ -68,3 +69,17 @@ def test_the_master_decides_conditions_until_a_storage_is_mounted() -> None:
             attached = thread.submit(site.python, "h1", ATTACH, 120)
             assert site.python("w1", JOB, 120).split() == ["1"]
             attached.result()
+
+
+def test_a_worker_refuses_its_own_disk_although_that_has_the_masters_inode() -> None:
+    """The top of each ext4 disk is inode 2. Writes went to the worker's disk, and then could not be completed."""
+    disk = "truncate -s 16M disk && mkfs.ext4 -q disk && mount -m -o loop disk work/underFSStorage"
+    with site_and_listener(PORTS, {}) as (site, _):
+        for host in ("h1", "w1"):
+            site.run(host, INSTALL)
+            site.host(host).run_as_root(f"cd /home/{USER} && {disk} && chown -R {USER}: work")
+        site.run("h1", "alluxio init format --yes && alluxio process start master && alluxio process start worker")
+        site.run("w1", "alluxio process start worker")
+        site.python("w1", "import pyalluxio; pyalluxio.FileSystem().write_bytes('/f', b'new')")
+        assert site.run("h1", "cat work/underFSStorage/f") == "new"
+        assert site.run("w1", "find work/underFSStorage -type f") == ""

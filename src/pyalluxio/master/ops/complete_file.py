@@ -35,7 +35,7 @@ from pyalluxio.ufs.attributes import kept_of
 from pyalluxio.ufs.object_options import has_kms
 from pyalluxio.ufs.stored_etag import ETAG, etag_of
 
-# A worker cannot tell its own disk from the leader's if both folders have the same inode number.
+# A worker cannot tell its own disk from the leader's if both folders have the same inode number, and no mark.
 _IF_FOLDER = (
     " Or the worker's host has a folder of its own at the storage's path: then mount the same one on all hosts, or "
     "use a bucket. The root is set by alluxio.master.mount.table.root.ufs."

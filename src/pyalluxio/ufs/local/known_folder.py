@@ -12,20 +12,17 @@ from __future__ import annotations
 import json
 import os
 import socket
-from contextlib import suppress
 from pathlib import Path
-from uuid import uuid4
 
 from msgspec import Struct
 
 from pyalluxio.path import is_below
 from pyalluxio.ufs.local.host_mounts import is_mount_point, listed_type, mount_of
-from pyalluxio.ufs.local.shared_folder import OWN_DISKS
+from pyalluxio.ufs.local.shared_folder import OWN_DISKS, give_mark
 
 # The disks of a host, and the file system of a container. They may be below a mount point.
 HOST_DISKS = OWN_DISKS | {"overlay"}
 LINKS_MAX = 40  # as in the kernel
-MARK_XATTR = "user.pyalluxio.folder"
 
 
 class KnownFolder(Struct, frozen=True):
@@ -106,12 +103,7 @@ def mark_of(path: str) -> str:
     image have equal disks. Nor do the names of the hosts, since containers can share a volume. But a folder that takes
     no mark has to count as this host's own.
     """
-    with suppress(OSError):
-        os.setxattr(path, MARK_XATTR, uuid4().hex.encode(), os.XATTR_CREATE)
-    try:
-        return os.getxattr(path, MARK_XATTR).decode(errors="replace")
-    except OSError:
-        return f"host {socket.gethostname()}"
+    return give_mark(path) or f"host {socket.gethostname()}"
 
 
 def is_on_host_disk(path: Path) -> bool:

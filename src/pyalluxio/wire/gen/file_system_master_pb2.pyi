@@ -1167,16 +1167,18 @@ class UnmountPRequest(_message.Message):
     def __init__(self, alluxioPath: _Optional[str] = ..., options: _Optional[_Union[UnmountPOptions, _Mapping]] = ...) -> None: ...
 
 class UfsInfo(_message.Message):
-    __slots__ = ("uri", "properties", "inode", "mounts")
+    __slots__ = ("uri", "properties", "inode", "mounts", "mark")
     URI_FIELD_NUMBER: _ClassVar[int]
     PROPERTIES_FIELD_NUMBER: _ClassVar[int]
     INODE_FIELD_NUMBER: _ClassVar[int]
     MOUNTS_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     uri: str
     properties: MountPOptions
     inode: int
     mounts: str
-    def __init__(self, uri: _Optional[str] = ..., properties: _Optional[_Union[MountPOptions, _Mapping]] = ..., inode: _Optional[int] = ..., mounts: _Optional[str] = ...) -> None: ...
+    mark: str
+    def __init__(self, uri: _Optional[str] = ..., properties: _Optional[_Union[MountPOptions, _Mapping]] = ..., inode: _Optional[int] = ..., mounts: _Optional[str] = ..., mark: _Optional[str] = ...) -> None: ...
 
 class UpdateMountPRequest(_message.Message):
     __slots__ = ("alluxioPath", "options")

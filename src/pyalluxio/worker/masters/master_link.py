@@ -254,7 +254,7 @@ class MasterLink(ReportCalls):
         info = reply.ufsInfo
         inode = info.inode if info.HasField("inode") else None
         mounts = mounts_of(info.mounts) if info.HasField("mounts") else None
-        return MountInfo(info.uri, dict(info.properties.properties), MastersFolder(inode, mounts))
+        return MountInfo(info.uri, dict(info.properties.properties), MastersFolder(inode, mounts, info.mark))
 
     async def take_allowance(self, request: Any) -> Any:
         """Wait for a part of a mount's limit; one attempt, since the caller can do without a leader."""

@@ -2,7 +2,8 @@
 
 After a restart of the host its network mount may be missing. The folder below the mount point would accept every file,
 and the master would believe them stored, though no other host can see them. So the master reports the inode number of
-its folder, which is the same on all hosts that mount it. A folder on a local disk with another number is refused.
+its folder, which is the same on all hosts that mount it. A folder on a local disk with another number is refused. Two
+disks may have equal numbers, so a folder on the master's own disk also has a random mark.
 
 Some network file systems have no such number. So the worker also detects that a mount disappears while it runs. It then
 refuses reads as well, since the folder below may hold older versions of files.
@@ -39,6 +40,7 @@ class MastersFolder(Struct, frozen=True):
 
     inode: int | None = None
     mounts: Sequence[KnownMount] | None = None  # inside it
+    mark: str = ""
 
 
 UNKNOWN_FOLDER = MastersFolder()
@@ -50,6 +52,7 @@ class SharedFolder(LocalUfs):
     def __init__(self, root: str, folder: MastersFolder, ask_master: Callable[[], Awaitable[MastersFolder]]) -> None:
         super().__init__(root)
         self._inode = folder.inode
+        self._mark = folder.mark
         self._ask_master = ask_master
         self._asked_at = time.monotonic()
         self._watch = FolderWatch(self.root)
@@ -92,7 +95,7 @@ class SharedFolder(LocalUfs):
         """Make the checks of `_require_shared` in one step on a thread; False: some need a closer look."""
         if self._missing(path) != (None, None) or not os.path.isdir(self.root):  # noqa: PTH112
             return False
-        return self._inode is None or not is_own_folder(self.root, path, self._inode)
+        return self._inode is None or not is_own_folder(self.root, path, self._inode, self._mark)
 
     async def open_reader(self, path: str, offset: int = 0, length: int | None = None) -> UfsReader:
         await self._require_mounted(path)
@@ -158,12 +161,15 @@ class SharedFolder(LocalUfs):
             )
 
     async def _is_own(self, path: str) -> bool:
-        return self._inode is not None and await in_thread(is_own_folder, self.root, local_path(path), self._inode)
+        return self._inode is not None and await in_thread(
+            is_own_folder, self.root, local_path(path), self._inode, self._mark
+        )
 
     async def _ask(self) -> MastersFolder:
         self._asked_at = time.monotonic()
         folder = await self._ask_master()
         self._inode = folder.inode
+        self._mark = folder.mark
         if folder.mounts is not None:
             self._inside.replace(folder.mounts)
         return folder

@@ -36,7 +36,7 @@ from pyalluxio.ufs.local.known_folder import KnownFolder, is_unmounted, look_at,
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.local.nested_mounts import KnownMount, NestedMounts
-from pyalluxio.ufs.local.shared_folder import SAME_FOR_ALL
+from pyalluxio.ufs.local.shared_folder import SAME_FOR_ALL, mark_for_others
 from pyalluxio.ufs.local.thread_pool import in_thread
 
 log = logging.getLogger(__name__)
@@ -282,6 +282,13 @@ class MountedFolder(LocalUfs):
             known = self._accepted or self._record.known()
             return known.inode if known is not None and known.kind in SAME_FOR_ALL else None
         return await super().inode_for_others()
+
+    async def mark_for_others(self) -> str:
+        """Return the mark by which workers tell this folder from one of their own with its inode number; "" if none."""
+        with contextlib.suppress(AlluxioError):
+            await self._require_mounted()
+            return await in_thread(mark_for_others, self.root) if self._is_checked else ""
+        return ""
 
     # --- opening files, and the folder itself ---------------------------------------------------------------------
 

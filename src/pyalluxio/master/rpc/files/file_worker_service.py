@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence, Set
-from typing import Any
+from collections.abc import Coroutine, Sequence, Set
+from ipaddress import ip_address
+from typing import Any, TypeVar
 
 from pyalluxio.errors import StorageRefused
 from pyalluxio.journal.entries import PERSISTED
@@ -23,6 +24,7 @@ from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.local.nested_mounts import text_of
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.appends import UNKNOWN_ID, origin_of, with_stored_part
+from pyalluxio.wire.auth.callers import address_of
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.publication_pb2 import BEGIN, END
@@ -36,6 +38,8 @@ INODE_TIMEOUT_S = 2.0
 # How many files a worker may ask about in one request; further ones count as needed.
 JUDGED_MAX = 10_000
 JUDGED_AT_ONCE = 500
+
+_T = TypeVar("_T")
 
 
 class FileSystemMasterWorkerService:
@@ -127,12 +131,15 @@ class FileSystemMasterWorkerService:
         options = messages.MountPOptions(
             readOnly=mount.read_only, shared=mount.shared, properties=dict(mount.properties)
         )
-        inode = await self._inode_of(mount.mount_id)
         storage = self._master.under_storages.of_mount(mount.mount_id)
+        inode = await _in_time(storage.inode_for_others()) if isinstance(storage, LocalUfs) else None
+        mark = None
+        if isinstance(storage, MountedFolder) and inode is not None and not mount.read_only and _is_remote(call):
+            mark = await _in_time(storage.mark_for_others())
         inside = storage.mounts_for_others() if isinstance(storage, MountedFolder) else None
         mounts = None if inside is None else text_of(inside)
         return messages.GetUfsInfoPResponse(
-            ufsInfo=messages.UfsInfo(uri=mount.ufs_uri, properties=options, inode=inode, mounts=mounts)
+            ufsInfo=messages.UfsInfo(uri=mount.ufs_uri, properties=options, inode=inode, mounts=mounts, mark=mark)
         )
 
     def _refuse_dropped_options(self, mount_id: int, step: Any) -> None:
@@ -148,16 +155,6 @@ class FileSystemMasterWorkerService:
                 f"A worker before 0.7 would store {step.targetUfsPath or step.ufsPath} without {name}. Upgrade all "
                 "workers, or write with ASYNC_THROUGH."
             )
-
-    async def _inode_of(self, mount_id: int) -> int | None:
-        """Return the inode by which workers identify a mounted folder; None if it is not a folder, or too slow."""
-        storage = self._master.under_storages.of_mount(mount_id)
-        if not isinstance(storage, LocalUfs):
-            return None
-        asking = asyncio.create_task(storage.inode_for_others())
-        # A storage that hangs here may work on the worker. The waiting thread cannot be stopped.
-        await asyncio.wait({asking}, timeout=INODE_TIMEOUT_S)
-        return asking.result() if asking.done() else None
 
     async def file_system_heartbeat(self, request: Any, call: Call) -> Any:
         fingerprints = list(request.options.persistedFileFingerprints)
@@ -219,3 +216,16 @@ class FileSystemMasterJobService:
 
     async def get_ufs_info(self, request: Any, call: Call) -> Any:
         return await self._workers.get_ufs_info(request, call)
+
+
+async def _in_time(question: Coroutine[Any, Any, _T]) -> _T | None:
+    """Return a fact about a folder; None if that is too slow. A storage that hangs here may work on the worker."""
+    asking = asyncio.create_task(question)
+    await asyncio.wait({asking}, timeout=INODE_TIMEOUT_S)  # the waiting thread cannot be stopped
+    return asking.result() if asking.done() else None
+
+
+def _is_remote(call: Call) -> bool:
+    """Return whether a caller may be on another host. The folders of a local cluster need no marks."""
+    address = "" if call.caller is None else address_of(call.caller.peer())
+    return bool(address) and not ip_address(address).is_loopback
