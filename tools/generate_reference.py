@@ -58,8 +58,8 @@ HEADER_WITHOUT_EFFECT = """\
 Written by `tools/generate_reference.py` from `src/pyalluxio/conf/properties.tsv`; change that file instead.
 
 These properties of Alluxio 2.9 are accepted, so that the site file of an official cluster loads unchanged, but
-pyalluxio does not use them. *Meaning* says what they do in Alluxio 2.9. [Properties](properties.md) lists those that
-have an effect, and explains the columns.
+pyalluxio does not use them. *Meaning* says what they do in Alluxio 2.9; a few are of earlier versions of pyalluxio.
+[Properties](properties.md) lists those that have an effect, and explains the columns.
 
 """
 

@@ -1,4 +1,4 @@
-"""A small server on each engine, for tests of the wire itself."""
+"""A small server for tests of the wire itself."""
 
 from __future__ import annotations
 
@@ -85,22 +85,17 @@ class BlockMaster:
             yield block_master_pb2.RegisterWorkerPResponse()
 
 
-@pytest.fixture(params=["asyncio", "grpcio"])
-def engine(request: pytest.FixtureRequest) -> str:
-    return str(request.param)
-
-
 @pytest.fixture
 async def files() -> Files:
     return Files()
 
 
 @pytest.fixture
-async def start_server(engine: str) -> AsyncIterator[Callable[..., Any]]:
+async def start_server() -> AsyncIterator[Callable[..., Any]]:
     servers: list[Server] = []
 
     async def start(handlers: list[Handler], **arguments: Any) -> Server:
-        server = Server("127.0.0.1", 0, handlers, engine=engine, **arguments)
+        server = Server("127.0.0.1", 0, handlers, **arguments)
         await server.start()
         servers.append(server)
         return server

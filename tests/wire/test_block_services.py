@@ -1,4 +1,4 @@
-"""A worker's registration and heartbeats, and a client's worker list, through sockets on all engines."""
+"""A worker's registration and heartbeats, and a client's worker list, through sockets."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ WORKER = "alluxio.grpc.block.BlockMasterWorkerService"
 TIMEOUT_S = 20
 
 
-@pytest.fixture(params=["asyncio", "grpcio"])
-async def served(request: pytest.FixtureRequest) -> AsyncIterator[tuple[Fixture, Channel]]:
+@pytest.fixture
+async def served() -> AsyncIterator[tuple[Fixture, Channel]]:
     master = Fixture()
     handlers = [*handlers_of(CLIENT, master.client), *handlers_of(WORKER, master.worker)]
-    server = Server("127.0.0.1", 0, handlers, engine=request.param)
+    server = Server("127.0.0.1", 0, handlers)
     await server.start()
     channel = Channel(f"127.0.0.1:{server.port}")
     await channel.connect(TIMEOUT_S)
@@ -37,10 +37,8 @@ async def served(request: pytest.FixtureRequest) -> AsyncIterator[tuple[Fixture,
     await server.stop()
 
 
-async def test_a_worker_registers_beats_and_is_listed(
-    served: tuple[Fixture, Channel], request: pytest.FixtureRequest
-) -> None:
-    """The registration is the only bidirectional call of a master; an engine may carry it by another path."""
+async def test_a_worker_registers_beats_and_is_listed(served: tuple[Fixture, Channel]) -> None:
+    """The registration is the only bidirectional call of a master."""
     master, channel = served
     master.metadata.lengths = dict.fromkeys(range(300_000), 1)
     answer = await channel.unary(
@@ -53,8 +51,6 @@ async def test_a_worker_registers_beats_and_is_listed(
     await stream.write(pb.RegisterWorkerPRequest(workerId=answer.workerId, currentBlocks=[more]))
     assert await stream.read() == pb.RegisterWorkerPResponse()
     await stream.done_writing()
-    if request.node.callspec.params["served"] == "grpcio":  # it tells a half-close from a cancellation by a write
-        assert await stream.read() == pb.RegisterWorkerPResponse()
     assert await stream.read() is None
 
     beat = pb.BlockHeartbeatPRequest(workerId=answer.workerId, removedBlockIds=[1])
@@ -86,13 +82,12 @@ class NoPaths:
         raise AssertionError("an unauthenticated call changed the configuration")
 
 
-@pytest.mark.parametrize("engine", ["asyncio", "grpcio"])
-async def test_anybody_may_read_the_configuration_and_no_one_unknown_may_change_it(engine: str) -> None:
+async def test_anybody_may_read_the_configuration_and_no_one_unknown_may_change_it() -> None:
     """Official programs read it before they authenticate; changes go into the journal."""
     current = CurrentConfiguration(conf_of(role="master"), lambda: 0)
     service = MetaMasterConfigurationService(current, NoPaths())  # type: ignore[arg-type]
     handlers = handlers_of(configuration_service.SERVICE, service, open_rpcs=OPEN_RPCS)
-    server = Server("127.0.0.1", 0, handlers, engine=engine)
+    server = Server("127.0.0.1", 0, handlers)
     await server.start()
     channel = Channel(f"127.0.0.1:{server.port}")
     try:

@@ -8,9 +8,7 @@ import tracemalloc
 from collections.abc import Callable
 from typing import Any
 
-import grpc
 import pytest
-from packaging.version import Version
 
 from pyalluxio.errors import Status, Unauthenticated
 from pyalluxio.wire import budget as limits
@@ -200,7 +198,6 @@ class Slow:
         return bytes(MB // 2)
 
 
-@pytest.mark.parametrize("engine", ["asyncio"])
 async def test_a_direct_link_keeps_to_the_budget(start_server: Callable[..., Any]) -> None:
     """One link could make a master hold 10,000 requests, and as many responses that it never reads."""
     slow, options = Slow(), ServerOptions(pool_bytes=2 * MB, inbound_message_bytes_max=MB)
@@ -225,7 +222,6 @@ async def test_a_direct_link_keeps_to_the_budget(start_server: Callable[..., Any
     await until(lambda: held(server.budget) == (0, 0, 0, 0))
 
 
-@pytest.mark.parametrize("engine", ["asyncio", "grpcio"])
 @pytest.mark.parametrize(
     ("path", "length", "status"),
     [
@@ -234,10 +230,8 @@ async def test_a_direct_link_keeps_to_the_budget(start_server: Callable[..., Any
     ],
 )
 async def test_a_call_is_refused_before_its_message_is_read(
-    server: Server, engine: str, path: str, length: int, status: Status
+    server: Server, path: str, length: int, status: Status
 ) -> None:
-    if engine == "grpcio" and status is Status.RESOURCE_EXHAUSTED and Version(grpc.__version__) < Version("1.83"):
-        pytest.skip("this grpcio checks the length of a message only when it has arrived, as the manual says")
     peer = Peer()
     peer.reader, peer.writer = await asyncio.open_connection("127.0.0.1", server.port)
     stream_id = peer.begin(path)
@@ -258,7 +252,6 @@ async def test_messages_as_large_as_the_limit_pass_whatever_the_pool(start_serve
     await channel.close()
 
 
-@pytest.mark.parametrize("engine", ["asyncio"])
 async def test_a_login_cannot_keep_a_long_name_in_memory(open_channel: Callable[..., Channel]) -> None:
     """Thousands of them would take many times what the budget counts for a login."""
     with pytest.raises(Unauthenticated, match="2000 characters; use at most 1024"):

@@ -1,4 +1,4 @@
-"""Calls are counted by RPC on all engines, those that fail as well."""
+"""Calls are counted by RPC, those that fail as well."""
 
 from __future__ import annotations
 

@@ -45,11 +45,6 @@ HANG = pb.ExistsPRequest(path="/hang")
 
 
 @pytest.fixture
-def engine() -> str:
-    return "asyncio"
-
-
-@pytest.fixture
 def times() -> CallTimes:
     return CallTimes()
 

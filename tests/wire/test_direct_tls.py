@@ -44,11 +44,6 @@ class Certificates:
 
 
 @pytest.fixture
-def engine() -> str:
-    return "asyncio"
-
-
-@pytest.fixture
 def authority(tmp_path: Path) -> Authority:
     return Authority(tmp_path)
 

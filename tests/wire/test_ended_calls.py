@@ -1,4 +1,4 @@
-"""Calls that the server ends itself, in the middle of whatever they wait for, on all engines."""
+"""Calls that the server ends itself, in the middle of whatever they wait for."""
 
 from __future__ import annotations
 

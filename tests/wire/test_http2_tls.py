@@ -27,7 +27,7 @@ from pyalluxio.wire.server import version_service
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import Call, handlers_of
 from pyalluxio.wire.server.http2 import engine, frames
-from pyalluxio.wire.server.server import ASYNCIO, GRPCIO, Server
+from pyalluxio.wire.server.server import Server
 from tests.support.certificates import Authority
 from tests.support.scale import rounds
 from tests.support.waiting import until
@@ -150,7 +150,6 @@ class Echo:
         return GetStatusPResponse(fileInfo={"path": request.path, "owner": " ".join(names_of(call.caller))})
 
 
-@pytest.mark.parametrize("engine", [ASYNCIO])
 async def test_large_requests_of_both_clients_wait_for_the_pool(tls: Tls, start_server: Any) -> None:
     """A master with TLS read all requests at once, however many there were."""
     echo, options = Echo(), ServerOptions(tls=tls, pool_bytes=4 * MB, inbound_message_bytes_max=2 * MB)
@@ -173,7 +172,6 @@ async def test_large_requests_of_both_clients_wait_for_the_pool(tls: Tls, start_
     await ours.close()
 
 
-@pytest.mark.parametrize("engine", [ASYNCIO, GRPCIO])
 @pytest.mark.parametrize(("mutual", "names"), [(True, f"host1 {HOST} 2001:db8::a"), (False, "")])
 async def test_handlers_see_only_verified_names(tls: Tls, start_server: Any, mutual: bool, names: str) -> None:
     """The names decide whether a caller may act as a worker, and get the credentials of the under storage."""

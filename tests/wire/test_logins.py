@@ -1,4 +1,4 @@
-"""Logins in secure mode end with their credentials, on every engine and whatever the client does."""
+"""Logins in secure mode end with their credentials, whatever the client does."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from datetime import timedelta
 
 import pytest
 
-from pyalluxio.errors import AlluxioError, ConfigurationError, LoginRefused, TlsRefused, Unauthenticated, Unavailable
+from pyalluxio.errors import AlluxioError, ConfigurationError, LoginRefused, Unauthenticated, Unavailable
 from pyalluxio.wire.auth import verifier
 from pyalluxio.wire.auth.callers import NODE_UNIT
 from pyalluxio.wire.auth.credentials import TOKEN_PREFIX, Credential
@@ -67,7 +67,7 @@ def tls_of(files: Files) -> Tls:
 
 
 class Site:
-    """A secure server, and channels to it; they show a certificate, which grpcio requires."""
+    """A secure server, and channels to it; they show a certificate."""
 
     def __init__(self, authority: Authority, masters: Masters, server) -> None:
         self.authority, self.masters, self.server = authority, masters, server
@@ -234,15 +234,10 @@ async def test_without_masters_users_lose_their_logins_and_nodes_do_not(open_sit
     assert (await of_node.read()).chunk.data == b"x"
 
 
-async def test_a_token_alone_is_enough_except_for_grpcio(site, engine):
-    """That engine cannot ask for an optional certificate, so it must require one instead of ignoring it."""
+async def test_a_token_alone_is_enough(site):
     secret = site.masters.issue(1)
     channel = site.channel(token=lambda: secret, tls=Tls(str(site.authority.file)))
-    if engine == "grpcio":
-        with pytest.raises(TlsRefused, match="requires a certificate"):
-            await user_of(channel)
-    else:
-        assert await user_of(channel) == "alice"
+    assert await user_of(channel) == "alice"
 
 
 async def test_a_channel_without_tls_does_not_send_its_token(site):

@@ -124,7 +124,6 @@ async def exchange(port: int, data: bytes) -> None:
     writer.transport.abort()
 
 
-@pytest.mark.parametrize("engine", ["asyncio"])
 @pytest.mark.parametrize("port", ["rpc", "direct"])
 async def test_a_server_outlives_damaged_calls(
     start_server: Callable[..., Any], port: str, caplog: pytest.LogCaptureFixture

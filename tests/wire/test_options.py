@@ -7,9 +7,7 @@ import pytest
 from pyalluxio.client.masters.connection import IMPERSONATED, channel_options
 from pyalluxio.errors import ConfigurationError, Unauthenticated
 from pyalluxio.wire.auth.groups import GroupMapping, system_groups
-from pyalluxio.wire.server.http2.engine import AsyncioEngine
 from pyalluxio.wire.server.options import authenticator, impersonation, server_options
-from pyalluxio.wire.server.server import Server
 from tests.support.configuration import conf_of
 
 
@@ -18,18 +16,6 @@ def test_limits_of_the_roles() -> None:
     conf = conf_of()
     assert server_options(conf, "master").inbound_message_bytes_max == 100 * 1024 * 1024
     assert server_options(conf, "worker").inbound_message_bytes_max == 4 * 1024 * 1024
-    # Official clients ping every 30 s; a server that permits only slower pings hangs up on them.
-    assert server_options(conf, "master").permitted_ping_interval_ms < 30_000
-
-
-@pytest.mark.parametrize("properties", [{}, {"alluxio.master.rpc.engine": "NATIVE"}], ids=["default", "NATIVE"])
-async def test_masters_use_the_engine_with_bounds(properties: dict[str, str]) -> None:
-    """A master with a configuration file of version 0.2 must still start."""
-    server = Server("127.0.0.1", 0, [], engine=conf_of(properties).enum("alluxio.master.rpc.engine").lower())
-    await server.start()
-    engine = server._engine
-    await server.stop(0)
-    assert isinstance(engine, AsyncioEngine)
 
 
 def test_impersonation_rules_come_from_template_keys() -> None:

@@ -1,4 +1,4 @@
-"""Calls through a real server and a real channel, on all engines."""
+"""Calls through a real server and a real channel."""
 
 from __future__ import annotations
 
@@ -367,7 +367,7 @@ async def test_abandoned_call_is_cancelled_on_the_server(open_channel: Callable[
 
 @pytest.mark.parametrize("is_answered", [False, True])
 async def test_a_cancelled_write_never_looks_complete(start_server: Callable[..., Any], is_answered: bool) -> None:
-    """A worker would commit half a block when its writer is killed. A busy grpcio cancels the task only later."""
+    """A worker would commit half a block when its writer is killed. The task may be cancelled only later."""
     began: asyncio.Queue[None] = asyncio.Queue()
     ends: asyncio.Queue[str] = asyncio.Queue()
 
@@ -478,14 +478,14 @@ async def test_a_write_that_ends_while_the_server_stops_is_committed(
         await stopping
 
 
-async def test_port_in_use_is_reported(engine: str) -> None:
+async def test_port_in_use_is_reported() -> None:
     """Two servers that share a port would each get some of the calls."""
     with socket.socket() as holder:
         holder.bind(("127.0.0.1", 0))
         holder.listen()
         port = holder.getsockname()[1]
         with pytest.raises(ConfigurationError, match=f"Cannot listen on 127.0.0.1:{port}"):
-            await Server("127.0.0.1", port, [], engine=engine).start()
+            await Server("127.0.0.1", port, []).start()
 
 
 async def test_standby_refuses_the_version_quickly(start_server: Callable[..., Any]) -> None:

@@ -15,7 +15,7 @@ from pyalluxio.wire.auth.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, covers
 from pyalluxio.wire.auth.tls import Files as FilesOfTls
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.server.engine import ServerOptions
-from pyalluxio.wire.server.server import ASYNCIO, GRPCIO, Server
+from pyalluxio.wire.server.server import Server
 from tests.support.certificates import Authority
 from tests.support.configuration import conf_of
 from tests.support.ports import free_port
@@ -30,8 +30,8 @@ def authority(tmp_path: Path) -> Authority:
 
 
 @asynccontextmanager
-async def served(tls: Tls | None, engine: str = ASYNCIO, port: int = 0) -> AsyncIterator[str]:
-    server = Server(HOST, port, all_handlers(Files()), engine=engine, options=ServerOptions(tls=tls))
+async def served(tls: Tls | None, port: int = 0) -> AsyncIterator[str]:
+    server = Server(HOST, port, all_handlers(Files()), options=ServerOptions(tls=tls))
     await server.start()
     try:
         yield f"{HOST}:{server.port}"
@@ -40,20 +40,20 @@ async def served(tls: Tls | None, engine: str = ASYNCIO, port: int = 0) -> Async
 
 
 @pytest.mark.parametrize("mutual", [False, True], ids=["server", "mutual"])
-async def test_calls_are_encrypted(authority: Authority, mutual: bool, engine: str) -> None:
+async def test_calls_are_encrypted(authority: Authority, mutual: bool) -> None:
     node, person = authority.issue("node", HOST), authority.issue("alice")
-    async with served(tls_of(node, mutual=mutual), engine) as address:
+    async with served(tls_of(node, mutual=mutual)) as address:
         assert await ask(address, tls_of(person)) == "alice"
         if not mutual:
             assert await ask(address, Tls(str(authority.file))) == "alice"
 
 
-async def test_files_from_windows_are_read_or_explained(authority: Authority, engine: str) -> None:
+async def test_files_from_windows_are_read_or_explained(authority: Authority) -> None:
     """With a byte-order mark they pass the check at the start, and then gRPC cannot bind its port."""
     node = authority.issue("node", HOST)
     for file in (node.authority, node.certificate, node.key):
         file.write_text(file.read_text(), "utf-8-sig", newline="\r\n")
-    async with served(tls_of(node, mutual=True), engine) as address:
+    async with served(tls_of(node, mutual=True)) as address:
         assert await ask(address, tls_of(node)) == "alice"
     node.key.write_text(node.key.read_text("utf-8-sig"), "utf-16")
     with pytest.raises(ConfigurationError, match="is in UTF-16"):
@@ -103,10 +103,9 @@ async def test_who_does_not_get_in_is_reported_why(
 ) -> None:
     """gRPC says "Socket closed" to most of these, and a client would look for another master for two minutes."""
     there, here = sides(authority, Authority(tmp_path, "other"))
-    for engine in (ASYNCIO, GRPCIO):
-        async with served(there, engine) as address:
-            with pytest.raises(TlsRefused, match=told):
-                await ask(address, here)
+    async with served(there) as address:
+        with pytest.raises(TlsRefused, match=told):
+            await ask(address, here)
 
 
 async def test_a_port_that_is_closed_is_no_matter_of_certificates(authority: Authority) -> None:
@@ -118,14 +117,12 @@ async def test_a_port_that_is_closed_is_no_matter_of_certificates(authority: Aut
         assert not isinstance(caught.value, TlsRefused)
 
 
-async def test_renewed_certificates_are_used_without_a_restart(
-    tmp_path: Path, authority: Authority, engine: str
-) -> None:
+async def test_renewed_certificates_are_used_without_a_restart(tmp_path: Path, authority: Authority) -> None:
     """A certificate lives for weeks, a master for years. Both sides read the files anew."""
     node, person = authority.issue("node", HOST), authority.issue("alice")
     there, here = tls_of(node, mutual=True), tls_of(person)
     port = free_port()
-    async with served(there, engine, port) as address:
+    async with served(there, port) as address:
         channel = Channel(address, ChannelOptions(user="alice", tls=here))
         await channel.unary(GET_STATUS, status_request("/a"), 10)
         # For a moment there is a new key beside the old certificate: the previous certificate stays in use.
@@ -139,7 +136,7 @@ async def test_renewed_certificates_are_used_without_a_restart(
         successor.issue("alice")
         authority.file.write_bytes(successor.file.read_bytes())
         assert await ask(address, here) == "alice"
-    async with served(there, engine, port):
+    async with served(there, port):
 
         async def is_answered() -> bool:
             """The client's channel has lived on: its next connection is to show the new certificate."""

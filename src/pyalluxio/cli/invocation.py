@@ -119,7 +119,7 @@ class Invocation:
             if known is None:
                 why = "" if name.startswith(OF_OTHER_SYSTEMS) else "it is not a known property"
             elif not known.has_effect:
-                why = "only Alluxio 2.9 uses it"
+                why = "nothing here uses it"
             elif is_for_client and "java-only" in known.flags:
                 why = "only Java clients use it"
             elif is_for_client and known.scope in ("MASTER", "WORKER") and known.name not in ALSO_OF_CLIENTS:

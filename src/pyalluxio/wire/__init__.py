@@ -1,4 +1,4 @@
-"""The wire: messages, SASL, service tables, status mapping, servers on two engines, client channels."""
+"""The wire: messages, SASL, service tables, status mapping, servers, client channels."""
 
 import os
 

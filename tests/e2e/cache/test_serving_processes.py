@@ -181,10 +181,9 @@ async def test_administration_reaches_the_whole_worker(worker: ServerProcess) ->
                         await unknown.unary(LOG_LEVEL, request, 30)
 
 
-@pytest.mark.parametrize("engine", ["ASYNCIO", pytest.param("GRPCIO", marks=pytest.mark.full)])
-async def test_a_login_holds_in_every_process_until_it_ends(served: Cluster, engine: str) -> None:
+async def test_a_login_holds_in_every_process_until_it_ends(served: Cluster) -> None:
     """A proxy such as Envoy spreads the calls of one client over connections of its own."""
-    worker = served.add_worker({PROCESSES: "3", "alluxio.worker.rpc.engine": engine})
+    worker = served.add_worker({PROCESSES: "3"})
     request = process_pb2.LogLevelRequest(logger="pyalluxio.wire.status", level="INFO")
 
     async def is_refused(channel: Channel) -> bool:

@@ -34,11 +34,10 @@ SECRET = "hidden-value-4711"
 GET_STATUS = method("alluxio.grpc.file.FileSystemMasterClientService", "GetStatus")
 
 
-@pytest.fixture(scope="module", params=sample(["ASYNCIO", "GRPCIO"], "ASYNCIO"))
-def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    folder = tmp_path_factory.mktemp(request.param.lower())
+@pytest.fixture(scope="module")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    folder = tmp_path_factory.mktemp("bad-input")
     master = {
-        "alluxio.master.rpc.engine": request.param,
         "alluxio.master.backup.directory": str(folder / "backups"),  # an empty request takes one
         "alluxio.master.network.max.inbound.message.size": str(MESSAGE_BYTES_MAX),
     }
@@ -267,7 +266,6 @@ COMMANDS = {
 }
 
 
-@pytest.mark.parametrize("served", ["ASYNCIO"], indirect=True)  # the command line does not see the engine
 @pytest.mark.parametrize(("words", "part"), COMMANDS.values(), ids=COMMANDS)
 def test_commands(served: Cluster, fs: FileSystem, words: tuple[str, ...], part: str) -> None:
     if "\0" in words[-1]:
@@ -381,7 +379,6 @@ def test_unformatted_journal(unstarted: ServerProcess, tmp_path: Path) -> None:
 
 START = {
     "no size": ("alluxio.master.network.max.inbound.message.size", "plenty"),
-    "no engine": ("alluxio.master.rpc.engine", "STEAM"),
     "no port": ("alluxio.master.rpc.port", "99999"),
     "no authentication of that name": ("alluxio.security.authentication.type", "TRUST"),
     "another journal": ("alluxio.master.journal.type", "UFS"),

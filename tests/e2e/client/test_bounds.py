@@ -11,7 +11,7 @@ import ssl
 import subprocess
 import urllib.request
 from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -159,19 +159,6 @@ async def test_stalled_handshakes_take_a_bounded_memory(served: Cluster) -> None
         grown_bytes = peak_memory_bytes(master.pid) - before_bytes
     print(f"The master has grown from {before_bytes // MB} MB by {grown_bytes // MB} MB.")
     assert grown_bytes < POOL_BYTES
-
-
-async def test_the_journal_outlives_silent_connections_on_the_engine_grpcio(tmp_path: Path) -> None:
-    """The library accepts connections itself, and could leave the journal no descriptor for its next segment."""
-    with limited(tmp_path, {}, **{"alluxio.master.rpc.engine": "GRPCIO"}) as running, ExitStack() as stack:
-        channel = Channel(running.address)
-        await make_folders(channel, "before", 1)
-        with suppress(TimeoutError):  # the kernel's queue for the port is full, too
-            for _ in range(SILENT):
-                stack.enter_context(socket.create_connection((HOST, ports_of(running.master)[0]), 10))
-        await make_folders(channel, "during", 300)
-        await channel.close()
-        assert running.master.is_running
 
 
 @asynccontextmanager

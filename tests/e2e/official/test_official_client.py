@@ -1,7 +1,4 @@
-"""Unmodified official programs against a Python master and a Python worker.
-
-Of the second RPC engine, the gate tests what differs: the calls of the self-test and the texts of errors.
-"""
+"""Unmodified official programs against a Python master and a Python worker."""
 
 from __future__ import annotations
 
@@ -27,17 +24,10 @@ from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.java]
 
-ENGINES = ["ASYNCIO", "GRPCIO"]
 
-
-@pytest.fixture(scope="module", params=["ASYNCIO", pytest.param("GRPCIO", marks=pytest.mark.full)])
-def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    folder = tmp_path_factory.mktemp(request.param.lower())
-    with cluster.running(
-        folder,
-        master={"alluxio.master.rpc.engine": request.param},
-        worker={PROCESSES: "2", "alluxio.worker.rpc.engine": request.param},
-    ) as running:
+@pytest.fixture(scope="module")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with cluster.running(tmp_path_factory.mktemp("official"), worker={PROCESSES: "2"}) as running:
         # The harder way to a worker; other tests have official clients on its main process.
         until_serving(running.worker, 1)
         steer(running.worker, FIRST_SERVING)
@@ -116,7 +106,6 @@ def test_files_of_every_size_come_back(
     assert not (served.ufs / folder[1:]).exists()
 
 
-@pytest.mark.parametrize("served", ["ASYNCIO"], indirect=True)  # the self-test has all types on both engines
 @pytest.mark.parametrize(
     "write_type", sample(["MUST_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH"], "CACHE_THROUGH", "THROUGH")
 )
@@ -138,7 +127,6 @@ def test_each_write_type_ends_where_it_should(
     assert not stored.exists()
 
 
-@pytest.mark.parametrize("served", ["ASYNCIO"], indirect=True)
 def test_a_stored_file_that_was_never_listed_is_in_the_way(fs: Shell, served: Cluster, folder: str) -> None:
     """With the default write type, the new file hid the stored one, and was never stored itself."""
     path, stored = f"{folder}/f", served.ufs / folder[1:] / "f"
@@ -151,7 +139,6 @@ def test_a_stored_file_that_was_never_listed_is_in_the_way(fs: Shell, served: Cl
     assert fs("cat", path) == "theirs"
 
 
-@pytest.mark.parametrize("served", sample(ENGINES, "ASYNCIO"), indirect=True)
 def test_names(fs: Shell, folder: str, local_files: dict[str, Path]) -> None:
     """mkdir, mv, ls, stat, cat, touch, test, rm and what they say."""
     assert fs("mkdir", f"{folder}/a/b/c") == f"Successfully created directory {folder}/a/b/c\n"
@@ -270,16 +257,6 @@ def test_hadoop(
 
 @pytest.mark.parametrize("short_circuit", sample(["true", "false"], "true"))
 def test_runner(served: Cluster, tmp_path: Path, short_circuit: str) -> None:
-    check_runner(served, tmp_path, short_circuit)
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("served", ["GRPCIO"], indirect=True)
-def test_runner_on_the_second_engine(served: Cluster, tmp_path: Path) -> None:
-    check_runner(served, tmp_path, "true")
-
-
-def check_runner(served: Cluster, tmp_path: Path, short_circuit: str) -> None:
     """The official self-test: every read type with every write type and both ways to call."""
     properties = {**served.client, "alluxio.user.short.circuit.enabled": short_circuit}
     printed = official.run(tmp_path, properties, official.TEST_RUNNER, "--directory", f"/runner-{short_circuit}")

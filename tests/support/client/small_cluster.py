@@ -29,7 +29,7 @@ from pyalluxio.wire.gen import block_master_pb2, block_worker_pb2, common_pb2, m
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.server import version_service
 from pyalluxio.wire.server.handlers import handlers_of
-from pyalluxio.wire.server.server import GRPCIO, Server
+from pyalluxio.wire.server.server import Server
 from tests.support.configuration import conf_of
 
 WORKER = "alluxio.grpc.block.BlockWorker"
@@ -439,7 +439,7 @@ async def small_cluster(
     served = [SmallMaster(names, is_leading=number == 0) for number in range(masters)]
     async with contextlib.AsyncExitStack() as stack:
         for one in [*names.workers, *served]:
-            server = Server("127.0.0.1", 0, _handlers(one, names), engine=GRPCIO)
+            server = Server("127.0.0.1", 0, _handlers(one, names))
             await server.start()
             stack.push_async_callback(server.stop, 0.1)
             one.port = server.port

@@ -15,7 +15,7 @@ from pyalluxio.wire.gen import job_master_pb2 as pb
 from pyalluxio.wire.gen.own_jobs_pb2 import FailedFile, JobFacts
 from pyalluxio.wire.server import version_service
 from pyalluxio.wire.server.handlers import handlers_of
-from pyalluxio.wire.server.server import GRPCIO, Server
+from pyalluxio.wire.server.server import Server
 from tests.support.client.small_cluster import QUICK
 
 NUMBER = 17
@@ -78,7 +78,7 @@ async def client_of(*masters: SmallJobMaster | None, service: str = META_MASTER)
             handlers = [*handlers_of(version_service.SERVICE, versions, authenticated=False)]
             if master is not None:
                 handlers += handlers_of(JOBS, master)
-            server = Server("127.0.0.1", 0, handlers, engine=GRPCIO)
+            server = Server("127.0.0.1", 0, handlers)
             await server.start()
             stack.push_async_callback(server.stop, 0.1)
             addresses.append(f"127.0.0.1:{server.port}")

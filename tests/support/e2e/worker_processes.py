@@ -9,7 +9,6 @@ import socket
 import struct
 import urllib.request
 from collections import Counter
-from contextlib import suppress
 from pathlib import Path
 
 from pyalluxio.processes.local import proc, ready
@@ -48,17 +47,12 @@ def steer(worker: ServerProcess, position: int) -> None:
     """
     instruction = ctypes.create_string_buffer(struct.pack("HBBI", _BPF_RETURN, 0, 0, position))
     program = struct.pack("HP", 1, ctypes.addressof(instruction))
-    # grpcio listens with the first kind of socket where the host has IPv6, and the other engine with the second.
-    is_steered = False
-    for family, host in ((socket.AF_INET6, f"::ffff:{HOST}"), (socket.AF_INET, HOST)):
-        with suppress(OSError), socket.socket(family) as joined:
-            joined.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            joined.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-            joined.bind((host, port_of(worker)))
-            joined.listen()
-            joined.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_REUSEPORT_CBPF, program)
-            is_steered = True
-    assert is_steered, f"port {port_of(worker)} is not shared"
+    with socket.socket() as joined:
+        joined.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        joined.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        joined.bind((HOST, port_of(worker)))
+        joined.listen()
+        joined.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_REUSEPORT_CBPF, program)
 
 
 def metric(worker: ServerProcess, name: str) -> float:

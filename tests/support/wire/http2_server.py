@@ -14,7 +14,7 @@ from pyalluxio.wire.auth.tls import client_context
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import Call, handlers_of
 from pyalluxio.wire.server.sasl_service import Authenticator
-from pyalluxio.wire.server.server import ASYNCIO, Server
+from pyalluxio.wire.server.server import Server
 from tests.support.wire.http2_client import Client
 from tests.wire.conftest import WORKER_SERVICE
 
@@ -93,7 +93,6 @@ async def served(host: str = "127.0.0.1", **options: Any) -> AsyncIterator[tuple
         0,
         handlers_of(WORKER_SERVICE, blocks),
         authenticator=Authenticator("NOSASL"),
-        engine=ASYNCIO,
         options=ServerOptions(**options),
     )
 

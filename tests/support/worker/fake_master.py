@@ -14,7 +14,7 @@ from pyalluxio.wire.gen import block_master_pb2 as blocks_pb
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
 from pyalluxio.wire.server.handlers import handlers_of
-from pyalluxio.wire.server.server import GRPCIO, Server
+from pyalluxio.wire.server.server import Server
 from pyalluxio.worker.masters.master_link import BLOCK_CLIENTS, BLOCKS, FILES, MasterLink
 
 
@@ -126,7 +126,6 @@ async def running_master() -> AsyncIterator[tuple[FakeMaster, MasterLink]]:
         "127.0.0.1",
         0,
         [*handlers_of(BLOCKS, master), *handlers_of(BLOCK_CLIENTS, master), *handlers_of(FILES, master)],
-        engine=GRPCIO,
     )
     await server.start()
 

@@ -19,7 +19,7 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import handlers_of
-from pyalluxio.wire.server.server import ASYNCIO, Server
+from pyalluxio.wire.server.server import Server
 from pyalluxio.worker.disk.extensions import Extensions
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.new_blocks import NewBlocks
@@ -265,7 +265,6 @@ async def running_worker(
         "127.0.0.1",
         0,
         handlers,
-        engine=ASYNCIO,
         options=options,
         direct_port=0 if has_links else None,
         keep_silent=keep_silent,

@@ -138,7 +138,10 @@ def test_an_option_that_another_makes_void(alluxio: Run, monkeypatch: pytest.Mon
         ("conf get alluxio.home -Dcolour=red", "-Dcolour has no effect on this command."),
         ("conf get alluxio.debug -Dalluxio.debug=true -Dalluxio.debug=false", "only the last one applies."),
         ("init validate --type conf -Dcolour=red", "colour has no effect: it is not a known property."),
-        ("init validate --type conf -Dalluxio.debug=true", "alluxio.debug has no effect: only Alluxio 2.9 uses it."),
+        (
+            "init validate --type conf -Dalluxio.debug=true",
+            "alluxio.debug has no effect: nothing here uses it.",
+        ),
         ("init validate --type conf -Dfs.s3a.endpoint=x -Dalluxio.worker.ramdisk.size=${size} -Dsize=1GB", ""),
         ("conf get alluxio.worker.ramdisk.size -Dalluxio.worker.memory.size=${size} -Dsize=1GB", ""),
     ],

@@ -16,7 +16,7 @@ from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
 from pyalluxio.wire.server.handlers import handlers_of
-from pyalluxio.wire.server.server import GRPCIO, Server
+from pyalluxio.wire.server.server import Server
 from tests.support.waiting import until
 
 JOURNALS = ("m1:19200", "m2:19200", "m3:19200")
@@ -101,7 +101,7 @@ async def three_masters(*, official: bool = False) -> AsyncIterator[Fixture]:
     async with contextlib.AsyncExitStack() as stack:
         servers = []
         for member in members:
-            server = Server("127.0.0.1", 0, handlers_of(SERVICE, member), engine=GRPCIO)
+            server = Server("127.0.0.1", 0, handlers_of(SERVICE, member))
             await server.start()
             stack.push_async_callback(server.stop, 0.1)
             servers.append(server)

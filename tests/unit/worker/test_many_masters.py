@@ -23,7 +23,7 @@ from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.server.handlers import handlers_of
-from pyalluxio.wire.server.server import GRPCIO, Server
+from pyalluxio.wire.server.server import Server
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters import heartbeat as heartbeat_module
 from pyalluxio.worker.masters import reporting as reporting_module
@@ -108,7 +108,7 @@ async def masters_of(*masters: OneOfMany, others: tuple[str, ...] = ()) -> Async
     async with AsyncExitStack() as stack:
         addresses = {}
         for master in masters:
-            server = Server("127.0.0.1", 0, [*handlers_of(BLOCKS, master), *handlers_of(FILES, master)], engine=GRPCIO)
+            server = Server("127.0.0.1", 0, [*handlers_of(BLOCKS, master), *handlers_of(FILES, master)])
             await server.start()
             stack.push_async_callback(server.stop, 0.1)
             addresses[f"127.0.0.1:{server.port}"] = master

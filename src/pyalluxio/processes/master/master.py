@@ -304,7 +304,6 @@ class MasterProcess:
             authenticator=dataclasses.replace(
                 authenticator(conf, groups, verifier), on_login=master.metrics.programs.login
             ),
-            engine=conf.enum("alluxio.master.rpc.engine").lower(),
             on_fatal=self._fail,
             times=master.call_times,
             access=access,

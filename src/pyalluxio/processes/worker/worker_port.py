@@ -89,7 +89,6 @@ async def listen(
         port.number,
         handlers,
         authenticator=authenticator(conf, groups, verifier),
-        engine=conf.enum("alluxio.worker.rpc.engine").lower(),
         options=replace(server_options(conf, "worker", port.tls), shares_port=port.is_shared),
         on_fatal=die,
         times=times,

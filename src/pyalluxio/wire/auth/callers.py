@@ -46,7 +46,7 @@ Resolve = Callable[[str], Iterable[str]]
 
 
 class Caller(Protocol):
-    """The data about a caller that all engines have; gRPC's context is one."""
+    """The data about a caller that all ports have; gRPC's context is one."""
 
     def peer(self) -> str: ...
     def auth_context(self) -> Any: ...

@@ -1,1 +1,1 @@
-"""The serving side: ports, engines, and the one dispatcher that calls the handlers."""
+"""The serving side: ports, the engine, and the one dispatcher that calls the handlers."""

@@ -1,6 +1,6 @@
 """Who may call each RPC of a secure cluster: one table for all ports, and the check that enforces it.
 
-Rule 1: in secure mode a server passes all its handlers through `Access.enforced`, so every engine and the direct port
+Rule 1: in secure mode a server passes all its handlers through `Access.enforced`, so the engine and the direct port
         apply the same rule before a handler runs. An RPC without a rule is refused to every caller.
 Rule 2: a rule only looks at the caller. A handler that names a file, a block or a job also checks the caller's
         permission for that one.

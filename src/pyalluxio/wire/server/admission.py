@@ -7,7 +7,7 @@ Rule 1: with `own_user.PROPERTY`, only the process's own Unix user on this host.
 Rule 2: otherwise callers in private networks, in the subnets of this host, and in the networks of ALLOWED. Secure mode
         verifies each user instead, and admits any address.
 
-A `Listener` asks once for each connection. grpcio shows no connections, so its ports ask by the caller's name.
+A `Listener` asks once for each connection. On the journal's port, grpcio shows only the name of each caller.
 """
 
 from __future__ import annotations

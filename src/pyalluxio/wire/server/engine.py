@@ -1,4 +1,4 @@
-"""Shared by the engines: limits, the identity of calls, and the engine interface."""
+"""Shared by the engine and the links: limits, and the identity of calls."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Protocol
 
 from pyalluxio.wire.auth.callers import Caller
 from pyalluxio.wire.auth.sasl import ANONYMOUS, ChannelRegistry, Identity
@@ -31,9 +30,6 @@ class ServerOptions:
     inbound_message_bytes_max: int = 100 * 1024 * 1024
     keepalive_time_ms: int = 2 * 3600 * 1000
     keepalive_timeout_ms: int = 30_000
-    # Official clients ping every 30 s while a call is open, with or without data; gRPC core would disconnect after a
-    # few of those.
-    permitted_ping_interval_ms: int = 10_000
     concurrent_streams_max: int = 10_000
     # The fraction of the process's descriptors that the connections of this port may take.
     descriptors_share: float = 5 / 8
@@ -51,25 +47,9 @@ class ServerOptions:
     def connections_max(self) -> int:
         return min(CONNECTIONS_MAX, open_files.share(self.descriptors_share))
 
-    def as_grpc(self) -> list[tuple[str, int]]:
-        return [
-            ("grpc.max_receive_message_length", self.inbound_message_bytes_max),
-            ("grpc.max_send_message_length", -1),
-            ("grpc.keepalive_time_ms", min(self.keepalive_time_ms, 2**31 - 1)),
-            ("grpc.keepalive_timeout_ms", self.keepalive_timeout_ms),
-            ("grpc.http2.min_recv_ping_interval_without_data_ms", self.permitted_ping_interval_ms),
-            ("grpc.http2.max_ping_strikes", 0),
-            ("grpc.max_concurrent_streams", self.concurrent_streams_max),
-            ("grpc.max_allowed_incoming_connections", self.connections_max),
-            ("grpc.server_handshake_timeout_ms", HANDSHAKE_TIMEOUT_MS),
-            ("grpc.max_connection_idle_ms", self.idle_ms),
-            # Two servers must never share a port by accident.
-            ("grpc.so_reuseport", int(self.shares_port)),
-        ]
-
 
 class Gate:
-    """Determines the identity of a call, and tracks open request streams; the same for all engines."""
+    """Determines the identity of a call, and tracks open request streams."""
 
     def __init__(
         self,
@@ -152,13 +132,3 @@ class Gate:
     def collect_used(self) -> set[str]:
         used, self._used = self._used, set()
         return used
-
-
-class Engine(Protocol):
-    """Carries calls between the network and handlers."""
-
-    async def start(self) -> int:
-        """Bind and serve; return the port."""
-
-    async def stop(self, grace_s: float) -> None:
-        """Stop accepting calls, give current ones `grace_s`, then end them with UNAVAILABLE or CANCELLED."""

@@ -28,8 +28,6 @@ def server_options(conf: Configuration, role: str, tls: Tls | None = None) -> Se
         inbound_message_bytes_max=min(conf.size_bytes(f"{prefix}.max.inbound.message.size"), INT32_MAX),
         keepalive_time_ms=min(conf.duration_ms(f"{prefix}.keepalive.time"), INT32_MAX),
         keepalive_timeout_ms=min(conf.duration_ms(f"{prefix}.keepalive.timeout"), INT32_MAX),
-        # A ping may arrive a little early; the official limit is 30 s for clients that ping every 30 s.
-        permitted_ping_interval_ms=min(conf.duration_ms(f"{prefix}.permit.keepalive.time") // 3, INT32_MAX),
         pool_bytes=pool_bytes,
         tls=tls,
         is_fair=conf.boolean(call_shares.PROPERTY),

@@ -253,7 +253,7 @@ class SaslService:
 
 
 class _Messages:
-    """The further messages of a login. A read that has begun is kept, since grpcio cannot take one back."""
+    """The further messages of a login. A read that has begun is kept, so that a wait can end without losing it."""
 
     def __init__(self, requests: AsyncIterator[Any]) -> None:
         self._requests = requests

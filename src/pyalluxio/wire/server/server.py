@@ -1,8 +1,7 @@
-"""A gRPC server for a table of handlers, on one of two engines.
+"""A gRPC server for a table of handlers.
 
-`asyncio` (`http2`) is the default, and the only one that keeps to a `Budget` for the memory of all calls. `grpcio`
-limits each message, and the connections. Both serve TLS, both pass their calls to the same `Dispatcher`, and the tests
-of the wire run on both. Python clients make their unary calls on links, see `direct_port.py`.
+Its engine is `http2`, which passes the calls to a `Dispatcher`. Python clients make their unary calls on links, see
+`direct_port.py`.
 """
 
 from __future__ import annotations
@@ -13,30 +12,27 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from pyalluxio.concurrency.background import BackgroundTasks
-from pyalluxio.errors import ConfigurationError, PermissionDenied
+from pyalluxio.errors import ConfigurationError
 from pyalluxio.fairness.turns import Turns
 from pyalluxio.wire.auth.callers import Caller
 from pyalluxio.wire.auth.sasl import ChannelRegistry
 from pyalluxio.wire.budget import Budget
 from pyalluxio.wire.links.call_frames import Offer
-from pyalluxio.wire.server import admission, sasl_service
+from pyalluxio.wire.server import sasl_service
 from pyalluxio.wire.server.access import NODE, Access, rule_of
 from pyalluxio.wire.server.call_shares import CallShares
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.wire.server.direct_port import DirectPort
 from pyalluxio.wire.server.dispatcher import Dispatcher, Fatal
-from pyalluxio.wire.server.engine import Engine, Gate, Grace, ServerOptions
+from pyalluxio.wire.server.engine import Gate, ServerOptions
 from pyalluxio.wire.server.first_bytes import TakeLink
-from pyalluxio.wire.server.handlers import Call, Handler, checked, handlers_of
+from pyalluxio.wire.server.handlers import Handler, handlers_of
+from pyalluxio.wire.server.http2.engine import AsyncioEngine
 from pyalluxio.wire.server.read_port import Answer, ReadPort
 from pyalluxio.wire.server.sasl_service import STALE_AFTER_S, Authenticator, SaslService, SharedLogins
 
 log = logging.getLogger(__name__)
 
-ASYNCIO = "asyncio"
-GRPCIO = "grpcio"
-# Another name for ASYNCIO, which configuration files of version 0.2 may contain.
-NATIVE = "native"
 STALE_CHECK_INTERVAL_S = 3600.0
 BUDGET_TICK_S = 1.0
 
@@ -54,7 +50,6 @@ class Server:
         handlers: Sequence[Handler],
         *,
         authenticator: Authenticator | None = None,
-        engine: str = ASYNCIO,
         options: ServerOptions | None = None,
         on_fatal: Fatal = None,
         times: CallTimes | None = None,
@@ -70,7 +65,7 @@ class Server:
         shared_logins  those of other processes on the same port
         access       enforces the rules of the RPCs in secure mode; without it, no caller is a superuser
         pass_link    gets the links that arrive here, if another process on the same port serves them
-        keep_silent  by default a silent peer is dropped at once, as always with `grpcio`
+        keep_silent  by default a silent peer is dropped at once
         """
         self._take_link = pass_link
         self._direct_port = direct_port
@@ -90,12 +85,11 @@ class Server:
         self._sasl: SaslService | None = None
         self._access = access or Access()
         self._handlers = self._access.enforced(handlers) if self.authenticator.is_secure else list(handlers)
-        self._engine_name = engine
         self._on_fatal = on_fatal
         self._times = times or CallTimes()
         of_nodes = (handler.method.path for handler in handlers if rule_of(handler.method) is NODE)
         self.shares = CallShares(Turns(self._times.waited), of_nodes) if self._options.is_fair else None
-        self._engine: Engine | None = None
+        self._engine: AsyncioEngine | None = None
         self._upkeep = BackgroundTasks()
 
     async def start(self) -> None:
@@ -106,12 +100,6 @@ class Server:
         if self.authenticator.is_enabled:
             self._sasl = SaslService(self.authenticator, self.registry, self._shared_logins)
             self._handlers += handlers_of(sasl_service.SERVICE, self._sasl, authenticated=False)
-        if self._engine_name == GRPCIO:
-            # It has no `Listener`. A call that needs a login was admitted with that.
-            self._handlers = [
-                each if each.authenticated and self._sasl is not None else checked(each, _require_admitted)
-                for each in self._handlers
-            ]
         address = f"{self._host}:{self._requested_port}"
         dispatcher = self._dispatcher = Dispatcher(
             self._handlers,
@@ -124,9 +112,7 @@ class Server:
         if self._direct_port is not None and self._sasl is not None:
             self.direct = DirectPort(dispatcher, self._gate, self._options, self.budget)
             self._take_link = self.direct.adopt
-        engine = build_engine(
-            self._engine_name, address, dispatcher, self._options, self.budget, self._grace, self._take_link
-        )
+        engine = AsyncioEngine(address, dispatcher, self._options, self.budget, self._grace, self._take_link)
         try:
             self.port = await engine.start()
         except (RuntimeError, OSError) as error:
@@ -155,9 +141,8 @@ class Server:
         return self.reads
 
     async def _offer_links(self, direct: DirectPort) -> None:
-        """Offer links on the RPC port. They get a second port if it is configured, or if grpcio owns the first."""
-        can_share = self._engine_name != GRPCIO
-        wants_second = bool(self._direct_port) or not can_share
+        """Offer links on the RPC port. They get a second port if it is configured."""
+        wants_second = bool(self._direct_port)
         # Clients up to version 0.4 begin a direct link with the handshake of TLS, which looks like that of gRPC.
         listens = wants_second or self._options.tls is not None
         try:
@@ -169,7 +154,7 @@ class Server:
             second = await direct.start(self._host, None)
         if wants_second and second:
             self.announce(Offer(second, direct.secret, self.port))
-        elif can_share:
+        else:
             self.announce(Offer(self.port, direct.secret, self.port, legacy_port=second))
 
     async def stop(self, grace_s: float = 1.0) -> None:
@@ -214,30 +199,3 @@ class Server:
                 self.registry.touch(channel_id, now_s)
             for channel_id in self.registry.stale(now_s, STALE_AFTER_S):
                 self.registry.forget(channel_id)
-
-
-async def _require_admitted(request: object, call: Call) -> None:
-    assert call.caller is not None, "each call of a port has one"
-    if refusal := admission.OF_THIS_PROCESS.refusal_of_peer(call.caller.peer()):
-        raise PermissionDenied(refusal)
-
-
-def build_engine(
-    name: str,
-    address: str,
-    dispatcher: Dispatcher,
-    options: ServerOptions,
-    budget: Budget,
-    grace: Grace,
-    take_link: TakeLink | None,
-) -> Engine:
-    """Return the engine `name`."""
-    if name in (ASYNCIO, NATIVE):
-        from pyalluxio.wire.server.http2.engine import AsyncioEngine
-
-        return AsyncioEngine(address, dispatcher, options, budget, grace, take_link)
-    if name == GRPCIO:
-        from pyalluxio.wire.server.grpcio_engine import GrpcioEngine
-
-        return GrpcioEngine(address, dispatcher, options)
-    raise ConfigurationError(f"There is no RPC engine {name!r}; use {ASYNCIO!r} or {GRPCIO!r}.")

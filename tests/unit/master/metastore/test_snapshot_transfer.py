@@ -39,7 +39,7 @@ CHUNK_BYTES = 16 << 10
 class Member:
     """A master that does nothing but keep a state and serve snapshots of it."""
 
-    def __init__(self, folder: Path, *, leads: bool = False, engine: str = "grpcio") -> None:
+    def __init__(self, folder: Path, *, leads: bool = False) -> None:
         self.state = DurableState(folder)
         self.store = self.state.open()
         self.applied = Index(-1)
@@ -57,7 +57,7 @@ class Member:
             leads=lambda: self.leads,
             chunk_bytes=CHUNK_BYTES,
         )
-        self.server = Server("127.0.0.1", 0, handlers_of(SERVICE, self), engine=engine)
+        self.server = Server("127.0.0.1", 0, handlers_of(SERVICE, self))
 
     async def request_latest_snapshot_info(self, request: Any, call: Call) -> pb.SnapshotMetadata:
         return await self.service.request_latest_snapshot_info(request, call)
@@ -93,9 +93,9 @@ class Member:
 
 
 @asynccontextmanager
-async def members(tmp_path: Path, count: int, engine: str = "grpcio") -> AsyncIterator[list[Member]]:
+async def members(tmp_path: Path, count: int) -> AsyncIterator[list[Member]]:
     """Run `count` members; the first one leads."""
-    running = [Member(tmp_path / f"m{number}", leads=number == 0, engine=engine) for number in range(count)]
+    running = [Member(tmp_path / f"m{number}", leads=number == 0) for number in range(count)]
     for member in running:
         await member.server.start()
     try:
@@ -126,13 +126,10 @@ def blocks(snapshot: Snapshot) -> int:
     return count
 
 
-@pytest.mark.parametrize("engine", ["grpcio", "asyncio"])
-async def test_snapshot_arrives_over_several_answers(
-    engine: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_snapshot_arrives_over_several_answers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A state of gigabytes is sent in bounded answers, whatever the engine does with what is not taken."""
     monkeypatch.setattr(snapshot_service, "ANSWER_BYTES_MAX", 64 << 10)
-    async with members(tmp_path, 1, engine) as (sender,):
+    async with members(tmp_path, 1) as (sender,):
         sender.write_up_to(12, text_bytes=400_000)
         taken = sender.take()
         async with fetching(tmp_path, [sender.address]) as (own, fetch):

@@ -15,7 +15,7 @@ from pyalluxio.master.persist.persistence import OwnTask
 from pyalluxio.ufs.interface import CreateOptions, UfsWriter
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.server.handlers import handlers_of
-from pyalluxio.wire.server.server import GRPCIO, Server
+from pyalluxio.wire.server.server import Server
 from tests.support.client.small_cluster import WORKER, SmallWorker
 from tests.support.master.master_harness import MemoryStorage
 
@@ -40,7 +40,7 @@ async def copier(
     """Run the workers; each holds what is in its `blocks`."""
     async with AsyncExitStack() as stack:
         for worker in workers:
-            server = Server("127.0.0.1", 0, handlers_of(WORKER, worker), engine=GRPCIO)
+            server = Server("127.0.0.1", 0, handlers_of(WORKER, worker))
             await server.start()
             stack.push_async_callback(server.stop, 0.1)
             worker.port = server.port

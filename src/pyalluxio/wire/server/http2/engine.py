@@ -85,6 +85,7 @@ class AsyncioEngine:
         self._listener: Listener | None = None
 
     async def start(self) -> int:
+        """Bind and serve; return the port."""
         client = partial(_Client if self.contexts is None else _TlsClient, self, asyncio.get_running_loop())
         self._listener = Listener(
             listening_sockets(self._address, shares_port=self.options.shares_port),
@@ -97,6 +98,7 @@ class AsyncioEngine:
         return self._listener.port
 
     async def stop(self, grace_s: float) -> None:
+        """Stop accepting calls, give current ones `grace_s`, then end them with UNAVAILABLE or CANCELLED."""
         self.is_stopping = True
         loop = asyncio.get_running_loop()
         end_s = loop.time() + grace_s
