@@ -132,7 +132,7 @@ class Context:
         self.chance = chance or retry.JITTER
         self.no_short_circuit: set[WorkerAddress] = set()
         self.no_local_writes: set[WorkerAddress] = set()  # workers of a secure cluster
-        self.only_streams: set[WorkerAddress] = set()  # workers without PutBlock and GetBlock
+        self.only_streams: set[WorkerAddress] = set()  # workers without PutBlock
         self._worker_options = worker_options._replace(on_unlinked=partial(_report_unlinked, ref(self)))
         self._channels: dict[str, Channel] = {}
         self.workers_known: list[WorkerInfo] = []

@@ -20,9 +20,7 @@ import pytest
 from pyalluxio.client.read.block_reader import (
     LocalBlockReader,
     ReadRange,
-    RemoteBlockReader,
     UfsBlock,
-    get_block,
 )
 from pyalluxio.client.write.block_writer import (
     LocalBlockWriter,
@@ -39,7 +37,6 @@ from pyalluxio.ids import BlockId
 from pyalluxio.wire.blocks import frames
 from pyalluxio.wire.blocks.buffers import HUGE_PAGES_FROM_BYTES, blank
 from pyalluxio.wire.blocks.checksums import ATTRIBUTE, FOLDER, PIECE_BYTES, SPAN_BYTES, Checksums, Mismatch
-from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.client.channel import Stream
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2
@@ -63,6 +60,7 @@ from tests.support.waiting import until
 from tests.support.worker.damage import flip
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 from tests.support.worker.local_blocks import adding_to
+from tests.support.worker.ranges import read_range
 
 A, B = BlockId(1 << 24), BlockId(2 << 24)
 CONTENT = random.Random(43).randbytes(5 * SPAN_BYTES + 1234)
@@ -152,7 +150,7 @@ def test_exactly_the_reads_of_a_damaged_piece_fail(tmp_path: Path, seed: int) ->
 
 @pytest.mark.parametrize("is_lent", [False, True])
 async def test_readers_do_not_notice_damage_that_the_storage_can_mend(workers: Workers, is_lent: bool) -> None:
-    """Streams, positioned reads and GetBlock each have their own way to the file; no whole block is fetched."""
+    """Streams, positioned reads and summed ranges each have their own way to the file; no whole block is fetched."""
     worker = await workers.add(is_lent=is_lent)
     workers.persist()
     path = worker.folder / str(A)
@@ -162,7 +160,7 @@ async def test_readers_do_not_notice_damage_that_the_storage_can_mend(workers: W
     flip(path, 200_000)
     assert await worker.read_block(A, 199_000, 4096) == CONTENT[199_000:203_096]
     flip(path, 300_000)
-    assert await get_block(worker.channel, ReadRange(A, 299_999, 2), 30) == CONTENT[299_999:300_001]
+    assert await read_range(worker.channel, ReadRange(A, 299_999, 2)) == CONTENT[299_999:300_001]
     assert path.read_bytes() == CONTENT
     assert counts(worker) == (4, 4)
     first_two_bytes = 3 * SPAN_BYTES + PIECE_BYTES  # one step of a read found both, so one request fetched them
@@ -408,39 +406,20 @@ async def test_a_remote_reader_refuses_chunks_that_change_on_their_way(
     edges = [0, 5, PIECE_BYTES, SPAN_BYTES, 2 * SPAN_BYTES + PIECE_BYTES, 4 * SPAN_BYTES + 1, len(CONTENT)]
     ranges = [ReadRange(A, begin, end - begin, chunk_bytes=2 * SPAN_BYTES) for begin, end in combinations(edges, 2)]
     ranges.append(ReadRange(B, 7, 1000, stored))
-    small = [what for what in ranges if what.length <= SMALL_BLOCK_BYTES_MAX]
-
-    async def streamed(what: ReadRange) -> bytes:
-        reader, data = await RemoteBlockReader.open(worker.channel, what, 30), b""
-        while chunk := await reader.next_chunk():
-            data += chunk
-        await reader.close()
-        return data
 
     for what in ranges:
-        assert await streamed(what) == CONTENT[what.offset :][: what.length]
-    for what in small:
-        assert await get_block(worker.channel, what, 30) == CONTENT[what.offset :][: what.length]
+        assert await read_range(worker.channel, what) == CONTENT[what.offset :][: what.length]
 
-    read, unary = Stream.read, worker.channel.unary
+    read = Stream.read
 
     async def damaging_chunks(stream: Any) -> Any:
         frame = await read(stream)
         return frame[:-9] + bytes([frame[-9] ^ 1]) + frame[-8:] if isinstance(frame, bytes) else frame
 
-    async def damaging(rpc: Any, request: Any, timeout_s: float) -> Any:
-        response = await unary(rpc, request, timeout_s)
-        response.chunk.data = response.chunk.data[::-1]
-        return response
-
     monkeypatch.setattr(Stream, "read", damaging_chunks)
-    monkeypatch.setattr(worker.channel, "unary", damaging)
     for what in ranges:
         with pytest.raises(Unavailable, match="damaged on their way"):
-            await streamed(what)
-    for what in small:
-        with pytest.raises(Unavailable, match="damaged on their way"):
-            await get_block(worker.channel, what, 30)
+            await read_range(worker.channel, what)
 
 
 @pytest.mark.skipif(not Path("/sys/kernel/mm/transparent_hugepage").exists(), reason="the kernel has no huge pages")

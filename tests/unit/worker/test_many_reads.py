@@ -10,20 +10,21 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.read.block_reader import ReadRange, UfsBlock, get_block
+from pyalluxio.client.read.block_reader import ReadRange, UfsBlock
 from pyalluxio.errors import InvalidArgument, NotFound
 from pyalluxio.ids import BlockId
+from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, BATCH_BLOCKS_MAX, SMALL_BLOCKS
 from pyalluxio.wire.gen import small_block_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.rpc import fetched_ahead
-from pyalluxio.worker.rpc.sending import small_range
 from pyalluxio.worker.store.passes import Passes
 from pyalluxio.worker.store.policy import Policy
 from pyalluxio.worker.ufs import budget, memory_fetch
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.worker.ranges import read_range
 
 SIZE = 100
 COUNTED_BYTES = SIZE + memory_fetch.OVERHEAD_BYTES
@@ -63,9 +64,9 @@ async def test_every_kind_of_read_takes_what_was_fetched_ahead(tmp_path: Path, i
         await call(worker, "FetchAhead", whole(1, str(stored), 10))
         assert await worker.read_block(1, 0, 4, ufs_path=str(stored), block_size=10) == b"0123"
         stored.unlink()
-        assert await get_block(worker.channel, whole(1, str(stored), 10), 30) == b"0123456789"
+        assert await read_range(worker.channel, whole(1, str(stored), 10)) == b"0123456789"
         with pytest.raises(NotFound):
-            await get_block(worker.channel, whole(1, str(stored), 10), 30)  # it has left the memory
+            await read_range(worker.channel, whole(1, str(stored), 10))  # it has left the memory
 
 
 @pytest.mark.parametrize("is_lent", [False, True])
@@ -77,11 +78,11 @@ async def test_a_read_of_a_part_can_be_the_hint_for_its_block(tmp_path: Path, is
         await worker.write_block(3, b"0123456789")
         small, large = whole(1, str(stored), 10), whole(2, str(stored), long)
         for what in (small, large, ReadRange(3, 0, 10)):
-            assert await get_block(worker.channel, what._replace(offset=7, length=3, fetches_whole=True), 30) == b"789"
+            assert await read_range(worker.channel, what._replace(offset=7, length=3, fetches_whole=True)) == b"789"
         stored.unlink()
-        assert await get_block(worker.channel, small._replace(length=7), 30) == b"0123456"
+        assert await read_range(worker.channel, small._replace(length=7)) == b"0123456"
         with pytest.raises(NotFound):
-            await get_block(worker.channel, large._replace(length=7), 30)
+            await read_range(worker.channel, large._replace(length=7))
 
 
 @pytest.mark.parametrize("is_lent", [False, True])
@@ -109,9 +110,9 @@ async def test_ranges_are_fetched_into_the_cache(tmp_path: Path, is_lent: bool) 
         )
         cached = ReadRange(1, quarter, quarter, place)
         assert worker.blocks.store.partial(BlockId(1)).length_bytes == quarter
-        assert await get_block(worker.channel, cached, 30) == content[:quarter]
+        assert await read_range(worker.channel, cached) == content[:quarter]
         stored.unlink()
-        assert await get_block(worker.channel, cached, 30) == content[:quarter]
+        assert await read_range(worker.channel, cached) == content[:quarter]
 
 
 def test_a_fetch_ahead_and_its_reads_are_one_use() -> None:
@@ -143,7 +144,14 @@ class Storage:
         await until(lambda: not self.ahead._hint_count if self.answers.is_set() else self.reads)
 
     async def read(self, block_id: int, path: str = "s3://bucket/file") -> None:
-        assert len(await small_range(whole(block_id, path).message(), self.ahead.opened)) > SIZE
+        await self.read_part(whole(block_id, path))
+
+    async def read_part(self, what: ReadRange) -> None:
+        data = b""
+        async with self.ahead.opened(what.message()) as source:
+            while response := await source.response(what.length, is_summed=True):
+                data += data_and_checksum(response)[0]
+        assert len(data) == what.length
 
 
 @pytest.fixture
@@ -222,7 +230,7 @@ async def test_blocks_that_reads_have_hinted_stay_for_them_and_give_way(
     for block_id in range(1, 11):
         for step, offset in enumerate((0, 0, 30, 30, 60)):
             part = whole(block_id)._replace(offset=offset, length=30, fetches_whole=not step)
-            assert len(await small_range(part.message(), storage.ahead.opened)) > 30
+            await storage.read_part(part)
     await storage.hint(101)
     for block_id in (100, 101):
         await storage.read(block_id)
@@ -256,6 +264,6 @@ async def test_a_hint_fetches_the_ranges_of_a_block_at_once_and_counts_for_its_r
     storage.answers.set()
     await until(lambda: worker.committed == {1: SIZE})
     counted = worker.metrics.values()
-    assert await get_block(worker.channel, block, 30) == content
+    assert await read_range(worker.channel, block) == content
     assert (worker.metrics.values(), storage.held_count) == (counted, 0)
     assert await worker.read_block(1, 0, SIZE) == content

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.read.block_reader import ReadRange, UfsBlock, get_block
+from pyalluxio.client.read.block_reader import ReadRange, UfsBlock
 from pyalluxio.errors import OutOfRange
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -23,6 +23,7 @@ from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 from tests.support.worker.local_blocks import adding_to
+from tests.support.worker.ranges import read_range
 
 CONTENT = bytes(range(250)) * 4
 A, B = BlockId(1 << 24), BlockId((1 << 24) + 1)
@@ -45,7 +46,7 @@ class Site:
 
     async def read(self, block_id: int = A, offset: int = 0, length: int = 1000, *, no_cache: bool = False) -> bytes:
         stored = UfsBlock(str(self.worker.ufs / "file"), 0, len(CONTENT), MOUNT_ID, no_cache)
-        return await get_block(self.worker.channel, ReadRange(block_id, offset, length, stored), 30)
+        return await read_range(self.worker.channel, ReadRange(block_id, offset, length, stored))
 
     def hold(self, block_id: BlockId = A) -> bool:
         """Do what follows the return of a ticket."""
@@ -100,11 +101,11 @@ async def test_the_master_is_asked_only_for_another_version_than_the_client_s(si
     opened = (await site.worker.files.known_file(0)).content_hash or ""
     stored = UfsBlock(str(site.worker.ufs / "file"), 0, len(CONTENT), MOUNT_ID, no_cache=True, content_hash=opened)
     site.worker.files.calls.clear()
-    assert await get_block(site.worker.channel, ReadRange(A, 0, len(CONTENT), stored), 30) == CONTENT
+    assert await read_range(site.worker.channel, ReadRange(A, 0, len(CONTENT), stored)) == CONTENT
     assert not site.worker.files.calls
     (site.worker.ufs / "file").write_bytes(CONTENT * 2)
     with pytest.raises(OutOfRange):
-        await get_block(site.worker.channel, ReadRange(A, 0, len(CONTENT), stored), 30)
+        await read_range(site.worker.channel, ReadRange(A, 0, len(CONTENT), stored))
     assert "resync" in site.worker.files.calls
 
 

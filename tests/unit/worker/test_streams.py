@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from pyalluxio.client.read.block_reader import ReadRange, UfsBlock, get_block
+from pyalluxio.client.read.block_reader import ReadRange, UfsBlock
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, put_file
 from pyalluxio.errors import (
     AlluxioError,
@@ -32,6 +32,7 @@ from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
 from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.worker.ranges import read_range
 
 A, B = block_id(1, 0), block_id(1, 1)
 DATA = bytes(range(256)) * 10_000  # 2.56 MB: several chunks, none of them equal to its neighbour's
@@ -252,25 +253,24 @@ def ufs_file(worker: WorkerUnderTest, data: bytes) -> str:
     return f"{worker.ufs}/file"
 
 
-async def test_a_small_range_comes_in_one_call(worker: WorkerUnderTest) -> None:
-    """As from a stream: a block that was evicted meanwhile is read from the under storage, and cached again."""
+async def test_a_small_range_is_read_without_a_link(worker: WorkerUnderTest) -> None:
+    """A block that was evicted meanwhile is read from the under storage, and cached again."""
     await worker.write_block(A, DATA)
     stored = UfsBlock(ufs_file(worker, b"head" + DATA[:1000]), 4, 1000, MOUNT_ID, no_cache=False)
     for what, expected in (
         (ReadRange(A, 7, SMALL_BLOCK_BYTES_MAX), DATA[7 : 7 + SMALL_BLOCK_BYTES_MAX]),
         (ReadRange(B, 0, 1000, stored), DATA[:1000]),
     ):
-        assert await get_block(worker.channel, what, 30) == expected
-    await until(lambda: worker.committed == {A: len(DATA), B: 1000})  # the reply does not wait for that
+        assert await read_range(worker.channel, what) == expected
+    await until(lambda: worker.committed == {A: len(DATA), B: 1000})
     for what, error, words in (
         (ReadRange(A, len(DATA) - 5, 10), OutOfRange, f"ended at byte {len(DATA)}"),
         (ReadRange(A, len(DATA), 10), OutOfRange, f"ended at byte {len(DATA)}"),
-        (ReadRange(A, 0, SMALL_BLOCK_BYTES_MAX + 1), InvalidArgument, "use ReadBlock"),
         (ReadRange(A, -1, 10), InvalidArgument, "offset -1"),
         (ReadRange(B + 1, 0, 10), NotFound, "is not on this worker"),
     ):
         with pytest.raises(error, match=words):
-            await get_block(worker.channel, what, 30)
+            await read_range(worker.channel, what)
     assert await worker.blocks.remove(A, timeout_s=5), "no lock is left"
 
 

@@ -1,4 +1,4 @@
-"""The gRPC calls that read one block: OpenLocalBlock for its file, and GetBlock and ReadBlock if there is no read link.
+"""The gRPC calls that read one block: OpenLocalBlock for its file, and ReadBlock if there is no read link.
 
 A remote stream: the first request names block, offset and length; the worker answers with chunks and waits once too
 many are not acknowledged; the client half-closes when it has enough, and the worker then ends the call with OK.
@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from pyalluxio.errors import (
     AlluxioError,
     BlockDoesNotExist,
-    Cancelled,
     DeadlineExceeded,
     OutOfRange,
     Status,
@@ -113,24 +112,6 @@ class ReadRange(NamedTuple):
                 self.ufs.message() if self.ufs is not None else dataserver_protocol_pb2.OpenUfsBlockOptions()
             ),
         )
-
-
-async def get_block(channel: Channel, what: ReadRange, timeout_s: float) -> bytes:
-    """Return a small range of a block with one call.
-
-    Raises:   OutOfRange: the block is shorter.  Unimplemented: the worker is an official or an older one.
-              Unavailable: the bytes were damaged on their way.
-    """
-    try:
-        response = await channel.unary(method(SMALL_BLOCKS, "GetBlock"), what.message(), timeout_s)
-    except Cancelled as error:  # the worker has stopped
-        raise Unavailable(str(error)) from error
-    data: bytes = response.chunk.data
-    if response.HasField("chunkChecksum"):
-        _require_intact(what, what.offset, data, response.chunkChecksum)
-    if len(data) != what.length:
-        raise ended_early(what, what.offset + len(data))
-    return data
 
 
 async def fetch_ahead(channel: Channel, ranges: list[ReadRange], timeout_s: float, *, into_cache: bool = False) -> None:

@@ -14,7 +14,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from pyalluxio.client.policy import Source, SourceKind
+from pyalluxio.client.policy import Source
 from pyalluxio.client.read.block_folders import BlockFolders
 from pyalluxio.client.read.block_reader import (
     CLOSE_TIMEOUT_S,
@@ -23,13 +23,10 @@ from pyalluxio.client.read.block_reader import (
     RemoteBlockReader,
     damaged_on_the_way,
     ended_early,
-    get_block,
 )
-from pyalluxio.errors import AlluxioError, Cancelled, InvariantViolated, Status, Unavailable, Unimplemented
+from pyalluxio.errors import AlluxioError, Cancelled, InvariantViolated, Status, Unavailable
 from pyalluxio.obs.request_id import current_id, new_id
-from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.blocks.read_frames import BLOCK, CHECKED, DATA_BYTES_MAX, request
-from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.links.read_link import Damaged, LinkFailed, ReadLink
 
 if TYPE_CHECKING:
@@ -95,9 +92,7 @@ class BlockSource(ABC):
 
 
 class Workers(Protocol):
-    """The connections to workers. `only_streams` remembers those that lack GetBlock: official and older ones."""
-
-    only_streams: set[WorkerAddress]
+    """The connections to workers."""
 
     def channel(self, address: WorkerAddress) -> Channel: ...
 
@@ -108,8 +103,7 @@ class WorkerSource(BlockSource):
     That is one request on a read link. If the link breaks or delivers damaged bytes, the rest is requested once more,
     and the worker then verifies and mends what it sends.
 
-    Without a link it is a ReadBlock stream, or one GetBlock call for a small range that needs no commit. A stream
-    would about double the client's CPU time for that, and clients on Windows or behind a proxy never have links.
+    Without a link it is a ReadBlock stream.
     """
 
     def __init__(
@@ -121,12 +115,10 @@ class WorkerSource(BlockSource):
         self._workers = workers
         self._timeout_s = timeout_s
         self.watch = watch
-        self.is_ahead = False  # then `open` must not wait for the bytes, as GetBlock does
         self._step = FIRST
         self._link: ReadLink | None = None
         self._flags = self._received_bytes = 0  # of its request
         self._stream: RemoteBlockReader | None = None
-        self._reply = NOTHING  # of GetBlock
 
     @property
     def is_streaming(self) -> bool:
@@ -142,7 +134,8 @@ class WorkerSource(BlockSource):
                 link = self._link = await channel.read_link()
         self.fills_buffers = link is not None
         if link is None:
-            await self._call(channel, rest)
+            with self.watch(CONNECT, 0):
+                self._stream = await RemoteBlockReader.open(channel, rest, self._timeout_s)
             return
         link.timeout_s, name = self._timeout_s, (current_id() or new_id()).encode()
         subject = rest.message().SerializeToString()
@@ -150,21 +143,6 @@ class WorkerSource(BlockSource):
             await link.ask(request(BLOCK, self._flags, rest.block_id, rest.offset, rest.length, subject, name))
         except LinkFailed as failure:
             await self._ask_again(failure)
-
-    async def _call(self, channel: Channel, what: ReadRange) -> None:
-        workers, address = self._workers, self.place.address
-        is_small = what.length <= SMALL_BLOCK_BYTES_MAX and (
-            self.place.kind is not SourceKind.UFS or _is_part(what) or _is_whole_in_bucket(what)
-        )
-        if is_small and not self.is_ahead and address not in workers.only_streams:
-            try:
-                with self.watch(FIRST, what.length):
-                    self._reply = memoryview(await get_block(channel, what, self._timeout_s))
-                    return
-            except Unimplemented:
-                workers.only_streams.add(address)
-        with self.watch(CONNECT, 0):
-            self._stream = await RemoteBlockReader.open(channel, what, self._timeout_s)
 
     async def _ask_again(self, failure: LinkFailed) -> None:
         self._release_link()
@@ -179,10 +157,7 @@ class WorkerSource(BlockSource):
             view = memoryview(bytearray(min(self.what.length - self._received_bytes, DATA_BYTES_MAX)))
             if count := await self.read_into(view):
                 return view[:count]
-        if self._stream is None:
-            reply, self._reply = self._reply, NOTHING
-            return reply
-        if self._stream.is_complete:
+        if self._stream is None or self._stream.is_complete:
             return NOTHING
         with self._next_wait():
             return await self._stream.next_chunk() or NOTHING
@@ -229,14 +204,6 @@ class WorkerSource(BlockSource):
         link, self._link = self._link, None
         if link is not None:
             link.release()
-
-
-def _is_part(what: ReadRange) -> bool:
-    return what.ufs is not None and bool(what.ufs.ufs_path) and what.length < what.ufs.block_size
-
-
-def _is_whole_in_bucket(what: ReadRange) -> bool:
-    return what.ufs is not None and what.length == what.ufs.block_size and is_bucket(what.ufs.ufs_path)
 
 
 # --- a file on this host ----------------------------------------------------------------------------------------------

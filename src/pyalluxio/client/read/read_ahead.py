@@ -347,7 +347,6 @@ class Stream:
             try:
                 if not is_cold(source := await sources.choose(read)):
                     return
-                source.is_ahead = True
                 await read.open_only(source)
             except AlluxioError:  # the read that needs these bytes fails over, or raises it
                 return

@@ -40,7 +40,6 @@ class ServerReads:
     def __init__(self, options: ChannelOptions) -> None:
         self._options = options
         self._channels: dict[WorkerAddress, Channel] = {}
-        self.only_streams: set[WorkerAddress] = set()
         self.have_failed: set[WorkerAddress] = set()
 
     async def copy(self, block: BlockPlaces, ufs: Ufs | None, writer: UfsWriter) -> None:

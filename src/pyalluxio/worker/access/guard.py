@@ -80,7 +80,6 @@ class Guard:
         wrappers: dict[str, Callable[..., Any]] = {
             **{name: partial(_checked, check) for name, check in unary.items()},
             "CreateLocalBlock": self._create_local_block,
-            "GetBlock": self._get_block,
             "OpenLocalBlock": self._open_local_block,
             "ReadBlock": self._read_block,
             "WriteBlock": self._write_block,
@@ -141,11 +140,6 @@ class Guard:
         return (
             math.inf if identity.is_node else self._rights.known_until_s(identity, file_id_of_block(block_id), signed)
         )
-
-    def _get_block(self, function: Function, request: Any, call: Call) -> Any:
-        if self._passes_at_once(request, call.identity):
-            return function(request, call)
-        return _after(self.check_read, function, request, call)
 
     def _read_block(self, function: Function, requests: AsyncIterator[Any], call: Call) -> Any:
         async def check_first(request: Any) -> Any:

@@ -22,7 +22,7 @@ from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.fetched_ahead import FetchedAhead
 from pyalluxio.worker.rpc.owner_relay import OwnerRelay
-from pyalluxio.worker.rpc.sending import FileRange, Source, small_range
+from pyalluxio.worker.rpc.sending import FileRange, Source
 from pyalluxio.worker.rpc.stream_calls import MIGRATE
 from pyalluxio.worker.store.heat import Heat
 from pyalluxio.worker.ufs.fetches import Fetches
@@ -34,7 +34,7 @@ log = logging.getLogger(__name__)
 
 
 class ReadStreams:
-    """Opens the sources of ReadBlock, and handles GetBlock and FetchAhead."""
+    """Opens the sources of ReadBlock, and handles FetchAhead."""
 
     def __init__(
         self,
@@ -53,9 +53,6 @@ class ReadStreams:
         self.chunk_bytes_max = chunk_bytes_max
         self.fetches = fetches
         self.ahead = FetchedAhead(self.fetches, self._opened, relay.spares.was_spare if relay else lambda _: False)
-
-    async def get_block(self, request: Any, call: Any) -> bytes:
-        return await small_range(request, self.opened)
 
     async def fetch_ahead(self, request: Any, call: Any) -> Any:
         return await self.ahead.fetch_ahead(request)

@@ -1,4 +1,4 @@
-"""The stream of ReadBlock, and the single reply of GetBlock, whatever the source of their bytes.
+"""The stream of ReadBlock, whatever the source of its bytes.
 
 Rules of the stream (client = official or Python):
 
@@ -20,9 +20,8 @@ from typing import Any, Protocol
 from pyalluxio.errors import AlluxioError, InvalidArgument
 from pyalluxio.wire.blocks.checksums import crc32c
 from pyalluxio.wire.blocks.frames import data_and_checksum
-from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.worker.disk.block_io import ReadFile, response_with
+from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
 
 CHUNK_BYTES_DEFAULT = 1 << 20
@@ -100,26 +99,6 @@ async def send_block(
     finally:
         if client_is_done is not None:
             client_is_done.cancel()
-
-
-async def small_range(request: Any, opened: Callable[[Any], AbstractAsyncContextManager[Source]]) -> bytes:
-    """Return one ReadResponse with all bytes of a request, fewer at the end of the block.
-
-    It does not wait until a block from the under storage is cached.
-    """
-    check_request(request)
-    if request.length > SMALL_BLOCK_BYTES_MAX:
-        raise InvalidArgument(
-            f"GetBlock requests {request.length} bytes, more than {SMALL_BLOCK_BYTES_MAX}; use ReadBlock."
-        )
-    responses = []
-    async with opened(request) as source:
-        while response := await source.response(request.length, is_summed=request.wantsChunkChecksums):
-            responses.append(response)
-    if len(responses) == 1:
-        return responses[0]
-    data = b"".join(data_and_checksum(each)[0] for each in responses)
-    return response_with(data, is_summed=request.wantsChunkChecksums)
 
 
 def chunk_bytes(request: Any, chunk_bytes_max: int) -> int:

@@ -34,7 +34,6 @@ class BlockWorkerService:
     # The parts handle these directly.
     read_block: Callable[..., Any]
     write_block: Callable[..., Any]
-    get_block: Callable[..., Any]
     fetch_ahead: Callable[..., Any]
     put_block: Callable[..., Any]
     put_file: Callable[..., Any]
@@ -65,7 +64,6 @@ class BlockWorkerService:
         self._metrics = metrics
         self.read_block = read_block
         self.write_block = writes.write_block
-        self.get_block = reads.get_block
         self.fetch_ahead = reads.fetch_ahead
         self.put_block = writes.put_block
         self.put_file = writes.put_file
