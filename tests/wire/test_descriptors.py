@@ -119,7 +119,6 @@ ADDITIONS = {
         "partSha256": 10033,
         "copyOf": 10040,
         "isCarried": 10013,
-        "uploadsEarly": 10014,
         "pacedBytes": 10050,
     },
     "alluxio.grpc.block.CreateLocalBlockRequest": {
@@ -127,7 +126,6 @@ ADDITIONS = {
         "fileBytes": 10002,
         "refusedBytes": 10003,
         "checksums": 10004,
-        "uploadsEarly": 10005,
     },
     "alluxio.grpc.metric.ClientMetrics": {
         "pageCache": 10001,
@@ -380,8 +378,6 @@ ADDITIONS = {
         "isScattered": 10003,
         "overflowedBlockIds": 10004,
     },
-    "alluxio.grpc.file.GetFileInfoPRequest": {"wantsEarlyUfsPath": 10001},
-    "alluxio.grpc.file.GetFileInfoPResponse": {"earlyUfsPath": 10001},
     "alluxio.grpc.block.BlockHeartbeatPResponse": {
         "acknowledgedReport": 10001,
         "leads": 10002,

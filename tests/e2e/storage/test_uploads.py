@@ -93,7 +93,7 @@ def write_two_parts(front, file):
     wait_until(lambda: uploaded_bytes(front) == 16 * MB, 60, "the parts of an open file")
 
 
-@pytest.mark.parametrize("write_type", ["CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH"])
+@pytest.mark.parametrize("write_type", ["CACHE_THROUGH", "THROUGH"])
 def test_each_byte_travels_once_through_a_serving_process_before_the_close(front, write_type, monkeypatch):
     """Otherwise the network or one core of the worker limits a write, and the upload only begins at its end."""
     sent, write = [], LinkStream.write
@@ -130,21 +130,6 @@ def test_replicas_and_policies_hold_for_a_file_that_is_written_through(front):
     assert front.content("f") == front.fs.read_bytes(path) == DATA
 
 
-def test_a_local_writer_is_followed_too_but_bytes_that_were_damaged_meanwhile_are_not_stored(front):
-    """An unfinished block has no checksums yet, so only its commit can show what the early upload has read."""
-    with front.servers.file_system(**BLOCKS) as fs, fs.open(f"/{front.name}/f", "wb") as file:
-        file.write(DATA[: 3 * MB])
-        file.flush()
-        (block,) = (each for each in front.servers.folder.glob("*/tier/**/*-*") if each.stat().st_size == 3 * MB)
-        with block.open("r+b", buffering=0) as damaged:
-            damaged.write(b"wrong")
-            file.write(DATA[3 * MB :])
-            wait_until(lambda: uploaded_bytes(front) == 24 * MB, 60, "the parts of an open file")
-            os.pwrite(damaged.fileno(), DATA[:5], 0)
-    front.wait_for("f")
-    assert front.content("f") == DATA
-
-
 def test_a_file_in_a_temporary_folder_is_only_uploaded_under_its_final_name(front):
     """Checkpoints are published by a rename, and an upload cannot change its key."""
     front.fs.write_bytes(f"/{front.name}/tmp-7/f", DATA, write_type="ASYNC_THROUGH", recursive=True)
@@ -153,11 +138,10 @@ def test_a_file_in_a_temporary_folder_is_only_uploaded_under_its_final_name(fron
     assert {request.path for request in front.recorder.seen(is_part)} == {f"/{front.name}/step-7/f"}
 
 
-@pytest.mark.parametrize("write_type", ["CACHE_THROUGH", "ASYNC_THROUGH"])
-def test_a_discarded_file_leaves_the_old_version_and_no_parts(front, write_type):
+def test_a_discarded_file_leaves_the_old_version_and_no_parts(front):
     front.service.put(front.name, "f", b"old")
     front.fs.get_status(f"/{front.name}/f")
-    with pytest.raises(KeyError), front.fs.open(f"/{front.name}/f", "wb", write_type=write_type) as file:
+    with pytest.raises(KeyError), front.fs.open(f"/{front.name}/f", "wb") as file:
         write_two_parts(front, file)
         raise KeyError
     assert front.content("f") == b"old"

@@ -57,7 +57,6 @@ from pyalluxio.worker.disk.startup import Saved
 from pyalluxio.worker.hits import hit_log
 from pyalluxio.worker.leases import catalog, renewals, saved_catalog
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN
-from pyalluxio.worker.uploads import early_uploads
 from tests.sim import node
 from tests.sim.cluster.bucket import SCHEME
 from tests.sim.cluster.disks import SimThreads, WorkerDisk
@@ -126,7 +125,6 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (session, "os", StandIn(os, getpid=lambda: 1)),
         (listener, "_listeners", _SetOfProcess()),
         (read_links, "_ALL", set()),
-        (early_uploads, "START_BYTES", 100_000),  # files and parts are small here
         (read_links, "_links_max", lambda: read_links.LINKS_MAX),
         (open_files, "limit", lambda: 1 << 30),  # above all simulated descriptors
         *((kind, "__hash__", serial) for kind in (read_link.ReadLink, read_port.ReadLink, _Link, _Client)),

@@ -37,7 +37,6 @@ from pyalluxio.ufs import ConditionFailed
 from pyalluxio.ufs.objects.lost_replies import note_repetition
 from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX, overflowed_block_of
 from pyalluxio.worker.ufs import publishing
-from pyalluxio.worker.uploads.early_uploads import EarlyUploads
 from tests.sim.checker import Violation
 from tests.sim.cluster import bucket
 from tests.sim.cluster.checker import ADOPTED
@@ -793,29 +792,6 @@ def test_a_damaged_overflowed_block_is_neither_read_nor_persisted() -> None:
 
 
 # --- costs -----------------------------------------------------------------------------------------------------------
-
-
-def test_an_early_upload_ends_when_another_worker_has_stored_its_file() -> None:
-    """Its parts stayed for five minutes, and its worker kept asking the leader."""
-
-    async def take_elsewhere(*_: Any) -> tuple[None, int]:
-        return None, 0
-
-    async def script(cluster: Scripted, admin: Client) -> None:
-        data = cluster.new_version(900_000)
-        with (
-            changed((EarlyUploads, "take", take_elsewhere)),
-            admin.making(cluster.history.begin(PATH, "ASYNC_THROUGH", Content(data))),
-        ):
-            async with await admin.fs.create_file(PATH, write_type="ASYNC_THROUGH") as file:
-                await file.write(data)
-                await file.flush()
-                await until(lambda: cluster.bucket.transfers)
-            await admin.fs.persist(PATH, wait_s=60)
-        await asyncio.sleep(10)
-        assert not cluster.bucket.transfers
-
-    Scripted(script).run()
 
 
 def test_a_small_file_is_written_through_with_five_calls() -> None:

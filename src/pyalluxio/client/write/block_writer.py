@@ -51,13 +51,11 @@ class Space(NamedTuple):
     planned_bytes  its length if `file_bytes` is known, else what it probably will not exceed
     file_bytes     the length of its file, if that is known
     full_bytes     the block size of its file
-    uploads_early  it is the first one of a file that its worker should upload while it is being written
     """
 
     planned_bytes: int
     file_bytes: int | None = None
     full_bytes: int = sys.maxsize
-    uploads_early: bool = False
 
 
 class BlockWriter(Protocol):
@@ -257,7 +255,6 @@ def block_command(block_id: int, *, tier: int, medium: str, pin: bool, space: Sp
         pin_on_create=pin,
         space_to_reserve=space.planned_bytes,
         fileBytes=space.file_bytes,
-        uploadsEarly=space.uploads_early or None,
     )
 
 
@@ -326,7 +323,6 @@ class LocalBlockWriter:
             space_to_reserve=space.planned_bytes if space.file_bytes else min(space.planned_bytes, RESERVE_BYTES_MIN),
             plannedBytes=space.planned_bytes,
             fileBytes=space.file_bytes,
-            uploadsEarly=space.uploads_early or None,
             medium_type=medium,
             pin_on_create=pin,
         )

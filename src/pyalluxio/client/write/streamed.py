@@ -174,10 +174,7 @@ class StreamedWrite:
             expected_bytes = None
         else:
             planned_bytes = min(planned_bytes, expected_bytes - self.position)
-        options = attempt.options
-        # With several replicas it is not known yet which worker is going to persist the file.
-        is_early = options.may_overflow and not options.persistence_wait_ms and options.replicas == 1
-        return Space(planned_bytes, expected_bytes, attempt.block_size_bytes, is_early and not self.position)
+        return Space(planned_bytes, expected_bytes, attempt.block_size_bytes)
 
     def _cancel_blocks(self) -> None:
         for block in (*self._filled, self._current):

@@ -45,9 +45,8 @@ from pyalluxio.journal.entries import TO_BE_PERSISTED, PublicationEntry
 from pyalluxio.master.blocks.host_reports import HostReports
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import append, checks, conflicts, older_version, persist_done, write_through
+from pyalluxio.master.ops import append, conflicts, older_version, persist_done, write_through
 from pyalluxio.master.ops.changes import Operation, Planned
-from pyalluxio.master.ops.complete_file import TEMPORARY_FOLDER
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Kind, Publication
@@ -532,19 +531,6 @@ class Persistence:
         except AlluxioError:
             is_bucket = False  # the attempt reports why it cannot be opened
         return is_bucket and features.is_on(context.tx, features.Feature.EXTENSIONS)
-
-    def early_place(self, context: ReadContext, path: str) -> str | None:
-        """Return the key of an incomplete file if its upload may begin: not if a name says that it will be renamed.
-
-        Raises:   the refusal of a storage that may not be written.
-        """
-        path = paths.without_mark(path)
-        if TEMPORARY_FOLDER.search(path) or any(part in path for part in context.settings.persistence_blacklist):
-            return None
-        checks.check_writable_mount(context, path)
-        checks.check_ufs_mode(context, path, "Writing")
-        ufs_path, mount = context.mounts.resolve(path)
-        return ufs_path if self._is_direct(context, mount.mount_id) else None
 
     def _task_of(self, context: ReadContext, inode: Inode) -> OwnTask:
         mount_id, temp_path, ufs_path = self._places_of(context, inode)

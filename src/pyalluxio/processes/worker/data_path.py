@@ -89,9 +89,7 @@ class DataPath:
         on_exit.push_async_callback(self._hosts.close)
         self._writes, self.persister = self._write_path()
         self._reads, self.cache_requests = self._read_path(ufs_blocks, on_exit)
-        short_circuit = ShortCircuit(
-            self._new_blocks, masters.lengths.length_of, masters.reporting.commit, metrics, self.persister.early.follow
-        )
+        short_circuit = ShortCircuit(self._new_blocks, masters.lengths.length_of, masters.reporting.commit, metrics)
         self._access = (
             BlockAccess(link, masters.renewals, masters.peers, short_circuit) if conf.boolean(SECURE) else None
         )
@@ -145,7 +143,6 @@ class DataPath:
             metrics,
             masters.link.ask_of_mount,
             masters.reporting.commit_small,
-            persister.early.follow,
         )
         return writes, persister
 

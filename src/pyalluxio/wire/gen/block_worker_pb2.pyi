@@ -90,7 +90,7 @@ class ReadResponse(_message.Message):
     def __init__(self, chunk: _Optional[_Union[Chunk, _Mapping]] = ..., crc32c: _Optional[int] = ..., chunkChecksum: _Optional[int] = ...) -> None: ...
 
 class WriteRequestCommand(_message.Message):
-    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock", "fileBytes", "crc32c", "beginsBlock", "endsBlock", "isCarried", "uploadsEarly", "uploadFolderId", "partNumber", "partMd5", "partSha256", "copyOf", "pacedBytes")
+    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock", "fileBytes", "crc32c", "beginsBlock", "endsBlock", "isCarried", "uploadFolderId", "partNumber", "partMd5", "partSha256", "copyOf", "pacedBytes")
     TYPE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -107,7 +107,6 @@ class WriteRequestCommand(_message.Message):
     BEGINSBLOCK_FIELD_NUMBER: _ClassVar[int]
     ENDSBLOCK_FIELD_NUMBER: _ClassVar[int]
     ISCARRIED_FIELD_NUMBER: _ClassVar[int]
-    UPLOADSEARLY_FIELD_NUMBER: _ClassVar[int]
     UPLOADFOLDERID_FIELD_NUMBER: _ClassVar[int]
     PARTNUMBER_FIELD_NUMBER: _ClassVar[int]
     PARTMD5_FIELD_NUMBER: _ClassVar[int]
@@ -130,14 +129,13 @@ class WriteRequestCommand(_message.Message):
     beginsBlock: WriteRequestCommand
     endsBlock: bool
     isCarried: bool
-    uploadsEarly: bool
     uploadFolderId: int
     partNumber: int
     partMd5: str
     partSha256: str
     copyOf: CopyOf
     pacedBytes: int
-    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ..., fileBytes: _Optional[int] = ..., crc32c: _Optional[int] = ..., beginsBlock: _Optional[_Union[WriteRequestCommand, _Mapping]] = ..., endsBlock: _Optional[bool] = ..., isCarried: _Optional[bool] = ..., uploadsEarly: _Optional[bool] = ..., uploadFolderId: _Optional[int] = ..., partNumber: _Optional[int] = ..., partMd5: _Optional[str] = ..., partSha256: _Optional[str] = ..., copyOf: _Optional[_Union[CopyOf, _Mapping]] = ..., pacedBytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ..., fileBytes: _Optional[int] = ..., crc32c: _Optional[int] = ..., beginsBlock: _Optional[_Union[WriteRequestCommand, _Mapping]] = ..., endsBlock: _Optional[bool] = ..., isCarried: _Optional[bool] = ..., uploadFolderId: _Optional[int] = ..., partNumber: _Optional[int] = ..., partMd5: _Optional[str] = ..., partSha256: _Optional[str] = ..., copyOf: _Optional[_Union[CopyOf, _Mapping]] = ..., pacedBytes: _Optional[int] = ...) -> None: ...
 
 class CopyOf(_message.Message):
     __slots__ = ("fileId", "mountId", "ufsPath", "offset")
@@ -343,7 +341,7 @@ class OpenLocalBlockResponse(_message.Message):
     def __init__(self, path: _Optional[str] = ..., mayOpenOthers: _Optional[bool] = ..., takesReadBytes: _Optional[bool] = ..., socketName: _Optional[str] = ..., socketUserId: _Optional[int] = ..., ticket: _Optional[bytes] = ...) -> None: ...
 
 class CreateLocalBlockRequest(_message.Message):
-    __slots__ = ("block_id", "tier", "space_to_reserve", "only_reserve_space", "cleanup_on_failure", "medium_type", "pin_on_create", "plannedBytes", "fileBytes", "refusedBytes", "checksums", "uploadsEarly")
+    __slots__ = ("block_id", "tier", "space_to_reserve", "only_reserve_space", "cleanup_on_failure", "medium_type", "pin_on_create", "plannedBytes", "fileBytes", "refusedBytes", "checksums")
     BLOCK_ID_FIELD_NUMBER: _ClassVar[int]
     TIER_FIELD_NUMBER: _ClassVar[int]
     SPACE_TO_RESERVE_FIELD_NUMBER: _ClassVar[int]
@@ -355,7 +353,6 @@ class CreateLocalBlockRequest(_message.Message):
     FILEBYTES_FIELD_NUMBER: _ClassVar[int]
     REFUSEDBYTES_FIELD_NUMBER: _ClassVar[int]
     CHECKSUMS_FIELD_NUMBER: _ClassVar[int]
-    UPLOADSEARLY_FIELD_NUMBER: _ClassVar[int]
     block_id: int
     tier: int
     space_to_reserve: int
@@ -367,8 +364,7 @@ class CreateLocalBlockRequest(_message.Message):
     fileBytes: int
     refusedBytes: int
     checksums: bytes
-    uploadsEarly: bool
-    def __init__(self, block_id: _Optional[int] = ..., tier: _Optional[int] = ..., space_to_reserve: _Optional[int] = ..., only_reserve_space: _Optional[bool] = ..., cleanup_on_failure: _Optional[bool] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., plannedBytes: _Optional[int] = ..., fileBytes: _Optional[int] = ..., refusedBytes: _Optional[int] = ..., checksums: _Optional[bytes] = ..., uploadsEarly: _Optional[bool] = ...) -> None: ...
+    def __init__(self, block_id: _Optional[int] = ..., tier: _Optional[int] = ..., space_to_reserve: _Optional[int] = ..., only_reserve_space: _Optional[bool] = ..., cleanup_on_failure: _Optional[bool] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., plannedBytes: _Optional[int] = ..., fileBytes: _Optional[int] = ..., refusedBytes: _Optional[int] = ..., checksums: _Optional[bytes] = ...) -> None: ...
 
 class CreateLocalBlockResponse(_message.Message):
     __slots__ = ("path", "takesChecksums")

@@ -1436,26 +1436,22 @@ class FileSystemHeartbeatPRequest(_message.Message):
     def __init__(self, workerId: _Optional[int] = ..., persistedFiles: _Optional[_Iterable[int]] = ..., options: _Optional[_Union[FileSystemHeartbeatPOptions, _Mapping]] = ...) -> None: ...
 
 class GetFileInfoPResponse(_message.Message):
-    __slots__ = ("fileInfo", "earlyUfsPath")
+    __slots__ = ("fileInfo",)
     FILEINFO_FIELD_NUMBER: _ClassVar[int]
-    EARLYUFSPATH_FIELD_NUMBER: _ClassVar[int]
     fileInfo: FileInfo
-    earlyUfsPath: str
-    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., earlyUfsPath: _Optional[str] = ...) -> None: ...
+    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ...) -> None: ...
 
 class GetFileInfoPOptions(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class GetFileInfoPRequest(_message.Message):
-    __slots__ = ("fileId", "options", "wantsEarlyUfsPath")
+    __slots__ = ("fileId", "options")
     FILEID_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
-    WANTSEARLYUFSPATH_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     options: GetFileInfoPOptions
-    wantsEarlyUfsPath: bool
-    def __init__(self, fileId: _Optional[int] = ..., options: _Optional[_Union[GetFileInfoPOptions, _Mapping]] = ..., wantsEarlyUfsPath: _Optional[bool] = ...) -> None: ...
+    def __init__(self, fileId: _Optional[int] = ..., options: _Optional[_Union[GetFileInfoPOptions, _Mapping]] = ...) -> None: ...
 
 class GetPinnedFileIdsPResponse(_message.Message):
     __slots__ = ("pinnedFileIds", "listId", "version", "nextFileId", "changesSince", "changes", "evictableFileIds", "unfinishedFileIds", "isPersisting", "hasShares")

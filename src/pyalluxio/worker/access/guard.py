@@ -215,7 +215,7 @@ class Guard:
             command.create_ufs_block_options.mount_id = grant.mountId
             command.create_ufs_block_options.bytes_in_block_store = 0  # only a short circuit leaves any
         elif not grant.mayOverflow:
-            command.pin_on_create = command.uploadsEarly = False
+            command.pin_on_create = False
 
     async def _block_grant(self, block_id: int, identity: Identity) -> Any:
         check_block_id(block_id, "The request")

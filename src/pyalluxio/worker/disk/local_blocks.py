@@ -25,7 +25,7 @@ from pyalluxio.ids import BlockId, InodeId, file_id_of_block
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk.block_index import WrittenIndex
-from pyalluxio.worker.disk.block_io import Mend, ReadFile
+from pyalluxio.worker.disk.block_io import Mend
 from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, BlockUnreadable, FoundBlock, OpenBlock, unwritten
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.open_blocks import BlockReader
@@ -261,17 +261,6 @@ class LocalBlocks:
         self.unlock(block)
         self.drop_damaged(block)
         return None
-
-    async def open_unfinished(self, block_id: BlockId) -> ReadFile | None:
-        """Open a block that is being written, for reads without checksums; None if its file is missing."""
-        if (block := self.store.temporary(block_id)) is None:
-            return None
-        disk, path = self._disks[block.location], self.files.temporary_path(block.location, block.session_id, block_id)
-        flags = os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK
-        try:
-            return ReadFile(disk, await disk.transfer(os.open, path, flags, unclaimed=os.close), path)
-        except FileNotFoundError:
-            return None
 
     def share_checksums(self, block: CommittedBlock, checksums: Checksums) -> None:
         """Spare the first hit of a new block on a disk the thread that would load its checksums."""

@@ -277,13 +277,6 @@ class MasterLink(ReportCalls):
         reply = await self.call(method(FILES, "GetFileInfo"), files_pb.GetFileInfoPRequest(fileId=file_id))
         return reply.fileInfo
 
-    async def expected_place(self, file_id: int) -> files_pb.FileInfo | None:
-        """Return the status of an incomplete file with the key that it will get; None if its upload should wait."""
-        request = files_pb.GetFileInfoPRequest(fileId=file_id, wantsEarlyUfsPath=True)
-        reply: files_pb.GetFileInfoPResponse = await self.call(method(FILES, "GetFileInfo"), request)
-        reply.fileInfo.ufsPath = reply.earlyUfsPath
-        return reply.fileInfo if reply.earlyUfsPath else None
-
     async def known_file(self, file_id: int) -> KnownFile:
         """Return a file's path and version. Raises NotFound: it was deleted or replaced."""
         info = await self.file_info(file_id)

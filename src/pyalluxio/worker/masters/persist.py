@@ -48,7 +48,6 @@ from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.parallel_tasks import ParallelTasks
 from pyalluxio.worker.ufs.publishing import Publication
-from pyalluxio.worker.uploads.early_uploads import EarlyUploads
 from pyalluxio.worker.uploads.transfer import Destination
 from pyalluxio.worker.uploads.upload import SMALL_BYTES_MAX, Upload, Uploader, require_block
 
@@ -101,13 +100,12 @@ class Persister:
         self._tasks = ParallelTasks("persist", len(queues), lambda: self._work(queues.pop()))
         self._something_is_done = asyncio.Event()
         self._is_idle = asyncio.Event()
-        self.early = EarlyUploads(uploader, link.expected_place, self._something_is_done.set)
 
     def start(self) -> None:
         self._tasks.start()
 
     async def close(self) -> None:
-        await asyncio.gather(self._tasks.close(), self.early.close())
+        await self._tasks.close()
 
     async def watch(self) -> None:
         """Wait indefinitely; raise the error of a task that ended, since the other tasks would soon fail, too."""
@@ -279,14 +277,13 @@ class Persister:
     ) -> None:
         """Store a file. What the storage has of one that has grown is copied there, if it can be."""
         block_ids = order.block_ids or tuple(info.blockIds)
-        upload, done_count = await self.early.take(order.file_id, destination, block_ids)
-        upload = upload or await self._uploader.open(destination)
+        upload = await self._uploader.open(destination)
         try:
             stored = None if order.info is None else stored_part_of(order.info.xattr, order.file_id)
             if stored is not None and info.ufsPath:
                 await upload.transfer.copy_start(*stored, info.ufsPath)
                 await upload.transfer.rewind()
-            for block_id in block_ids[done_count:]:
+            for block_id in block_ids:
                 await self._append(upload, order, BlockId(block_id))
             if (length_bytes := upload.transfer.position) != info.length:
                 raise Unavailable(f"File {order.file_id} has {info.length} bytes; its blocks here have {length_bytes}.")

@@ -70,9 +70,7 @@ class ShortCircuit:
         length_of: Callable[[BlockId], Awaitable[int]],
         commit: Commit,
         metrics: WorkerMetrics,
-        upload_early: Callable[[int], None] | None = None,
     ) -> None:
-        self._upload_early = upload_early
         self._blocks, self._new_blocks = new_blocks.blocks, new_blocks
         self._length_of = length_of
         self._commit = commit
@@ -175,8 +173,6 @@ class ShortCircuit:
                     block_id = BlockId(request.block_id)
                     keeps_failed = _keeps_failed(request)
                     path = await self._create(session, block_id, request)
-                    if request.uploadsEarly and self._upload_early is not None:
-                        self._upload_early(block_id)
                     yield pb.CreateLocalBlockResponse(path=path, takesChecksums=True)
                 elif request.checksums and request.block_id == block_id:
                     if (checksums := Checksums.of_record(request.checksums)) is None:

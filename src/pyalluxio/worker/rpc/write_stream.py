@@ -56,16 +56,13 @@ class WriteStreams:
         metrics: WorkerMetrics,
         ask_master: AskMaster | None = None,
         commit_small: Commit | None = None,
-        upload_early: Callable[[int], None] | None = None,
     ) -> None:
         """
         ask_master    calls the master that permits the publication; None publishes without one
         commit_small  is used instead of `commit` for PutBlock, and for the blocks of a stored file's stream
-        upload_early  gets the first block of a file that is to be persisted at once
         """
         self._publisher = None if ask_master is None else Publisher(ask_master)
         self._uploader = uploader
-        self._upload_early = upload_early
         self._blocks, self._new_blocks = new_blocks.blocks, new_blocks
         self._overflowing_file = overflowing_file
         self._mounts = uploader.mounts
@@ -221,10 +218,7 @@ class WriteStreams:
         if not command.HasField("id"):
             raise InvalidArgument("WriteBlock has no block; set the command's id.")
         check_block_id(command.id, "WriteBlock")
-        block = await self._open_block(command)
-        if command.uploadsEarly and self._upload_early is not None:
-            self._upload_early(command.id)
-        return block
+        return await self._open_block(command)
 
     async def _original(self, copy_of: pb.CopyOf, mount_id: int) -> Original | None:
         """Return the object that a new one is copied from, if both are in one mounted bucket."""

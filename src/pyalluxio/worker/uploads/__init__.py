@@ -6,5 +6,4 @@
 | `transfer` | the part of an upload that touches bytes, in whichever process of the worker |
 | `ufs_file` | a file whose writer waits for it, since it is written through |
 | `part_file` | a part of a multipart upload of the S3 endpoint, which becomes a part in the bucket |
-| `early_uploads` | an asynchronous file while it is being written; `masters/persist.py` finishes it |
 """

@@ -81,10 +81,10 @@ class Upload:
         """Append a block of this worker. Raises BlockDoesNotExist; DataLoss: it is damaged."""
         await self.append(require_block(block_id, await self._readers.open(BlockId(block_id))))
 
-    async def append(self, reader: BlockReader, begin: int = 0) -> None:
-        """Append an open block from a position on, and close it."""
+    async def append(self, reader: BlockReader) -> None:
+        """Append an open block, and close it."""
         with closing(reader):
-            await self.transfer.append_file(reader.file, reader.block.block_id, begin, reader.length_bytes)
+            await self.transfer.append_file(reader.file, reader.block.block_id, 0, reader.length_bytes)
 
     async def publish(self, publication: Publication | None, *, outlives_caller: bool = False) -> str | None:
         """Give the file its name, and return its content hash. Raises ConditionFailed, and as `Publication.agreed`.

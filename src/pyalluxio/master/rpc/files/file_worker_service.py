@@ -106,13 +106,12 @@ class FileSystemMasterWorkerService:
     def get_file_info(self, request: Any, call: Call) -> Any:
         with self._master.view(call.user) as context:
             info = get_status.by_id(context, self._persistence.latest_of(request.fileId))
-            early = self._persistence.early_place(context, info.path) if request.wantsEarlyUfsPath else None
         message = file_info_message(info)
         message.mode = info.acl.masked_mode  # the worker stores the file with it
         if (length_bytes := self._persistence.outgrown_bytes(request.fileId)) is not None:
             message.fileId, message.length = request.fileId, length_bytes  # its order has its blocks
             del message.blockIds[:], message.fileBlockInfos[:]
-        return messages.GetFileInfoPResponse(fileInfo=message, earlyUfsPath=early)
+        return messages.GetFileInfoPResponse(fileInfo=message)
 
     async def get_ufs_info(self, request: Any, call: Call) -> Any:
         """Return the URI of a mount and its credentials; the reply for an unknown id is empty, as in 2.9."""
