@@ -208,7 +208,8 @@ REFUSALS = {
         ),
     ),
     "a file and a folder with one name": Refusal(
-        "ENOTDIR|EISDIR|ENOTEMPTY|EEXIST|ENOENT|(CommandFailed|Internal).*not a directory",
+        "ENOTDIR|EISDIR|ENOTEMPTY|EEXIST|ENOENT|(CommandFailed|Internal).*not a directory"
+        "|FailedPrecondition.*Cannot delete non-empty directory",  # `unlink` refuses that, too
         lambda it: it.step.call not in ON_FOLDERS and any(map(it.clashes, it.names)),
     ),
     "a version that the caller has not seen": Refusal(
