@@ -141,14 +141,14 @@ def test_a_file_in_a_temporary_folder_is_only_uploaded_under_its_final_name(fron
 def test_a_discarded_file_leaves_the_old_version_and_no_parts(front):
     front.service.put(front.name, "f", b"old")
     front.fs.get_status(f"/{front.name}/f")
-    with pytest.raises(KeyError), front.fs.open(f"/{front.name}/f", "wb") as file:
+    with pytest.raises(KeyError), front.fs.open(f"/{front.name}/f", "wb", write_type="CACHE_THROUGH") as file:
         write_two_parts(front, file)
         raise KeyError
     assert front.content("f") == b"old"
 
 
 def test_a_file_that_is_deleted_under_its_writer_leaves_no_parts(front):
-    with pytest.raises(AlluxioError), front.fs.open(f"/{front.name}/f", "wb") as file:
+    with pytest.raises(AlluxioError), front.fs.open(f"/{front.name}/f", "wb", write_type="CACHE_THROUGH") as file:
         write_two_parts(front, file)
         front.fs.delete(f"/{front.name}/f")
     wait_until(lambda: not front.service.unfinished_uploads(front.name), 60, "the end of its upload")
