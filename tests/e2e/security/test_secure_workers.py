@@ -111,12 +111,12 @@ async def worker_channel(site: SecureCluster, user: str, *, number: int = 0, **m
         await channel.close()
 
 
-async def call(channel: Channel, service: str, name: str, request: Any) -> Any:
+async def call(channel: Channel, service: str, name: str, request: Any, timeout_s: float = 30) -> Any:
     """Return the first response to one request, whether or not the RPC is a stream."""
     rpc = method(service, name)
     if not rpc.client_streaming:
-        return await channel.unary(rpc, request, 30)
-    stream = await channel.stream(rpc, 30)
+        return await channel.unary(rpc, request, timeout_s)
+    stream = await channel.stream(rpc, timeout_s)
     await stream.write_unless_ended(request)
     try:
         return await stream.read()
@@ -175,7 +175,6 @@ async def test_no_call_reaches_another_users_file(either: SecureCluster) -> None
             (WORKER, "ReadBlock", reading(hers, grant=hers.grant)),
             (WORKER, "ReadBlock", reading(hers, grant=his.grant)),
             (WORKER, "ReadBlock", reading(hers, isForServer=True, forUser="alice")),
-            (SMALL_BLOCKS, "GetBlock", reading(hers)),
             (SMALL_BLOCKS, "FetchAhead", small.BlockRanges(blocks=[reading(hers)])),
             (WORKER, "OpenLocalBlock", pb.OpenLocalBlockRequest(block_id=block, takesDescriptor=True)),
             (WORKER, "Cache", pb.CacheRequest(block_id=block, **own_worker)),
@@ -202,9 +201,9 @@ async def test_no_call_reaches_another_users_file(either: SecureCluster) -> None
                 await call(channel, service, name, request)
                 pytest.fail(f"{name} has accepted {request}")
         with pytest.raises(PermissionDenied) as refusal:
-            await call(channel, SMALL_BLOCKS, "GetBlock", reading(hers))
+            await call(channel, WORKER, "ReadBlock", reading(hers))
         assert hers.path not in str(refusal.value)
-        assert (await call(channel, SMALL_BLOCKS, "GetBlock", reading(his))).chunk.data == OWN
+        assert (await call(channel, WORKER, "ReadBlock", reading(his))).chunk.data == OWN
         assert await alice.read_bytes(hers.path) == SECRET == Path(hers.ufs_path).read_bytes()
 
 
@@ -543,7 +542,7 @@ async def test_the_id_of_an_owned_object_is_as_closed_as_its_path(either: Secure
                 opening = pb.OpenLocalBlockRequest(block_id=file.block_ids[0], takesDescriptor=True)
                 for request in (
                     (WORKER, "ReadBlock", reading(file, grant=file.grant)),
-                    (SMALL_BLOCKS, "GetBlock", reading(file, public)),
+                    (WORKER, "ReadBlock", reading(file, public)),
                     (WORKER, "OpenLocalBlock", opening),
                 ):
                     with pytest.raises(PermissionDenied) as refusal:
@@ -553,11 +552,11 @@ async def test_the_id_of_an_owned_object_is_as_closed_as_its_path(either: Secure
 
         async with worker_channel(either, "proxy") as late:
             await root.set_attribute(top, mode=0o755)  # this voids the rows
-            assert (await call(late, SMALL_BLOCKS, "GetBlock", reading(private[1]))).chunk.data == SECRET
+            assert (await call(late, WORKER, "ReadBlock", reading(private[1]))).chunk.data == SECRET
             await root.set_attribute(f"{top}/open", mode=0o700)
             await root.unmount(top)
             with pytest.raises(OutOfRange, match="was deleted"):
-                await call(late, SMALL_BLOCKS, "GetBlock", reading(public))
+                await call(late, WORKER, "ReadBlock", reading(public))
 
 
 CLOSINGS: dict[str, Callable[[AsyncFileSystem, str], Awaitable[None]]] = {
@@ -639,9 +638,9 @@ async def test_a_deletion_does_not_bring_a_withdrawn_right_back(site: SecureClus
         await bob.context.master.call(*hold)
     request = pb.ReadRequest(block_id=file.block_ids[0], length=file.length)
     async with worker_channel(site, "root") as allowed, worker_channel(site, "bob") as withdrawn:
-        assert (await call(allowed, SMALL_BLOCKS, "GetBlock", request)).chunk.data == SECRET
+        assert (await call(allowed, WORKER, "ReadBlock", request)).chunk.data == SECRET
         with pytest.raises(NotFound):
-            await call(withdrawn, SMALL_BLOCKS, "GetBlock", request)
+            await call(withdrawn, WORKER, "ReadBlock", request)
 
 
 def test_buckets_and_a_second_worker(tmp_path: Path) -> None:
@@ -694,7 +693,7 @@ async def test_relays_copies_and_a_restart_of_the_master(tmp_path: Path) -> None
             for file in stored:  # as official clients ask
                 asked = next(iter(by_hash(file.block_ids[0], file.length, workers)))
                 channel = (first, second)[ports.index(asked.address.rpc_port)]
-                assert (await call(channel, SMALL_BLOCKS, "GetBlock", reading(file))).chunk.data == SECRET
+                assert (await call(channel, WORKER, "ReadBlock", reading(file))).chunk.data == SECRET
                 relayed_count += asked is not owner(file.block_ids[0], workers)
             assert relayed_count
 
@@ -708,10 +707,10 @@ async def test_relays_copies_and_a_restart_of_the_master(tmp_path: Path) -> None
             assert len((await root.get_status(cached.path)).blocks[0].locations) == 2
 
             site.cluster.master.kill()
-            waiting = asyncio.create_task(first.unary(method(SMALL_BLOCKS, "GetBlock"), reading(last), 120))
+            waiting = asyncio.create_task(call(first, WORKER, "ReadBlock", reading(last), 120))
             assert (
                 await call(
-                    other, SMALL_BLOCKS, "GetBlock", pb.ReadRequest(block_id=cached.block_ids[0], length=len(OWN))
+                    other, WORKER, "ReadBlock", pb.ReadRequest(block_id=cached.block_ids[0], length=len(OWN))
                 )
             ).chunk.data == OWN
             await asyncio.to_thread(site.cluster.master.start)

@@ -250,7 +250,6 @@ def _of_workers(it: Private) -> dict[str, dict[str, list[Case]]]:
             **_each(refused(), "ClearMetrics FreeWorker"),
         },
         "SmallBlockService": {
-            "GetBlock": reads(**read),
             "FetchAhead": reads(blocks=[read | {"open_ufs_block_options": stored}]),
             "PutBlock": refused(id=unfinished, data=b"forged"),
             "PutFile": refused(command=store, data=b"forged"),

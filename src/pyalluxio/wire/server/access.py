@@ -127,7 +127,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     },
     "pyalluxio.block.BlockLinkService": {WRITER: "LinkBlock ExtendBlocks StoreBlocks BeginParts"},
     "pyalluxio.block.FirstReadService": {READER: "AwaitCached"},
-    "pyalluxio.block.SmallBlockService": {READER: "GetBlock FetchAhead", WRITER: "PutBlock PutFile"},
+    "pyalluxio.block.SmallBlockService": {READER: "FetchAhead", WRITER: "PutBlock PutFile"},
     "pyalluxio.keys.KeyTransferService": {READER: "ReadKey", WRITER: "WriteKey"},  # with a ticket of the leader
     "pyalluxio.copy.CopyService": {NODE: "Copy"},
     "pyalluxio.problems.StorageCheckService": {WRITER: "CheckStorage"},  # its handler admits nodes and superusers
