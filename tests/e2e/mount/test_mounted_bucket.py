@@ -8,6 +8,7 @@ import os
 import random
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 from uuid import uuid4
@@ -226,6 +227,18 @@ def test_a_rename_takes_four_requests_and_a_deletion_one(folder: Folder) -> None
     subprocess.run(["rm", "-r", folder.here], check=True)
     assert len(folder.requests()) <= 60 * 1.2
     assert not [key for key in folder.service.keys(folder.bucket) if folder.here.name in key]
+
+
+def test_a_first_look_into_a_large_folder_lists_one_page(folder: Folder) -> None:
+    """A mount that asks for exactly one page of the bucket makes the leader fetch the second one, too."""
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda number: folder.put(f"{number:04}", b"x"), range(1005)))
+    assert folder.here.is_dir()
+    folder.requests()
+    with os.scandir(folder.here) as entries:
+        assert next(entries).name == "0000"
+    assert folder.requests().count("LIST") == 1
+    assert len(list(folder.here.iterdir())) == 1005
 
 
 @pytest.mark.full
