@@ -29,7 +29,6 @@ ADDITIONS = {
     "ratis.common.InstallSnapshotReplyProto": {"recovery": 10001},
     "alluxio.grpc.sasl.SaslMessage": {
         "directVersion": 10001,
-        "directPort": 10002,
         "directSecret": 10003,
         "readPort": 10090,
         "callPort": 10091,

@@ -1,4 +1,4 @@
-"""A master once held port 39999 for its direct calls, and the proxy of its host did not start."""
+"""A master once held port 39999 for its direct links, and the proxy of its host did not start."""
 
 from __future__ import annotations
 
@@ -8,22 +8,14 @@ import sys
 import pytest
 
 LISTEN = """
-import asyncio, pathlib
+import pathlib
 from pyalluxio.journal.transport.direct.handshake import Listener
-from pyalluxio.wire.server.direct_port import DirectPort
-from pyalluxio.wire.server.dispatcher import Dispatcher
-from pyalluxio.wire.server.engine import ServerOptions
-
-async def ports(wanted):
-    journal, calls = Listener("own", None, None, print), DirectPort(Dispatcher(()), None, ServerOptions(), None)
-    journal.start("127.0.0.1", wanted)
-    print(journal.port)
-    journal.stop()
-    print(await calls.start("127.0.0.2", wanted))
-    await calls.stop(0)
 
 pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("39998 40001")
-asyncio.run(ports({wanted}))
+journal = Listener("own", None, None, print)
+journal.start("127.0.0.1", {wanted})
+print(journal.port)
+journal.stop()
 """
 
 
@@ -35,4 +27,4 @@ def test_the_port_of_the_proxy_is_taken_only_on_request(wanted: int) -> None:
         pytest.skip("needs a network namespace")
     command = [*own_network, sys.executable, "-c", LISTEN.format(wanted=wanted)]
     ports = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout.split()
-    assert len(ports) == 2 and set(ports) <= ({"39999"} if wanted else {"39998", "40000", "40001"})
+    assert len(ports) == 1 and set(ports) <= ({"39999"} if wanted else {"39998", "40000", "40001"})

@@ -15,19 +15,19 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dpyalluxio/wire/gen/sasl.proto\x12\x11\x61lluxio.grpc.sasl\"\xa1\x03\n\x0bSaslMessage\x12\x37\n\x0bmessageType\x18\x01 \x01(\x0e\x32\".alluxio.grpc.sasl.SaslMessageType\x12\x0f\n\x07message\x18\x02 \x01(\x0c\x12\x10\n\x08\x63lientId\x18\x03 \x01(\t\x12L\n\x14\x61uthenticationScheme\x18\x04 \x01(\x0e\x32..alluxio.grpc.sasl.ChannelAuthenticationScheme\x12\x12\n\nchannelRef\x18\x05 \x01(\t\x12\x16\n\rdirectVersion\x18\x91N \x01(\x05\x12\x13\n\ndirectPort\x18\x92N \x01(\x05\x12\x15\n\x0c\x64irectSecret\x18\x93N \x01(\x0c\x12\x11\n\x08readPort\x18\xeaN \x01(\x05\x12\x11\n\x08\x63\x61llPort\x18\xebN \x01(\x05\x12\x11\n\x08linkPort\x18\xecN \x01(\x05\x12\x11\n\x08localKey\x18\xedN \x01(\x0c\x12\x10\n\x07rpcPort\x18\x94N \x01(\x05\x12\x11\n\x08\x63\x61nRenew\x18\x9aN \x01(\x08\x12\r\n\x04upId\x18\xeeN \x01(\t\x12\x10\n\x07release\x18\xd8O \x01(\t*-\n\x0fSaslMessageType\x12\r\n\tCHALLENGE\x10\x00\x12\x0b\n\x07SUCCESS\x10\x01*A\n\x1b\x43hannelAuthenticationScheme\x12\n\n\x06NOSASL\x10\x00\x12\n\n\x06SIMPLE\x10\x01\x12\n\n\x06\x43USTOM\x10\x02\x32o\n\x19SaslAuthenticationService\x12R\n\x0c\x61uthenticate\x12\x1e.alluxio.grpc.sasl.SaslMessage\x1a\x1e.alluxio.grpc.sasl.SaslMessage(\x01\x30\x01')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dpyalluxio/wire/gen/sasl.proto\x12\x11\x61lluxio.grpc.sasl\"\x8c\x03\n\x0bSaslMessage\x12\x37\n\x0bmessageType\x18\x01 \x01(\x0e\x32\".alluxio.grpc.sasl.SaslMessageType\x12\x0f\n\x07message\x18\x02 \x01(\x0c\x12\x10\n\x08\x63lientId\x18\x03 \x01(\t\x12L\n\x14\x61uthenticationScheme\x18\x04 \x01(\x0e\x32..alluxio.grpc.sasl.ChannelAuthenticationScheme\x12\x12\n\nchannelRef\x18\x05 \x01(\t\x12\x16\n\rdirectVersion\x18\x91N \x01(\x05\x12\x15\n\x0c\x64irectSecret\x18\x93N \x01(\x0c\x12\x11\n\x08readPort\x18\xeaN \x01(\x05\x12\x11\n\x08\x63\x61llPort\x18\xebN \x01(\x05\x12\x11\n\x08linkPort\x18\xecN \x01(\x05\x12\x11\n\x08localKey\x18\xedN \x01(\x0c\x12\x10\n\x07rpcPort\x18\x94N \x01(\x05\x12\x11\n\x08\x63\x61nRenew\x18\x9aN \x01(\x08\x12\r\n\x04upId\x18\xeeN \x01(\t\x12\x10\n\x07release\x18\xd8O \x01(\t*-\n\x0fSaslMessageType\x12\r\n\tCHALLENGE\x10\x00\x12\x0b\n\x07SUCCESS\x10\x01*A\n\x1b\x43hannelAuthenticationScheme\x12\n\n\x06NOSASL\x10\x00\x12\n\n\x06SIMPLE\x10\x01\x12\n\n\x06\x43USTOM\x10\x02\x32o\n\x19SaslAuthenticationService\x12R\n\x0c\x61uthenticate\x12\x1e.alluxio.grpc.sasl.SaslMessage\x1a\x1e.alluxio.grpc.sasl.SaslMessage(\x01\x30\x01')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.sasl_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_SASLMESSAGETYPE']._serialized_start=472
-  _globals['_SASLMESSAGETYPE']._serialized_end=517
-  _globals['_CHANNELAUTHENTICATIONSCHEME']._serialized_start=519
-  _globals['_CHANNELAUTHENTICATIONSCHEME']._serialized_end=584
+  _globals['_SASLMESSAGETYPE']._serialized_start=451
+  _globals['_SASLMESSAGETYPE']._serialized_end=496
+  _globals['_CHANNELAUTHENTICATIONSCHEME']._serialized_start=498
+  _globals['_CHANNELAUTHENTICATIONSCHEME']._serialized_end=563
   _globals['_SASLMESSAGE']._serialized_start=53
-  _globals['_SASLMESSAGE']._serialized_end=470
-  _globals['_SASLAUTHENTICATIONSERVICE']._serialized_start=586
-  _globals['_SASLAUTHENTICATIONSERVICE']._serialized_end=697
+  _globals['_SASLMESSAGE']._serialized_end=449
+  _globals['_SASLAUTHENTICATIONSERVICE']._serialized_start=565
+  _globals['_SASLAUTHENTICATIONSERVICE']._serialized_end=676
 # @@protoc_insertion_point(module_scope)

@@ -22,14 +22,13 @@ SIMPLE: ChannelAuthenticationScheme
 CUSTOM: ChannelAuthenticationScheme
 
 class SaslMessage(_message.Message):
-    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef", "directVersion", "directPort", "directSecret", "readPort", "callPort", "linkPort", "localKey", "rpcPort", "canRenew", "upId", "release")
+    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef", "directVersion", "directSecret", "readPort", "callPort", "linkPort", "localKey", "rpcPort", "canRenew", "upId", "release")
     MESSAGETYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     CLIENTID_FIELD_NUMBER: _ClassVar[int]
     AUTHENTICATIONSCHEME_FIELD_NUMBER: _ClassVar[int]
     CHANNELREF_FIELD_NUMBER: _ClassVar[int]
     DIRECTVERSION_FIELD_NUMBER: _ClassVar[int]
-    DIRECTPORT_FIELD_NUMBER: _ClassVar[int]
     DIRECTSECRET_FIELD_NUMBER: _ClassVar[int]
     READPORT_FIELD_NUMBER: _ClassVar[int]
     CALLPORT_FIELD_NUMBER: _ClassVar[int]
@@ -45,7 +44,6 @@ class SaslMessage(_message.Message):
     authenticationScheme: ChannelAuthenticationScheme
     channelRef: str
     directVersion: int
-    directPort: int
     directSecret: bytes
     readPort: int
     callPort: int
@@ -55,4 +53,4 @@ class SaslMessage(_message.Message):
     canRenew: bool
     upId: str
     release: str
-    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ..., directVersion: _Optional[int] = ..., directPort: _Optional[int] = ..., directSecret: _Optional[bytes] = ..., readPort: _Optional[int] = ..., callPort: _Optional[int] = ..., linkPort: _Optional[int] = ..., localKey: _Optional[bytes] = ..., rpcPort: _Optional[int] = ..., canRenew: _Optional[bool] = ..., upId: _Optional[str] = ..., release: _Optional[str] = ...) -> None: ...
+    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ..., directVersion: _Optional[int] = ..., directSecret: _Optional[bytes] = ..., readPort: _Optional[int] = ..., callPort: _Optional[int] = ..., linkPort: _Optional[int] = ..., localKey: _Optional[bytes] = ..., rpcPort: _Optional[int] = ..., canRenew: _Optional[bool] = ..., upId: _Optional[str] = ..., release: _Optional[str] = ...) -> None: ...

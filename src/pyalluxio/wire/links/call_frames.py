@@ -34,15 +34,13 @@ frame: Final = FRAMING.frame
 class Offer(NamedTuple):
     """The port for the links of a server, as it announces it to a client that has authenticated on its RPC port.
 
-    secret       new in each process, so that a firewall rule for the RPC port protects a second one, too
-    rpc_port     a client that has called another port is behind a proxy or a tunnel, and must not go around it
-    legacy_port  for the direct links of clients up to version 0.4, if `port` cannot recognise them
+    secret    new in each process, so that a firewall rule for the RPC port protects a second one, too
+    rpc_port  a client that has called another port is behind a proxy or a tunnel, and must not go around it
     """
 
     port: int
     secret: bytes
     rpc_port: int
-    legacy_port: int = 0
 
 
 def head_of(path: str, headers: Iterable[tuple[str, str]]) -> bytes:

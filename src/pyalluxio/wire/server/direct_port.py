@@ -24,7 +24,7 @@ import secrets
 import socket
 import ssl
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from functools import partial
 from operator import attrgetter
 from typing import Any
@@ -45,7 +45,6 @@ from pyalluxio.wire.links.link_frames import FrameReader
 from pyalluxio.wire.server import open_files
 from pyalluxio.wire.server.dispatcher import Dispatcher, not_served
 from pyalluxio.wire.server.engine import Gate, ServerOptions
-from pyalluxio.wire.server.free_port import must_choose_again
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.http2.listening import listening_sockets, peer_name
 from pyalluxio.wire.server.listener import PROBE_EVERY_S, Listener, Slot
@@ -89,19 +88,14 @@ class DirectPort:
         self.takers: dict[bytes, Callable[[int], None]] = {}  # of links, by preface
         self._listener: Listener | None = None
 
-    async def start(self, host: str, port: int | None) -> int:
+    async def start(self, host: str, port: int) -> int:
         """Begin to serve, and return the number of the second port, or 0. Raises OSError.
 
-        port  0 for any free one; None if all links come by `adopt`
+        port  0 if all links come by `adopt`
         """
         if self.options.tls is not None:
             self.contexts = ServerContexts(self.options.tls, is_http2=True)  # the same ciphers, and no resumption
-        sockets = [] if port is None else listening_sockets(f"{host}:{port}", shares_port=False)
-        if port is not None and must_choose_again(port, sockets[0].getsockname()[1]):
-            with ExitStack() as unwanted:
-                for each in sockets:
-                    unwanted.enter_context(each)
-                sockets = listening_sockets(f"{host}:{port}", shares_port=False)
+        sockets = listening_sockets(f"{host}:{port}", shares_port=False) if port else []
         self._listener = Listener(
             sockets,
             partial(_Link, self),

@@ -223,8 +223,7 @@ class SaslService:
         # Without `message`: an official client treats even an empty one as a further challenge and fails.
         reply = sasl_pb2.SaslMessage(messageType=sasl_pb2.SUCCESS, upId=self._authenticator.up_id or None)
         if self.offer is not None and first.directVersion == VERSION:
-            reply.linkPort, reply.directSecret, reply.rpcPort, legacy_port = self.offer
-            reply.directPort = legacy_port or self.offer.port
+            reply.linkPort, reply.directSecret, reply.rpcPort = self.offer
             if self.offers_reads:
                 reply.readPort = reply.callPort = self.offer.port
         return reply

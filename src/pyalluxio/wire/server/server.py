@@ -142,20 +142,14 @@ class Server:
 
     async def _offer_links(self, direct: DirectPort) -> None:
         """Offer links on the RPC port. They get a second port if it is configured."""
-        wants_second = bool(self._direct_port)
-        # Clients up to version 0.4 begin a direct link with the handshake of TLS, which looks like that of gRPC.
-        listens = wants_second or self._options.tls is not None
         try:
-            second = await direct.start(self._host, self._direct_port if listens else None)
+            second = await direct.start(self._host, self._direct_port)
         except (OSError, OverflowError) as error:
             log.warning(
                 "Cannot listen on %s:%d (%s). Choose another direct port.", self._host, self._direct_port, error
             )
-            second = await direct.start(self._host, None)
-        if wants_second and second:
-            self.announce(Offer(second, direct.secret, self.port))
-        else:
-            self.announce(Offer(self.port, direct.secret, self.port, legacy_port=second))
+            second = await direct.start(self._host, 0)
+        self.announce(Offer(second or self.port, direct.secret, self.port))
 
     async def stop(self, grace_s: float = 1.0) -> None:
         """Refuse new calls, give current ones `grace_s`, and disconnect.
