@@ -709,9 +709,7 @@ async def test_relays_copies_and_a_restart_of_the_master(tmp_path: Path) -> None
             site.cluster.master.kill()
             waiting = asyncio.create_task(call(first, WORKER, "ReadBlock", reading(last), 120))
             assert (
-                await call(
-                    other, WORKER, "ReadBlock", pb.ReadRequest(block_id=cached.block_ids[0], length=len(OWN))
-                )
+                await call(other, WORKER, "ReadBlock", pb.ReadRequest(block_id=cached.block_ids[0], length=len(OWN)))
             ).chunk.data == OWN
             await asyncio.to_thread(site.cluster.master.start)
             assert (await waiting).chunk.data == SECRET
