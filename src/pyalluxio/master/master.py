@@ -302,7 +302,7 @@ class Master:
             self.version,
             self.shares.report_for_visitor,
             self.metadata.revalidation,
-            lambda shown: owned_bytes(self.block_master.registry, self.leases.worker_ids, self.owner_calls.call, shown),
+            lambda shown: owned_bytes(self.block_master.registry, self.leases.worker_ids, self.owner_calls, shown),
         )
         self.evidence = EvidenceMessages(self.metadata.freshness.inheritance, store.read, clock.monotonic_s)
         self.leases = Supply(

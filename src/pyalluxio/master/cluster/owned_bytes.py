@@ -7,8 +7,7 @@ Those that have left some out are then asked for the largest of the cluster, so 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Mapping
-from typing import Any
+from collections.abc import Collection, Mapping
 
 from msgspec import Struct, field
 
@@ -17,7 +16,9 @@ from pyalluxio.ids import WorkerId
 from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.blocks.workers import WorkerRegistry
 from pyalluxio.master.cluster.cluster_reads import ROWS_MAX
-from pyalluxio.wire.gen.lease_pb2 import FolderSums, FolderSumsRequest
+from pyalluxio.master.leases.owner_calls import OwnerCalls
+from pyalluxio.wire.gen.lease_pb2 import FolderSumsRequest
+from pyalluxio.wire.lease_calls import SUM_FOLDERS
 
 LARGEST_COUNT = 2 * ROWS_MAX
 CALLS_AT_ONCE = 16
@@ -34,12 +35,12 @@ class OwnedBytes(Struct):
 async def owned_bytes(
     registry: WorkerRegistry,
     worker_ids: Mapping[int, int],
-    call: Callable[[int, str, Any], Awaitable[FolderSums | None]],
+    calls: OwnerCalls,
     shown: Collection[str],
 ) -> OwnedBytes:
     """Return the sums of all mounts, of the largest folders, and of those that are `shown` in any case.
 
-    worker_ids  by holder, for whom `call` is that of `OwnerCalls`
+    worker_ids  by holder
     """
     holders = {worker_id: holder for holder, worker_id in worker_ids.items()}
     reported = {worker.id: worker.owned.cached_bytes for worker in registry.in_state(WorkerState.LIVE)}
@@ -47,7 +48,7 @@ async def owned_bytes(
 
     async def ask_for_largest(worker_id: WorkerId) -> None:
         request = FolderSumsRequest(holder=holders.get(worker_id, 0), largestCount=LARGEST_COUNT)
-        if (sums := await call(request.holder, "SumFolders", request)) is None:
+        if (sums := await calls.call(SUM_FOLDERS, request)) is None:
             total.silent_bytes += reported[worker_id]
             return
         total.mounts.update(dict(sums.mounts))
@@ -57,7 +58,7 @@ async def owned_bytes(
 
     async def ask_for_rest(holder: int) -> None:
         request = FolderSumsRequest(holder=holder, folders=sorted(kept - named[holder]))
-        if request.folders and (sums := await call(holder, "SumFolders", request)) is not None:
+        if request.folders and (sums := await calls.call(SUM_FOLDERS, request)) is not None:
             total.folders.update(dict(sums.folders))
 
     await for_each(filter(reported.get, reported), ask_for_largest, CALLS_AT_ONCE)

@@ -11,6 +11,7 @@ from pyalluxio.errors import NotLeader
 from pyalluxio.master.leases.owner_calls import OwnerCalls
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.lease_calls import FIND_OBJECTS, FREE_OBJECTS
 
 
 class CachedObjects:
@@ -34,14 +35,12 @@ class CachedObjects:
             for holder in ledger.keepers_at(top, is_tree=True)
             if holder in etags
         ]
-        replies = await asyncio.gather(*(self._calls.call(each.holder, "FindObjects", each) for each in requests))
-        return [reply for reply in replies if reply is not None and reply.paths]
+        return [reply for reply in await self._calls.call_all(FIND_OBJECTS, requests) if reply.paths]
 
     async def below(self, top: str, after: str) -> list[pb.CachedObjects]:
         holders = self._recalls.ledger.keepers_at(top, is_tree=True)
         requests = [pb.ObjectsRequest(holder=holder, top=top, after=after) for holder in holders]
-        replies = await asyncio.gather(*(self._calls.call(each.holder, "FindObjects", each) for each in requests))
-        return [reply for reply in replies if reply is not None]
+        return await self._calls.call_all(FIND_OBJECTS, requests)
 
     async def free(
         self, top: str, select: Callable[[Iterable[str]], list[str]] | None
@@ -66,13 +65,12 @@ class CachedObjects:
     async def _free_some(
         self, request: pb.ObjectsRequest, select: Callable[[Iterable[str]], list[str]] | None
     ) -> pb.CachedObjects | None:
-        holder = request.holder
         found = None
         if select is not None:
-            if (found := await self._calls.call(holder, "FindObjects", request)) is None:
+            if (found := await self._calls.call(FIND_OBJECTS, request)) is None:
                 return None
-            request = pb.ObjectsRequest(holder=holder, paths=select(found.paths))
-        freed: pb.CachedObjects | None = await self._calls.call(holder, "FreeObjects", request)
+            request = pb.ObjectsRequest(holder=request.holder, paths=select(found.paths))
+        freed = await self._calls.call(FREE_OBJECTS, request)
         if freed is not None and found is not None:
             freed.after = found.after
         return freed

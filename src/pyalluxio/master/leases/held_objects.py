@@ -5,7 +5,6 @@ A mount names only ids. One that has no inode is that of a worker's object, or o
 
 from __future__ import annotations
 
-import asyncio
 import math
 from collections.abc import Iterable, Mapping
 
@@ -18,6 +17,7 @@ from pyalluxio.master.leases.supply import Supply
 from pyalluxio.master.namespace.sync.owners import Owners
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.lease_calls import FIND_OBJECTS
 
 ASK_AGAIN_S = 30.0  # its object may be cached by then
 REMEMBERED_MAX = 100_000
@@ -56,7 +56,6 @@ class HeldObjects:
     async def _take_from(self, by_holder: Mapping[int, set[int]]) -> set[int]:
         """Return the ids that these holders have had."""
         requests = [pb.ObjectsRequest(holder=holder, fileIds=ids) for holder, ids in by_holder.items() if ids]
-        replies = await asyncio.gather(*(self._calls.call(each.holder, "FindObjects", each) for each in requests))
-        found = [reply for reply in replies if reply is not None]
+        found = await self._calls.call_all(FIND_OBJECTS, requests)
         await for_each([path for reply in found for path in reply.paths], self._owners.take_over, TAKEN_AT_ONCE)
         return {file_id_of_block(block_id) for reply in found for block_id in reply.blockIds}

@@ -53,6 +53,7 @@ from pyalluxio.ufs import UfsStatus
 from pyalluxio.ufs.interface import PAGE_ENTRIES
 from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.lease_calls import COMPARE_PAGE, FIND_OBJECTS, HAND_OVER
 
 STEP_OBJECTS = 48
 VOID_MAX = 10_000
@@ -95,8 +96,8 @@ class OwnedObjects:
 
     async def take_over_id(self, file_id: int) -> None:
         requests = [pb.ObjectsRequest(holder=holder, fileIds=[file_id]) for holder in self._recalls.ledger.loans]
-        for reply in await asyncio.gather(*(self._calls.call(each.holder, "FindObjects", each) for each in requests)):
-            for path in reply.paths if reply else ():
+        for reply in await self._calls.call_all(FIND_OBJECTS, requests):
+            for path in reply.paths:
                 await self._metadata.bring_back(path)
 
     def missed_around(self, folder: str) -> list[str]:
@@ -173,8 +174,8 @@ class OwnedObjects:
         sent_s = self._master.freshness.now_s()
         holders = self._keepers(folder, is_tree=True)
         requests = [pb.HandOverRequest(holder=holder, range=listing, isPreview=True) for holder in holders]
-        replies = await asyncio.gather(*(self._calls.call(each.holder, "HandOver", each) for each in requests))
-        objects = (each for reply in filter(None, replies) for each in reply.objects)
+        replies = await self._calls.call_all(HAND_OVER, requests)
+        objects = (each for reply in replies for each in reply.objects)
         return next((each.path for each in objects if self._counts(each, sent_s)), None)
 
     async def _objects_below(self, top: str) -> AsyncIterator[tuple[Bucket, list[tuple[str, UfsStatus]]]]:
@@ -190,9 +191,7 @@ class OwnedObjects:
             sent_s = self._master.freshness.now_s()
             holders = self._keepers(top, is_tree=True)
             asks = [pb.HandOverRequest(holder=one, range=listing, isPreview=True, previewsAll=True) for one in holders]
-            replies = [
-                *filter(None, await asyncio.gather(*(self._calls.call(one.holder, "HandOver", one) for one in asks)))
-            ]
+            replies = await self._calls.call_all(HAND_OVER, asks)
             await self._wait(lambda other: paths.has_prefix(other, top) or paths.has_prefix(top, other))
             upto = min((reply.objects[-1].path[len(inside) :] for reply in replies if reply.hasMore), default=END)
             youngest: dict[str, tuple[pb.OwnedObject, float]] = {}
@@ -263,7 +262,7 @@ class OwnedObjects:
             if page is not None:
                 add_rows(message, page, numbers[holder])
             message.folders.extend(folders)
-            calls.append(self._calls.call(holder, "ComparePage", message))
+            calls.append(self._calls.call(COMPARE_PAGE, message))
         replies = []
         for holder, reply in zip(holders, await asyncio.gather(*calls), strict=True):
             if reply is None:
@@ -293,7 +292,7 @@ class OwnedObjects:
             return False
         claim = Claim[Recall](loans.next_number(), None)
         sent_s = self._master.freshness.now_s()
-        if (reply := await self._calls.call(request.holder, "HandOver", request)) is None:
+        if (reply := await self._calls.call(HAND_OVER, request)) is None:
             await self._calls.go_on_without(request.holder, request.path or request.range.folder)
             return False
         for path in [request.path] if request.path else [each.path for each in reply.objects]:

@@ -9,9 +9,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from typing import Any
-
-from google.protobuf.message import Message
+from collections.abc import Iterable
+from typing import TypeVar
 
 from pyalluxio.concurrency.retry import now_s
 from pyalluxio.concurrency.shielding import quiet_task
@@ -24,7 +23,8 @@ from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
-from pyalluxio.wire.gen.lease_pb2 import OwnerResponse
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.lease_calls import Reply, Rpc
 from pyalluxio.wire.leases import OWNERS, TREES_MAX
 from pyalluxio.wire.methods import method
 
@@ -35,6 +35,9 @@ CHECK_S = 0.25
 AVOIDED_S = 30.0  # after a timeout, as behind a firewall that lets only the worker call
 UNREGISTERED_S = 0.5  # a worker may renew its lease before it has registered
 _POLL_S = 0.02
+
+# Each names the holder that it is for.
+Request = TypeVar("Request", bound=pb.HandOverRequest | pb.Page | pb.ObjectsRequest | pb.FolderSumsRequest)
 
 
 class OwnerCalls:
@@ -48,14 +51,20 @@ class OwnerCalls:
         self._channels: dict[str, Channel] = {}
         self._avoided_s: BoundedMap[int, float] = BoundedMap(HOLDERS_MAX)
 
-    async def call(self, holder: int, name: str, request: Message, timeout_s: float = TIMEOUT_S) -> Any:
-        """Return a holder's response, whose type depends on the `name`; None if it fails, falls silent or ends."""
+    async def call_all(self, rpc: Rpc[Request, Reply], requests: Iterable[Request]) -> list[Reply]:
+        """Call several holders at once, and return the replies of those that answer."""
+        replies = await asyncio.gather(*(self.call(rpc, request) for request in requests))
+        return [reply for reply in replies if reply is not None]
+
+    async def call(self, rpc: Rpc[Request, Reply], request: Request) -> Reply | None:
+        """Return the reply of a request's holder; None if that fails, falls silent or ends."""
+        holder = request.holder
         ledger = self._recalls.ledger
         if not self._may_answer(holder) or self._is_avoided(holder):
             return None
         loans = ledger.loans.get(holder)
         number = loans.next_number() if loans else 0
-        sending = quiet_task(self._send(holder, name, request, timeout_s))
+        sending = quiet_task(self._send(holder, rpc, request))
         try:
             while not (await asyncio.wait((sending,), timeout=CHECK_S))[0]:
                 if not self._may_answer(holder):
@@ -68,7 +77,7 @@ class OwnerCalls:
             return None
         if (reply := sending.result()) is None:
             self._recalls.expect_sign_of_life(holder)
-        elif isinstance(reply, OwnerResponse):
+        elif isinstance(reply, pb.OwnerResponse):
             for top in reply.forgotten[:TREES_MAX]:
                 ledger.unheard.cover(top)
             if loans is not None and reply.vacated:
@@ -93,7 +102,7 @@ class OwnerCalls:
         ledger = self._recalls.ledger
         return holder in ledger.holders and holder not in ledger.parked and not self._recalls.is_silent(holder)
 
-    async def _send(self, holder: int, name: str, request: Message, timeout_s: float) -> Any:
+    async def _send(self, holder: int, rpc: Rpc[Request, Reply], request: Request) -> Reply | None:
         while holder not in self._supply.worker_ids:  # noqa: ASYNC110 - a new leader learns that from its first renewal
             await asyncio.sleep(_POLL_S)
         until_s = now_s() + UNREGISTERED_S
@@ -108,10 +117,11 @@ class OwnerCalls:
                 quiet_task(self._channels.pop(gone).close())
             self._channels[address] = Channel(address, self._options)
         try:
-            async with asyncio.timeout(timeout_s):
-                return await self._channels[address].unary(method(OWNERS, name), request, timeout_s)
+            async with asyncio.timeout(TIMEOUT_S):
+                reply: Reply = await self._channels[address].unary(method(OWNERS, rpc), request, TIMEOUT_S)
+                return reply
         except (AlluxioError, TimeoutError) as error:
-            log.debug("The worker at %s has not answered %s: %r", address, name, error)
+            log.debug("The worker at %s has not answered %s: %r", address, rpc, error)
             if isinstance(error, TimeoutError):
                 self._avoided_s[holder] = now_s() + AVOIDED_S
             return None

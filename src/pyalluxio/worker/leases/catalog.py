@@ -41,7 +41,8 @@ log = logging.getLogger(__name__)
 
 SPARE_BYTES = 256 << 20  # for the pages that a transaction copies
 STEP_ROWS = 500
-ROWS_PER_BLOCK, ROWS_MIN = 3, 150_000  # as far as the policy remembers
+ROWS_PER_BLOCK = 3  # as far as the policy remembers
+ROWS_MIN = 150_000
 RELEASED_MAX = 10_000
 MOUNTS_MAX = 1000
 UNSAVED_MAX = 200_000

@@ -36,7 +36,8 @@ class Checks:
 
     async def check(self, file: Expired, *, has_reader: bool) -> None:
         """Return when the table has the result."""
-        file_id, mount_id = file.leased.file_id, file.leased.mount_id
+        file_id = file.leased.file_id
+        mount_id = file.leased.mount_id
         if (task := self._under_way.get(file_id)) is None:
             if len(self._under_way) >= UNDER_WAY_MAX or now_s() < self._failed.get(mount_id, 0.0):
                 return
@@ -47,7 +48,9 @@ class Checks:
             await asyncio.wait((task,))
 
     async def _check(self, file: Expired, has_reader: bool) -> None:
-        leased, info, asked = file.leased, FileInfo.FromString(file.leased.status), self._renewals.now()
+        leased = file.leased
+        info = FileInfo.FromString(file.leased.status)
+        asked = self._renewals.now()
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 found = await self._fetches.ufs_blocks.status(leased.mount_id, info.ufsPath)

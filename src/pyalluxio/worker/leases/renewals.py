@@ -290,7 +290,9 @@ class Renewals:
         if self._declared_to != (last.holder, last.leadership) and self.catalog.state.trees:
             request.owned.CopyFrom(self.catalog.declaration())
         if is_saved := self._tenure.is_saved:
-            request, self._read_s, self._is_idle = _naming_saved(last), asked_s, False  # its readers will return
+            request = _naming_saved(last)
+            self._read_s = asked_s  # its readers will return
+            self._is_idle = False
             wait_s = 0
         request.lastBypass = self.catalog.state.last_bypass
         reply = await self.call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
@@ -301,7 +303,8 @@ class Renewals:
         self._declared_to = (request.holder, request.leadership)
         for kind in ("used", "opened", "checked"):
             self._limits[kind] = min(REPORTED_MAX[kind], pace.share(pace.HIT_PATHS, reply.holderCount))
-        tenure, self._tenure = self._tenure, Tenure()  # a table must not be saved with half of a reply
+        tenure = self._tenure
+        self._tenure = Tenure()  # a table must not be saved with half of a reply
         if is_void := tenure.accept(Renewal(*(getattr(reply.renewal, name) for name in Renewal._fields)), asked_s):
             self._writer.clear()
             if is_saved:

@@ -39,7 +39,9 @@ from pyalluxio.worker.leases.table_writer import bytes_in
 log = logging.getLogger(__name__)
 
 FORMAT: Final = 1
-LOG_S, RETRY_S, LOAD_TIMEOUT_S = 1.0, 30.0, 120.0
+LOG_S = 1.0
+RETRY_S = 30.0
+LOAD_TIMEOUT_S = 120.0
 FIND_TIMEOUT_S = 10.0
 LOG_BYTES_MIN: Final = 4 << 20  # beyond this and the size of the table, a new copy replaces the log
 REBOOT_S: Final = 1e9
@@ -79,7 +81,8 @@ class SavedCatalog:
         self._catalog = catalog
         self._disks = disks
         self._saved_in = ""  # the folder with the latest copy
-        self._generation, self._log_bytes = b"", 0  # there is no generation while the log cannot be continued
+        self._generation = b""  # there is no generation while the log cannot be continued
+        self._log_bytes = 0
         self._saving: asyncio.Future[bool] | None = None
         self._writes: dict[str, asyncio.Future[None]] = {}  # the latest one to each folder, which may hang
 
@@ -101,7 +104,8 @@ class SavedCatalog:
     def _open(self, size_bytes: int, data: int, frames: bytes) -> None:
         self._catalog.open(size_bytes, data)
         with self._catalog.environment.begin(write=True) as tx:
-            label, head = msgpack.decode(tx.get(_LABEL, b""), type=Label), decode_head(tx.get(HEAD, b""))
+            label = msgpack.decode(tx.get(_LABEL, b""), type=Label)
+            head = decode_head(tx.get(HEAD, b""))
             if label.format != FORMAT:
                 raise DataLoss("it has the format of another version")
             for later, changes in _frames_in(frames):
@@ -145,7 +149,8 @@ class SavedCatalog:
             log.warning("The list of small objects was not saved within %.0f s, so they are confirmed again", timeout_s)
 
     async def _save(self, *, is_final: bool) -> bool:
-        catalog, folder = self._catalog, self._disks.folder
+        catalog = self._catalog
+        folder = self._disks.folder
         if folder is None or (folder.path in self._writes and not self._writes[folder.path].done()):
             return False
         is_moved = self._saved_in not in ("", folder.path)
@@ -154,7 +159,8 @@ class SavedCatalog:
         try:
             await self._disks.make_room(table_bytes := bytes_in(catalog.environment))
             is_long = self._log_bytes > max(LOG_BYTES_MIN, table_bytes)
-            changes, catalog.unsaved = catalog.unsaved, []
+            changes = catalog.unsaved
+            catalog.unsaved = []
             if is_final or is_moved or is_long or changes is None or not self._generation:
                 await self._save_copy(folder, catalog.state.holder if is_final else 0)
             else:
@@ -164,7 +170,8 @@ class SavedCatalog:
             log.warning(
                 "Cannot save the list of small objects in %s, so a restart may lose them: %s", folder.path, error
             )
-            catalog.unsaved, self._generation = None, b""
+            catalog.unsaved = None
+            self._generation = b""
             return False
         return True
 
@@ -173,7 +180,9 @@ class SavedCatalog:
         return Label(FORMAT, self._generation, state, *this_boot())
 
     async def _save_copy(self, folder: SavedFolder, holder: int) -> None:
-        self._saved_in, self._generation, self._log_bytes = folder.path, os.urandom(8), 0
+        self._saved_in = folder.path
+        self._generation = os.urandom(8)
+        self._log_bytes = 0
         with self._catalog.environment.begin(write=True) as tx:
             tx.put(_LABEL, msgpack.encode(self._label(holder)))
         await self._write(folder, _publish, folder, await in_own_thread(self._copy))

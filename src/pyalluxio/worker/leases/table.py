@@ -147,12 +147,16 @@ class Owned(Struct, gc=False):
         return hash((self.row.block_id, self.row.stamp, place, self.head.grant_expires_ms)) | 1
 
     def leased(self, directory: int | None, identity: Identity, *, with_status: bool = True) -> Leased:
-        row, form, head, status = self.row, self.form, self.head, b""
+        row = self.row
+        form = self.form
+        head = self.head
+        status = b""
         if with_status:
             path = self.path.decode()
             status = form.status(path, row, None if directory is None else self.places[directory])
             status += _signed(form.grant(path, row), head, identity) if head.grant_key else b""
-        file_id, stamp = row.block_id | SEQUENCE_MAX, self.stamp(directory)
+        file_id = row.block_id | SEQUENCE_MAX
+        stamp = self.stamp(directory)
         return Leased(file_id, row.length, form.block_size, (row.block_id,), False, stamp, status, False, form.mount_id)
 
 
@@ -211,7 +215,8 @@ class LeaseTable:
 
     def detach(self) -> None:
         self._send_notes()
-        self._environment, self._socket = None, -1
+        self._environment = None
+        self._socket = -1
 
     def find(self, subject: bytes, identity: Identity, flags: int) -> Leased | Owned | Expired | None:
         """Return the file at a path; None if the leader has to answer. Call it on the event loop.
@@ -226,7 +231,8 @@ class LeaseTable:
             path = subject.removeprefix(head.cluster_id)
             if len(path) > PATH_BYTES_MAX or path[:1] != b"/":  # as after the id of another cluster
                 return None
-            record, now_s = tx.get(path), boot_time_s()
+            record = tx.get(path)
+            now_s = boot_time_s()
             if record is None or path.startswith(head.hidden):
                 if (owned := self._find_owned(tx, head, path, identity, flags)) is not None:
                     return owned
@@ -263,8 +269,10 @@ class LeaseTable:
         with self._objects.begin() as objects:
             if (record := objects.get(path)) is None:
                 return None
-            row, state = decode_row(record), decode_head(objects.get(OBJECTS_HEAD))
-            form, now_s = form_in(objects, row), boot_time_s()
+            row = decode_row(record)
+            state = decode_head(objects.get(OBJECTS_HEAD))
+            form = form_in(objects, row)
+            now_s = boot_time_s()
         spent = (now_s + state.shift_s - row.confirmed_s) / form.age_s
         if (
             now_s >= head.until_s
@@ -357,8 +365,10 @@ class LeaseTable:
             self._send_notes()
 
     def _send_notes(self) -> None:
-        notes, self._notes = self._notes, []
-        has_misses, self._is_sending_soon = self._is_sending_soon, False
+        notes = self._notes
+        self._notes = []
+        has_misses = self._is_sending_soon
+        self._is_sending_soon = False
         if notes:
             with suppress(OSError):
                 os.write(self._socket, msgpack.encode((has_misses, notes)))

@@ -73,7 +73,8 @@ class TableWriter:
             self.clear()
             return
         self._recalls += suspended.recalls
-        self._head.loss_count, self._template_count = suspended.loss_count, suspended.template_count
+        self._head.loss_count = suspended.loss_count
+        self._template_count = suspended.template_count
         self.step()
 
     def suspend(self) -> Suspended:
@@ -115,7 +116,8 @@ class TableWriter:
         """Apply a RenewResponse in one transaction."""
         self._environment.reader_check()  # a process that was killed in a lookup would keep old pages in use
         has_room = not reply.statuses or self._has_room()
-        loss_count, self._serial = self._head.loss_count + (reply.serial != self._serial + 1), reply.serial
+        loss_count = self._head.loss_count + (reply.serial != self._serial + 1)
+        self._serial = reply.serial
         with self._environment.begin(write=True) as tx:
             for status in sorted(reply.statuses, key=_scattered):
                 if len(key := status.path.encode()) > PATH_BYTES_MAX:
@@ -135,7 +137,8 @@ class TableWriter:
                 self._recall(tx, scope)
             for each in reply.listings:
                 prefix = _prefix(each.folder)
-                start, upto = prefix + each.after.encode() + b"\0", prefix + each.upto.encode()
+                start = prefix + each.after.encode() + b"\0"
+                upto = prefix + each.upto.encode()
                 self._listings.append(
                     _Sweep(prefix, start, each.isRecursive, upto, each.mountId, asked_s + each.askedS)
                 )
@@ -181,7 +184,8 @@ class TableWriter:
                 return
             tx.put(key, template)
             self._template_count += 1
-        leased.template, leased.values = key, values
+        leased.template = key
+        leased.values = values
         leased.status = leased.grant = leased.acls = b""
 
     def _put(self, tx: Any, key: bytes, value: bytes, *, is_transient: bool) -> None:

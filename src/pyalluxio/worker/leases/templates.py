@@ -28,17 +28,21 @@ _UNSIGNED: Final = (1 << 64) - 1
 
 def split(path: bytes, info: FileInfo, status: bytes, grant: bytes, acls: bytes) -> tuple[bytes, tuple[bytes, ...]]:
     """Return a serialized `Template`, and the values for it. `info` is the parsed `status`."""
-    ufs_path, start = info.ufsPath.encode(), 0
+    ufs_path = info.ufsPath.encode()
+    start = 0
     while not ufs_path.endswith(path[start:]):  # to the end of the mount point
         start = (path + b"/").index(b"/", start + 1)
     of_path = [path[start:], path.rpartition(b"/")[2]]
     values = [*of_path, *_candidates(info, path, ufs_path)]
-    status_text, grant_text = status.decode("latin-1"), grant.decode("latin-1")
+    status_text = status.decode("latin-1")
+    grant_text = grant.decode("latin-1")
     kept: list[bytes] = []
     for value in values:
-        text, gap = value.decode("latin-1"), chr(_FIRST_GAP + len(kept))
+        text = value.decode("latin-1")
+        gap = chr(_FIRST_GAP + len(kept))
         if len(text) > 1 and text in status_text:
-            status_text, grant_text = status_text.replace(text, gap), grant_text.replace(text, gap)
+            status_text = status_text.replace(text, gap)
+            grant_text = grant_text.replace(text, gap)
         elif len(kept) >= len(of_path):
             continue
         kept.append(value)

@@ -54,7 +54,8 @@ class LoadedFiles:
     ) -> bytes | None:
         """Fetch a file, and return its content if the status is still right. That gets the attributes."""
         block = StoredBlock(BlockId(info.blockIds[0]), info.mountId, info.ufsPath, 0, info.length)
-        uri, known = (await self._mounts.get(info.mountId)).uri, fingerprint.parse(info.ufsFingerprint)
+        uri = (await self._mounts.get(info.mountId)).uri
+        known = fingerprint.parse(info.ufsFingerprint)
         if known is None or info.length > wish.fetched_bytes_max or self._contents.are_here(block.block_id):
             return None
         request = Get(info.mountId, info.ufsPath, info.length, bool(wish.flags & WITH_ATTRIBUTES))

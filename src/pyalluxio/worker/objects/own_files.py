@@ -6,7 +6,6 @@ import asyncio
 import logging
 import time
 from collections.abc import Sequence
-from typing import Any
 
 import lmdb
 
@@ -55,7 +54,7 @@ class OwnFiles:
     async def file_path(self, file_id: int) -> str:
         return self.path_of(file_id) or await self._master.file_path(file_id)
 
-    async def file_info(self, file_id: int) -> Any:
+    async def file_info(self, file_id: int) -> FileInfo:
         if (owned := self._find(file_id)) is None:
             return await self._master.file_info(file_id)
         return FileInfo.FromString(self._catalog.form_of(owned[1]).status(*owned, None))

@@ -26,6 +26,7 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.key_order import END, just_before
 from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.lease_calls import GET_PAGE
 from pyalluxio.worker.leases.folder_leases import FolderLease
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.objects import versions
@@ -118,7 +119,7 @@ class Pages:
         try:
             stamp = self._catalog.leases.next_stamp()
             asked_s = self._catalog.now_s()
-            reply = await self._questions.call("GetPage", request)
+            reply = await self._questions.call(GET_PAGE, request)
             if reply is not None and reply.HasField("listing") and self._renewals.last.holder:
                 self._add(folder, Page(reply, min(asked_s + reply.listing.askedS, self._catalog.now_s()), stamp))
             elif reply is not None and reply.isFolderMissing:

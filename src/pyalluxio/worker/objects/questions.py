@@ -9,11 +9,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from typing import Any
 
 from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.lease_calls import OPEN_FILES, Reply, Request, Rpc
 from pyalluxio.wire.leases import IDS_PER_CALL, QUESTIONS_PER_CALL, SERVICE
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.leases.renewals import Renewals
@@ -36,7 +36,8 @@ class Questions:
         self._waiting: list[tuple[pb.Question, asyncio.Future[pb.Opening | None]]] = []
         self._calling: asyncio.Task[None] | None = None
         self._id_count = IDS_MIN
-        self._paused_until_s = self._ids_asked_s = -math.inf
+        self._paused_until_s = -math.inf
+        self._ids_asked_s = -math.inf
         self._lease_at_failure_s = math.inf  # the end of the lease; a later one shows that there is a leader again
 
     def ask(self, question: pb.Question) -> asyncio.Future[pb.Opening | None]:
@@ -59,14 +60,16 @@ class Questions:
         spare_count = len(self._catalog.containers) - len(self._catalog.leases.requests)
         return self._id_count if spare_count < self._id_count // 4 else 0
 
-    async def call(self, name: str, request: Any) -> Any:
+    async def call(self, rpc: Rpc[Request, Reply], request: Request) -> Reply | None:
         """Return the leader's response; None if asking is not worth a reader's time, which has better ways to wait."""
         head = self._table.head()
-        if not request.holder or (now_s() < self._paused_until_s and head.until_s <= self._lease_at_failure_s):
+        is_paused = now_s() < self._paused_until_s and head.until_s <= self._lease_at_failure_s
+        if is_paused or not self._renewals.last.holder:
             return None
         try:
             async with asyncio.timeout(TIMEOUT_S):  # also for the search for the leader
-                return await self._renewals.call(method(SERVICE, name), request, TIMEOUT_S - 0.1)
+                reply: Reply = await self._renewals.call(method(SERVICE, rpc), request, TIMEOUT_S - 0.1)
+                return reply
         except (AlluxioError, TimeoutError) as error:
             log.debug("Readers of uncached files have to ask the leader: %r", error)
             is_refused = isinstance(error, AlluxioError) and error.status is Status.UNIMPLEMENTED
@@ -105,7 +108,7 @@ class Questions:
         request.wantedIds = self._wanted_ids()
         asked_s = renewals.now().own_s
         request.movedVersion = self._catalog.leases.moved_ids.version
-        reply: pb.OpenResponse | None = await self.call("OpenFiles", request)
+        reply = await self.call(OPEN_FILES, request)
         # A later leadership would not know of these leases, and an earlier one may have had other settings.
         if reply is not None and (request.holder, reply.leadership) == renewals.last[:2]:
             renewals.note_sequence(reply.sequence)

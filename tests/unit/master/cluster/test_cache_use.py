@@ -130,8 +130,8 @@ class Owners:
         site.master.leases.worker_ids = {one: one for one in worker_ids}
         monkeypatch.setattr(site.master.owner_calls, "call", self._call)
 
-    async def _call(self, holder: int, name: str, request: Any) -> Any:
-        if holder not in self.stores:
+    async def _call(self, name: str, request: Any) -> Any:
+        if (holder := request.holder) not in self.stores:
             return None
         fetches = SimpleNamespace(blocks=SimpleNamespace(store=self.stores[holder]))
         return await OwnerService.sum_folders(SimpleNamespace(_fetches=fetches, _check_holder=int), request, None)

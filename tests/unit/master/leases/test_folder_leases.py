@@ -63,7 +63,7 @@ class Site:
         self._service = OwnerService(**parts | {"renewals": holder.renewals, "pages": self.pages})
         self.before_reply: Callable[[], Awaitable[object]] = settle
 
-    async def answer_leader(self, holder: int, name: str, request: Any, timeout_s: float) -> Any:
+    async def answer_leader(self, holder: int, name: str, request: Any) -> Any:
         if self.holder.is_cut_off:
             return None
         reply = await getattr(self._service, method(OWNERS, name).snake_name)(request, None)
