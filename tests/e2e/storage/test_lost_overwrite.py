@@ -36,7 +36,6 @@ def test_the_stored_version_is_read_and_the_newest_is_rescued(tmp_path: Path) ->
         assert [each.path for each in files.list_status("/")] == ["/model"]
         wait_until(lambda: "ERROR: 1 file was reverted" in problems(cluster))
         report = problems(cluster)
-        assert "Every user may mount" not in report
         hidden = re.findall(r"/model\.alluxio\.0x\w+\.tmp", report)[0]
 
         lost_worker.start()

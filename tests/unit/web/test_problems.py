@@ -120,7 +120,6 @@ CASES = {
     "masters-without-links": ({"unlinked_peers": ["h2:19200"]}, "a link to h2:19998", "journal.direct.port"),
     "unshared-root": ({"unshared_root": ("Each host has its own.", "Set the root.")}, "Each host", "Set the root"),
     "unshared-folder": ({"unshared_folders": ("Each has its own.", "Mount a bucket.")}, "Each has", "Mount a bucket"),
-    "open-mounts": ({"has_open_mounts": True}, "Every user may mount", "mount.superuser.required=true"),
 }
 
 

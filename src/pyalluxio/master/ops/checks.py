@@ -369,7 +369,7 @@ def check_unmounting(context: ReadContext, found: Lookup) -> None:
     Raises:  AccessDenied.
     """
     settings = context.settings
-    if settings.is_secure and not settings.users_mount_buckets and settings.mounts_need_superuser is not False:
+    if settings.is_secure and not settings.users_mount_buckets and settings.mounts_need_superuser:
         check_owner(context, found)
         if context.terms.is_limited:  # it could not mount it again
             raise limited(context.user)

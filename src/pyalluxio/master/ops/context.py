@@ -45,7 +45,7 @@ class OpSettings(Struct):
     directory_mode      of parents that are created along with a path: 0777 without the server's umask
     storage_host    the host to report for files in local under storages; "" reports none
     listing_infos   the maximum number of files in one message of a listing
-    mounts_need_superuser  whether mounts that use the servers' rights do; None: if the cluster was created that way
+    mounts_need_superuser  whether mounts that use the servers' rights do
     users_mount_buckets    whether ordinary users may mount buckets with their own keys in secure mode
     mounts_in_read_only    whether a read-only mount may get mount points inside it
     use_of_server_rights   says how a mount with a URI and options would use them; "" if it would not
@@ -65,7 +65,7 @@ class OpSettings(Struct):
     media: tuple[str, ...] = ("MEM", "SSD", "HDD")
     storage_host: str = ""
     listing_infos: int = 10_000
-    mounts_need_superuser: bool | None = None
+    mounts_need_superuser: bool = True
     users_mount_buckets: bool = False
     mounts_in_read_only: bool = False
     use_of_server_rights: Callable[[str, Mapping[str, str]], str] = lambda uri, options: ""

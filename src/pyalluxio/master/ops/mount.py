@@ -23,7 +23,6 @@ from pyalluxio.errors import (
     ReadOnly,
     Unknown,
 )
-from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import (
     PERSISTED,
     AddMountPointEntry,
@@ -44,8 +43,6 @@ from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
-from pyalluxio.master.state.inode_tree import inode as inode_of
-from pyalluxio.master.state.intents import SUPERUSER_MOUNTS
 from pyalluxio.master.state.mount_table import (
     MountInfo,
     MountTable,
@@ -162,28 +159,15 @@ def _check(context: ReadContext, request: MountRequest) -> None:
     _check_rights(context, normalise_uri(request.ufs_uri), request.properties)
 
 
-def needs_superuser(context: ReadContext) -> bool:
-    """Return whether mounts that use the servers' own rights or credentials need a superuser in this cluster."""
-    if context.settings.mounts_need_superuser is not None:
-        return context.settings.mounts_need_superuser
-    return context.settings.is_secure or SUPERUSER_MOUNTS in (inode_of(context.tx, ROOT_INODE_ID).xattr or ())
-
-
-def is_open_by_default(context: ReadContext) -> bool:
-    """Return whether ordinary users may mount with the servers' rights, although no administrator has chosen that."""
-    settings = context.settings
-    return settings.permission_enabled and settings.mounts_need_superuser is None and not needs_superuser(context)
-
-
 def _check_rights(context: ReadContext, ufs_uri: str, options: Mapping[str, str]) -> None:
     """Refuse a mount through which an ordinary user could read and write whatever the servers can.
 
     In secure mode, also one that makes the servers connect to an address that such a user has chosen.
     This comes before the storage is probed, whose answer would show which of the servers' folders exist.
     """
-    if checks.is_administrator(context) or not needs_superuser(context):
-        return
     settings = context.settings
+    if checks.is_administrator(context) or not settings.mounts_need_superuser:
+        return
     use, key = settings.use_of_server_rights(ufs_uri, options), SUPERUSER_REQUIRED
     if not use and settings.is_secure and not settings.users_mount_buckets:
         use, key = "the servers would connect to an address that its user has chosen", USER_BUCKETS

@@ -20,8 +20,8 @@ REMOVAL_PREFIX = "pyalluxio.worker."
 RESTORING = "pyalluxio.restoring"
 # Set on mount points: the folder that is mounted (`namespace/storage/folder_records.py`).
 FOLDER = "pyalluxio.folder"
-# Set on the root when a cluster is created (`ops/bootstrap.py`): only superusers may mount with the servers' rights.
-# Its prefix makes release 0.2 hide it from clients and keep it, too.
+# Set on the root when a cluster is created (`ops/bootstrap.py`). Without it, a leader before release 0.7 lets every
+# user mount with the servers' rights.
 SUPERUSER_MOUNTS = f"{FOLDER}.superuser-mounts"
 # Set on the root, one for each quota (`quotas.py`); and on pinned inodes, who is charged (`ops/pin_quotas.py`).
 QUOTA_PREFIX, PINNER = f"{FOLDER}.quota.", f"{FOLDER}.pinner"

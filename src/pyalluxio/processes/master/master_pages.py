@@ -26,7 +26,6 @@ from pyalluxio.master.namespace.storage.costly_writes import Pattern
 from pyalluxio.master.ops.checks import may_know
 from pyalluxio.master.ops.conflicts import unresolved
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.ops.mount import is_open_by_default
 from pyalluxio.master.rpc.files.file_service import SERVICE as FILES_OF_CLIENTS
 from pyalluxio.master.rpc.metrics_service import cluster_gauges
 from pyalluxio.master.state.inode_tree import inode_at
@@ -249,7 +248,6 @@ class MasterPages:
             patterns = master.file_system.costly_writes.patterns(master.clock.monotonic_s())
             costly_renames, costly_appends = (each and _as_visible(context, each) for each in patterns)
             is_outsider = master.file_system.settings.is_secure and (user == VISITOR or bool(context.terms.paths))
-            has_open_mounts = is_serving and is_open_by_default(context)
             age_costs = master.cache_use.age_costs(context) if is_serving else []
         gauges = {**own_gauges(master), **journal_gauges(journal, disk)}
         if is_serving:
@@ -296,7 +294,6 @@ class MasterPages:
             leftover_paths=leftover_paths,
             reverted_count=len(master.lost_files.lost_versions),
             lost_version_paths=version_paths,
-            has_open_mounts=has_open_mounts,
             unshared_root=master.unshared_root.problem(),
             unshared_folders=master.unshared_root.folders.problem(),
             age_costs=[cache_use.age_cost(cost) for cost in age_costs],

@@ -61,7 +61,6 @@ class MasterFacts(Struct, frozen=True):
     leftover_paths   some of these, which the reader may see
     reverted_count   files that were reverted to their stored version, and whose lost version still exists
     lost_version_paths  the hidden paths of some of these lost versions, as far as the reader may see them
-    has_open_mounts  every user may mount with the servers' rights, since the cluster is older than that rule
     unshared_root    what follows from a root folder that each host has for itself, and the next step
     unshared_folders  the same for the folders that are mounted below the root
     slow_clients     hosts that cannot open links, each with the address of such a worker
@@ -116,7 +115,6 @@ class MasterFacts(Struct, frozen=True):
     leftover_paths: Sequence[str] = ()
     reverted_count: int = 0
     lost_version_paths: Sequence[str] = ()
-    has_open_mounts: bool = False
     age_costs: Sequence[Mapping[str, Any]] = ()  # see `client.admin.cache_use.age_cost`
     slow_clients: Sequence[tuple[str, str]] = ()
     unlinked_peers: Sequence[str] = ()

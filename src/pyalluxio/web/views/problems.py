@@ -17,7 +17,6 @@ from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.metastore.journal_disk import JournalDisk, Space
 from pyalluxio.master.namespace.storage.costly_writes import RECENT_S
 from pyalluxio.master.ops.lost_files import KEPT_DAYS
-from pyalluxio.master.ops.mount import SUPERUSER_REQUIRED
 from pyalluxio.master.rpc.calls_under_way import STUCK_S
 from pyalluxio.master.sessions import leftovers
 from pyalluxio.path import without_mark
@@ -324,13 +323,6 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
         yield Problem("unshared-root", WARNING, *facts.unshared_root)
     if facts.unshared_folders is not None:
         yield Problem("unshared-folder", WARNING, *facts.unshared_folders)
-    if facts.has_open_mounts:
-        yield Problem(
-            "open-mounts",
-            WARNING,
-            "Every user may mount HDFS and buckets with the servers' credentials, as in earlier versions.",
-            f"Set {SUPERUSER_REQUIRED}=true on all masters to leave that to superusers, or false to keep it.",
-        )
 
 
 def _names(workers: Iterable[Worker]) -> tuple[str, ...]:

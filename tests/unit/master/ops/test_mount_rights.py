@@ -1,4 +1,4 @@
-"""A mount that uses the servers' own rights needs a superuser, except in clusters that are older than this rule."""
+"""A mount that uses the servers' own rights needs a superuser."""
 
 from __future__ import annotations
 
@@ -119,16 +119,15 @@ async def test_a_new_cluster_keeps_the_rule_through_restarts_and_changes_of_its_
 
 
 @pytest.mark.parametrize(
-    ("is_new", "value", "is_allowed"), [(False, None, True), (False, "true", False), (True, "false", True)]
+    ("is_new", "value", "is_allowed"),
+    [(False, None, False), (False, "true", False), (False, "false", True), (True, "false", True)],
 )
-async def test_the_property_decides_if_it_is_set(is_new: bool, value: str | None, is_allowed: bool) -> None:
-    """Users of an upgraded cluster have scripts that mount."""
+async def test_only_the_property_lets_every_user_mount(is_new: bool, value: str | None, is_allowed: bool) -> None:
+    """In a migrated namespace, any user could read every bucket that the servers' credentials open."""
     properties = {} if value is None else {REQUIRED: value}
     disk = Disk(**properties) if is_new else await upgraded(**properties)
     async with disk.master() as cluster:
         assert await may_mount(cluster) == is_allowed
-        with cluster.master.file_system.view() as context:
-            assert mount.is_open_by_default(context) == (value is None), "`info doctor` warns until it is set"
 
 
 async def test_new_options_and_a_remount_are_checked() -> None:
