@@ -116,3 +116,24 @@ async def test_google_gets_the_generation(s3: S3Server, google: OddService, tmp_
         finally:
             await store.close()
     assert s3.keys(bucket) == ["f"]
+
+
+async def test_google_gets_the_generations_of_a_listed_folder(s3: S3Server, google: OddService, tmp_path: Path) -> None:
+    """An object may be replaced between the listing and the deletion of its page."""
+    bucket = s3.new_bucket()
+    s3.put_many(bucket, ["d/f", "d/g"])
+
+    def replace_listed(name: str, status: object) -> bool:
+        s3.put(bucket, "d/f", b"newer")
+        return True
+
+    account = write_account(tmp_path, google.endpoint)
+    options = {"fs.gcs.credential.path": str(account), "fs.gs.storage.root.url": google.endpoint}
+    store = ufs.open(f"gs://{bucket}", options)
+    assert isinstance(store, ObjectUfs)
+    try:
+        with pytest.raises(ConditionFailed):
+            await store.delete_directory("/d", recursive=True, may_delete=replace_listed)
+    finally:
+        await store.close()
+    assert s3.keys(bucket) == ["d/f"]

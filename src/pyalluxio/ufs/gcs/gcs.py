@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import cache, partial
 from typing import Any
 
@@ -142,6 +142,9 @@ class GcsObjects(ObstoreObjects):
             f"{self._bucket}/{key} does not have the checksum of the bytes that were sent. Write it again, and check "
             "the network and any proxy before the storage."
         )
+
+    async def delete_listed(self, objects: Sequence[Stored]) -> list[Stored]:
+        return await self.delete_unchanged(objects)
 
     async def _delete_same(self, known: Stored) -> Stored | None:
         """The service compares generations, which have to be looked up."""

@@ -246,7 +246,7 @@ class Objects(ABC):
         return [found for found in changed if found is not None]
 
     async def delete_listed(self, objects: Sequence[Stored]) -> list[Stored]:
-        """Like `delete_unchanged`, for a page that was just listed: only a condition that costs no request is added."""
+        """Like `delete_unchanged`, for a page that was just listed: where no condition is sent, nothing is compared."""
         await self.delete([found.key for found in objects])
         return []
 
