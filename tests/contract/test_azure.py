@@ -90,7 +90,7 @@ async def test_a_file_stays_until_its_copy_is_complete(azure: AzureServer, odd: 
 
     odd.change(is_look, pending)
     await store.rename_file(f"{root}/old", f"{root}/new")
-    assert there == [["new", "old"]] * 3
+    assert there == [["new", "old"]] * 4, "three for the copy's state, and one for its hash"
     assert azure.keys(container) == ["new"]
 
 

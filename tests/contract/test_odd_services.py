@@ -306,14 +306,17 @@ async def test_a_service_without_conditions(store: Ufs, odd: OddService, s3: S3S
     assert [key for key in s3.keys(bucket) if not key.endswith("/")] == ["new/a", "new/b"]
 
 
-async def test_the_answer_to_a_condition_is_lost(store: Ufs, odd: OddService, s3: S3Server, bucket: str) -> None:
+@pytest.mark.parametrize(("name", "request_count"), [(".alluxio_rename", 2), ("new/f", 1)])  # a copy is compared first
+async def test_the_answer_to_a_condition_is_lost(
+    store: Ufs, odd: OddService, s3: S3Server, bucket: str, name: str, request_count: int
+) -> None:
     """The repeated request finds the object of the first one: a folder could not be renamed, since it "exists"."""
     s3.put(bucket, "old/f")
-    is_conditional = lambda request: "if-none-match" in request.headers and "_probe" not in request.path  # noqa: E731
+    is_conditional = lambda request: "if-none-match" in request.headers and name in request.path  # noqa: E731
     odd.change(is_conditional, lambda request, answer: s3_error(500, "InternalError"), times=1)
     await store.rename_directory("/old", "/new")
     assert s3.keys(bucket) == ["new/f"]
-    assert len(odd.seen(is_conditional)) == 2
+    assert len(odd.seen(is_conditional)) == request_count
 
 
 def has_condition(request: Request) -> bool:

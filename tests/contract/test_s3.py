@@ -23,7 +23,7 @@ from pyalluxio.errors import (
     NotLeader,
     UfsError,
 )
-from pyalluxio.ufs import Ufs
+from pyalluxio.ufs import Condition, Ufs
 from pyalluxio.ufs.objects import key_tree
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.patience import briefly
@@ -202,7 +202,7 @@ async def test_a_rename_that_fails_takes_its_copies_away(
         s3.put(bucket, f"old/f{number}")
     before, usual = s3.keys(bucket), S3Objects.copy
 
-    async def fails_once(self: S3Objects, source: Stored, target: str, *, condition: None) -> None:
+    async def fails_once(self: S3Objects, source: Stored, target: str, *, condition: Condition | None) -> None:
         if target == "new/f3":
             s3.put(bucket, "new/f3", b"HIS")
             raise UfsError("the service is tired")
@@ -230,6 +230,43 @@ async def test_what_others_write_during_a_rename_stays(store: Ufs, s3: S3Server,
     assert s3.keys(bucket) == ["new/f", "old/late"]
     await store.rename_file("/old/late", "/old/late")
     assert await store.read("/old/late", 0, 99) == b"only here"
+
+
+@pytest.mark.parametrize("content", [b"another program's", b"old"])
+async def test_a_rename_replaces_no_new_object_below_its_target(
+    store: Ufs, s3: S3Server, bucket: str, content: bytes
+) -> None:
+    """The copy destroyed it. Equal bytes may be a late copy of an earlier attempt, and must not stop the rename."""
+    s3.put(bucket, "old/f", b"old")
+    s3.put(bucket, "old/g")
+    pending = [content]
+
+    async def write_before_copies() -> None:
+        if pending:
+            s3.put(bucket, "new/f", pending.pop())
+
+    if content == b"old":
+        await store.rename_directory("/old", "/new", confirm=write_before_copies)
+        assert s3.keys(bucket) == ["new/f", "new/g"]
+    else:
+        with pytest.raises(AlreadyExists, match="another program has written new/f"):
+            await store.rename_directory("/old", "/new", confirm=write_before_copies)
+        assert s3.keys(bucket) == ["new/f", "old/f", "old/g"]
+    assert await store.read("/new/f", 0, 99) == content
+
+
+async def test_a_second_copy_replaces_only_the_first(store: Ufs, s3: S3Server, bucket: str) -> None:
+    """A replaced source is copied again, which destroyed a version that another program had written to the target."""
+    s3.put_many(bucket, ["old/f", "old/g"])
+    pending = {"old/f": b"newer f", "old/g": b"newer g", "new/g": b"only here"}
+
+    async def write_after_copies() -> None:
+        while pending and "new/f" in s3.keys(bucket):
+            s3.put(bucket, *pending.popitem())
+
+    await store.rename_directory("/old", "/new", confirm=write_after_copies)
+    contents = {key: await store.read(f"/{key}", 0, 99) for key in s3.keys(bucket)}
+    assert contents == {"new/f": b"newer f", "new/g": b"only here", "old/g": b"newer g"}
 
 
 async def test_who_leads_no_more_stops(store: Ufs, s3: S3Server, bucket: str) -> None:

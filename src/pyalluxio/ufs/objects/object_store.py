@@ -8,7 +8,7 @@ Rules, those of Alluxio 2.9 unless marked as different:
 - A rename copies within the store and then deletes. That of a directory takes many requests: a hidden object
   next to the target marks it as unfinished, so that repeating it completes it. Every step can be repeated.
 - A rename deletes only the versions that it copied (`Objects.delete_unchanged`, which also says what gap remains), and
-  replaces no file of another program that appeared at the target of an interrupted one.
+  the copies of a directory's files have a condition, so they replace no file that another program has written there.
 - Names that are invalid in paths (empty, `.`, `..`, with characters that XML lacks) are not shown here, but
   by `bucket_keys.py`; a directory with
   such a key never counts as empty.
@@ -515,13 +515,14 @@ class ObjectUfs(Ufs):
         """Copy an object and delete it; return its version afterwards, or None if it was replaced meanwhile."""
         rehashed: dict[Stored, Stored] = {}
         if not is_copied:
-            await self._copy(found, key, None if on_new_hash is None else rehashed.__setitem__, condition)
+            needs_hash = on_new_hash is not None or not is_temporary(f"/{found.key}")  # a second copy names the first
+            await self._copy(found, key, rehashed.__setitem__ if needs_hash else None, condition)
         replaced: set[str] = set()
         with after_copies():
             if is_temporary(f"/{found.key}"):  # no other program writes these
                 await self._objects.delete([found.key])
             else:
-                replaced = await self._delete_copied([found], found.key, key, None)
+                replaced = await self._delete_copied([found], found.key, key, rehashed, None)
         _report_hashes(rehashed, replaced, on_new_hash)
         return None if replaced else rehashed.get(found, found)
 
@@ -660,7 +661,7 @@ class ObjectUfs(Ufs):
         directory meanwhile, and finally the mark of the unfinished rename. If it fails before the first deletion, the
         copies are removed again. The list of old objects is kept in memory, about 300 MB for a million.
 
-        Raises:   AlreadyExists: the target exists, or another program wrote to that of an interrupted rename.
+        Raises:   AlreadyExists: the target exists, or another program has taken the new name of a file meanwhile.
         """
         old, new = key_of(source), _writable(target)
         if new == old or new.startswith(_below(old)):
@@ -677,12 +678,11 @@ class ObjectUfs(Ufs):
             await self._objects.put(sign, old.encode(), condition=ABSENT)
         copied: list[Stored] = []
         rehashed: dict[Stored, Stored] = {}
-        note_hash = None if on_new_hash is None else rehashed.__setitem__
         try:
             async for page in self._listings.below(_below(old)):
                 await _ask(confirm)
                 copied += page.objects
-                await self._copy_all(old, new, page.objects, goes_on, note_hash)
+                await self._copy_all(old, new, page.objects, goes_on, rehashed.__setitem__)
         except NotLeader:
             raise  # the next leader continues
         except AlluxioError as error:
@@ -699,18 +699,31 @@ class ObjectUfs(Ufs):
         # Each folder's marker comes after its content, so that the folder exists until everything in it is deleted.
         copied.sort(key=lambda found: found.key, reverse=True)
         with after_copies():
-            _report_hashes(rehashed, await self._delete_copied(copied, old, new, confirm), on_new_hash)
+            _report_hashes(rehashed, await self._delete_copied(copied, old, new, rehashed, confirm), on_new_hash)
             await self._delete_all(await self._listings.emptied_folders(_below(old)), confirm)
             await self._objects.delete([old])  # an empty object of that name
             await self._keep_parent(old)
             await self._objects.delete([sign])
 
-    async def _delete_copied(self, copied: Sequence[Stored], old: str, new: str, confirm: Confirm | None) -> set[str]:
+    async def _delete_copied(
+        self, copied: Sequence[Stored], old: str, new: str, rehashed: dict[Stored, Stored], confirm: Confirm | None
+    ) -> set[str]:
         """Delete the objects that were copied from `old` to `new`; copy those again that were replaced meanwhile.
 
-        Returns the keys of the replaced ones.
+        Returns the keys of the replaced ones. `rehashed` has the copies whose hash is not that of their source.
         """
         replaced: set[str] = set()
+        left: list[Stored] = []
+
+        async def copy_again(found: Stored, earlier_copy: Stored) -> Stored | None:
+            target = new + found.key[len(old) :]
+            try:
+                await self._copy(found, target, rehashed.__setitem__, Condition(earlier_copy.content_hash))
+            except ConditionFailed:
+                left.append(found)
+                return None
+            return found
+
         for copies in range(1, COPIES_MAX + 1):
             changed: list[Stored] = []
             for begin in range(0, len(copied), DELETED_AT_ONCE):
@@ -721,12 +734,13 @@ class ObjectUfs(Ufs):
                 break
             replaced.update(found.key for found in changed)
             if copies < COPIES_MAX:
-                await self._copy_all(old, new, changed, goes_on=False)
-                copied = changed
-        for found in changed:
+                earlier = {found.key: rehashed.get(found, found) for found in copied if found.key in replaced}
+                steps = [functools.partial(copy_again, found, earlier[found.key]) for found in changed]
+                copied = [found for found in await in_parallel(steps, COPIES_AT_ONCE) if found is not None]
+        for found in (*left, *changed):
             log.warning(
                 "%s stays in the under storage, although it was renamed to %s: another program keeps replacing "
-                "it. Its newest version is at the old name only.",
+                "it, or has written to both names. Its newest version is at the old name only.",
                 found.key,
                 new + found.key[len(old) :],
             )
@@ -752,18 +766,23 @@ class ObjectUfs(Ufs):
             await self._objects.delete(keys[begin : begin + DELETED_AT_ONCE])
 
     async def _copy_all(
-        self, old: str, new: str, objects: Sequence[Stored], goes_on: bool, on_new_hash: OnNewHash | None = None
+        self, old: str, new: str, objects: Sequence[Stored], goes_on: bool, on_new_hash: OnNewHash
     ) -> None:
         async def copy(found: Stored) -> None:
             target = new + found.key[len(old) :]
-            there = await self._objects.head(target) if goes_on else None
+            try:
+                await copy_over(found, target, await self._objects.head(target) if goes_on else None)
+            except ConditionFailed:  # the object there may be a late copy of an earlier attempt
+                await copy_over(found, target, await self._objects.head(target))
+
+        async def copy_over(found: Stored, target: str, there: Stored | None) -> None:
             if there is not None and not _is_same(found, there) and not await self._objects.is_copy(found, there):
                 raise AlreadyExists(
-                    f"Cannot continue to rename {old} to {new}: another program has written {target} since this was "
-                    "interrupted. Move that object elsewhere, and rename again."
+                    f"Cannot rename {old} to {new}: another program has written {target} since the rename began. "
+                    "Move that object elsewhere, and rename again."
                 )
             if there is None or not _is_same(found, there):
-                await self._copy(found, target, on_new_hash)
+                await self._copy(found, target, on_new_hash, ABSENT if there is None else Condition(there.content_hash))
 
         # Services that store objects in a file system create no marker for a folder that already has content.
         for found in objects:
