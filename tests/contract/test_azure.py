@@ -26,7 +26,14 @@ from tests.support.waiting import pace, until
 
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import DirectoryNotEmpty, ObjectArchived, UfsAccessDenied, UfsError, UfsFileDoesNotExist
+from pyalluxio.errors import (
+    DirectoryNotEmpty,
+    ObjectArchived,
+    StorageRefused,
+    UfsAccessDenied,
+    UfsError,
+    UfsFileDoesNotExist,
+)
 from pyalluxio.ufs import ABSENT, ConditionFailed, Ufs
 from pyalluxio.ufs.attributes import Attributes, as_xattr
 from pyalluxio.ufs.azure import uploads
@@ -128,6 +135,24 @@ async def test_a_rename_keeps_the_tier(azure: AzureServer, odd: OddService, cont
     assert azure.keys(container) == ["d/Archive", "new"]
     copies = odd.seen(lambda request: "x-ms-copy-source" in request.headers)
     assert {request.headers["x-ms-access-tier"] for request in copies} == {"Cool"}
+
+
+async def test_a_rename_needs_the_default_scope(azure: AzureServer, odd: OddService, container: str) -> None:
+    """The copy became readable without the key of the blob's own encryption scope."""
+
+    def with_scope(request: Request, answer: Answer) -> Answer:
+        scope = "own" if request.path.endswith("/secret") else "default"
+        return replace(answer, headers={**answer.headers, uploads.SCOPE: scope})
+
+    root = f"abfs://{container}@{HOST}"
+    store = ufs.open(root, azure.options_at(odd.endpoint))
+    odd.change(lambda request: request.method == "HEAD", with_scope)
+    for key in ("secret", "usual"):
+        azure.put(container, key)
+    await store.rename_file(f"{root}/usual", f"{root}/moved")
+    with pytest.raises(StorageRefused, match="encryption scope own"):
+        await store.rename_file(f"{root}/secret", f"{root}/new")
+    assert azure.keys(container) == ["moved", "secret"]
 
 
 @pytest.fixture

@@ -387,3 +387,18 @@ async def test_with_access_keys_an_append_needs_the_default_key(s3: S3Server) ->
         with pytest.raises(StorageRefused, match="would drop its KMS key"):
             await store.create("/log", CreateOptions(extended_hash=""))
     assert s3.keys(bucket) == ["log", "usual"]
+
+
+async def test_with_access_keys_a_rename_needs_the_default_key(s3: S3Server) -> None:
+    """The copy became readable without the object's own key."""
+    s3.put_many(bucket := s3.new_bucket(), ["own/log", "usual/a", "usual/b"])
+    with odd_service(s3.endpoint) as odd:
+        odd.change(lambda one: one.method == "HEAD", with_kms_key)
+        keys = {"fs.gcs.accessKeyId": KEY_ID, "fs.gcs.secretAccessKey": SECRET}
+        store = ufs.open(f"gs://{bucket}", keys | {"fs.gs.storage.root.url": odd.endpoint})
+        await store.rename_directory("/usual", "/moved")
+        assert len(odd.seen(lambda one: one.method == "HEAD" and ".alluxio_probe" in one.path)) == 1
+        for rename, source in ((store.rename_file, "/own/log"), (store.rename_directory, "/own")):
+            with pytest.raises(StorageRefused, match="would drop its KMS key"):
+                await rename(source, "/new")
+    assert s3.keys(bucket) == ["moved/a", "moved/b", "own/log"]

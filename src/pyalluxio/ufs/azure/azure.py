@@ -37,10 +37,11 @@ from pyalluxio.ufs.azure.credentials import credentials_of
 from pyalluxio.ufs.azure.keys import IS_FOLDER, AzureKeys
 from pyalluxio.ufs.azure.requests import AzureRequests
 from pyalluxio.ufs.azure.settings import AzureSettings
-from pyalluxio.ufs.azure.uploads import BlobWriter
+from pyalluxio.ufs.azure.uploads import SCOPE, BlobWriter
 from pyalluxio.ufs.interface import UfsChecksums, UfsWriter
 from pyalluxio.ufs.object_options import shown_by
 from pyalluxio.ufs.objects import metadata_names
+from pyalluxio.ufs.objects.default_key import DefaultKey
 from pyalluxio.ufs.objects.error_tables import Cause
 from pyalluxio.ufs.objects.http_connections import lazy_requests
 from pyalluxio.ufs.objects.network import ONE_ATTEMPT, READ_TIMEOUT_S, Network
@@ -52,6 +53,7 @@ from pyalluxio.ufs.objects.obstore_objects import (
 )
 from pyalluxio.ufs.objects.sender import Attempt, rechecking
 from pyalluxio.ufs.objects.unusual_keys import is_path
+from pyalluxio.ufs.s3.conditions import probe_key
 
 log = logging.getLogger(__name__)
 
@@ -87,6 +89,7 @@ class AzureObjects(ObstoreObjects):
         self._tokens = self._credentials.tokens
         self._requests = AzureRequests(settings, self._credentials, send, self.sender)
         self._unusual_keys = self._keys = AzureKeys(self._ask, self._list, self._copy)
+        self._default_scope = DefaultKey(self._probe_scope)
 
     async def decides_conditions(self, key: str, length_bytes: int | None) -> bool:
         return True
@@ -290,6 +293,11 @@ class AzureObjects(ObstoreObjects):
         tier = about.get("x-ms-access-tier")
         if tier == "Archive":  # a copy would restore it, which takes hours and is billed
             raise error_of(Cause.ARCHIVED, self._place, f"{self._place.bucket}/{source}")
+        if (scope := about.get(SCOPE)) and not await self._default_scope.matches(scope, target):
+            raise StorageRefused(
+                f"Renaming {self._place.bucket}/{source} would drop its encryption scope {scope}, which is not the "
+                "container's default. Move it with a tool that can name a scope, such as AzCopy."
+            )
         if tier and about.get("x-ms-access-tier-inferred") != "true":
             headers["x-ms-access-tier"] = tier
         try:
@@ -309,6 +317,13 @@ class AzureObjects(ObstoreObjects):
                 return False  # perhaps the copy of this request, which was repeated
             raise await self._explained(error, source) from None
         return True
+
+    async def _probe_scope(self, beside: str) -> str:
+        await self._keys.put_empty(probe := probe_key(beside))
+        try:
+            return (await self._look_at(probe) or {}).get(SCOPE, "")
+        finally:
+            await self._keys.delete(probe)
 
     async def _end_copy(self, source: Stored, target: str) -> None:
         """Wait until the target is complete. Raises UfsError: the copy has failed, and is deleted."""

@@ -35,6 +35,7 @@ class Stored(Struct, frozen=True, gc=False):
     copy_arguments: tuple[tuple[str, str | bool], ...] | None = None
     storage_class: str = ""  # in a listing of S3, unless it is STANDARD
     is_untyped: bool = False  # with `copy_arguments`: it has no content type, other headers or metadata of its own
+    google_key: str = ""  # with `copy_arguments`: its KMS key in Google Cloud, which such a copy cannot ask for
 
 
 class Fetched(Struct, frozen=True):

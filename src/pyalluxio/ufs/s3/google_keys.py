@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 
 from pyalluxio.errors import StorageRefused
+from pyalluxio.ufs.objects.default_key import DefaultKey
 from pyalluxio.ufs.s3.conditions import probe_key
 from pyalluxio.ufs.s3.replies import key_at_google
 
@@ -17,19 +18,25 @@ class Bucket(Protocol):
     async def head_reply(self, key: str) -> Any: ...
 
 
-async def require_default_key(
-    bucket: Bucket, key: str, kms_key: str, drop_probe: Callable[[str], Awaitable[None]]
-) -> None:
-    """Raise StorageRefused unless a new object gets this KMS key by default; an empty object shows that."""
-    if not kms_key:
-        return
-    await bucket.put(probe := probe_key(key), b"")
-    try:
-        is_default = key_at_google(await bucket.head_reply(probe)) == kms_key
-    finally:
-        await drop_probe(probe)
-    if not is_default:
-        raise StorageRefused(
-            f"Writing {key} would drop its KMS key. Mount the bucket with fs.gcs.credential.path instead of "
-            "fs.gcs.accessKeyId."
-        )
+class GoogleKeys:
+    """Refuses the writes to one bucket that would drop an object's KMS key."""
+
+    def __init__(self, bucket: Bucket, drop_probe: Callable[[str], Awaitable[None]]) -> None:
+        self._bucket = bucket
+        self._drop_probe = drop_probe
+        self._default = DefaultKey(self._probe)
+
+    async def require_default(self, key: str, kms_key: str) -> None:
+        """Raise StorageRefused unless a new object gets this KMS key by default; "" stands for no key."""
+        if kms_key and not await self._default.matches(kms_key, key):
+            raise StorageRefused(
+                f"Writing {key} would drop its KMS key. Mount the bucket with fs.gcs.credential.path instead of "
+                "fs.gcs.accessKeyId."
+            )
+
+    async def _probe(self, beside: str) -> str:
+        await self._bucket.put(probe := probe_key(beside), b"")
+        try:
+            return key_at_google(await self._bucket.head_reply(probe))
+        finally:
+            await self._drop_probe(probe)

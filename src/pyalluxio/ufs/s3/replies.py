@@ -49,6 +49,7 @@ def headed_object(key: str, reply: Any) -> Stored:
         is_hash_opaque=has_opaque_etag(reply),
         copy_arguments=copy_arguments_of(reply),
         is_untyped=content_types.is_untyped(headers_of(reply)),
+        google_key=key_at_google(reply),
     )
 
 

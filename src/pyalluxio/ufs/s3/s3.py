@@ -69,7 +69,7 @@ from pyalluxio.ufs.s3.encryption import (
     with_kept_aes256,
 )
 from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
-from pyalluxio.ufs.s3.google_keys import require_default_key
+from pyalluxio.ufs.s3.google_keys import GoogleKeys
 from pyalluxio.ufs.s3.growing_body import GrowingBody
 from pyalluxio.ufs.s3.handlers import AS_STORED, IS_REPEATED
 from pyalluxio.ufs.s3.listing import PARSED
@@ -127,6 +127,7 @@ class S3Objects(ObstoreObjects):
             self._downloads.disable_md5()
         self.encryption = dict(settings.encryption)
         self._leftovers = Leftovers(settings.bucket)
+        self._google_keys = GoogleKeys(self, self._drop_probe)
         self._deletes = ConditionalDeletes(self, self.ask, self._drop_probe)
         self._writes = ConditionalWrites(self, self._bucket, self._ask, self._reason, self.encryption, self._drop_probe)
 
@@ -625,7 +626,7 @@ class S3Objects(ObstoreObjects):
 
     async def _head_to_extend(self, key: str) -> Any:
         reply = await self.head_reply(key)
-        await require_default_key(self, key, key_at_google(reply), self._drop_probe)
+        await self._google_keys.require_default(key, key_at_google(reply))
         return reply
 
     async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
@@ -704,7 +705,7 @@ class S3Objects(ObstoreObjects):
     ) -> UfsWriter:
         await self._store()  # the parts depend on the service
         if self.type_name == "gcs":
-            await require_default_key(self, key, attributes.kept.get(GOOGLE_KEY, ""), self._drop_probe)
+            await self._google_keys.require_default(key, attributes.kept.get(GOOGLE_KEY, ""))
         service = self._service
         return S3Writer(self, key, length_bytes, self.part_limits, attributes, can_copy_parts=service.copies_parts)
 
@@ -712,7 +713,10 @@ class S3Objects(ObstoreObjects):
         await self._store()
         if source.copy_arguments is None:
             shown = headed_object(source.key, await self.head_reply(source.key))
-            source = replace(source, copy_arguments=shown.copy_arguments, is_untyped=shown.is_untyped)
+            source = replace(
+                source, copy_arguments=shown.copy_arguments, is_untyped=shown.is_untyped, google_key=shown.google_key
+            )
+        await self._google_keys.require_default(target, source.google_key)
         own = dict(source.copy_arguments or ())
         if source.is_untyped and (content_type := content_types.after_rename(source.key, target)):
             own["ContentType"] = content_type
