@@ -154,6 +154,7 @@ class MkdirOptions(Struct, frozen=True):
     group: str = ""
     mode: int = 0o755
     create_parents: bool = True
+    is_sticky: bool = False  # only the directory itself
 
 
 DEFAULT_FILE = CreateOptions()
@@ -480,8 +481,8 @@ class Ufs(ABC):
         """Change owner and group by name; an empty one is left unchanged."""
 
     @abstractmethod
-    async def set_mode(self, path: str, mode: int) -> None:
-        """Change the nine permission bits."""
+    async def set_mode(self, path: str, mode: int, *, sticky: bool | None = None) -> None:
+        """Change the nine permission bits, and the sticky bit of a directory unless `sticky` is None."""
 
     @abstractmethod
     async def space(self) -> tuple[int, int]:

@@ -57,7 +57,7 @@ class NowhereUfs(Ufs):
     async def set_owner(self, path: str, owner: str, group: str) -> None:
         raise self._refusal()
 
-    async def set_mode(self, path: str, mode: int) -> None:
+    async def set_mode(self, path: str, mode: int, *, sticky: bool | None = None) -> None:
         raise self._refusal()
 
     async def space(self) -> tuple[int, int]:

@@ -19,6 +19,7 @@ from pyalluxio.errors import (
     UfsFileChanged,
     UfsFileDoesNotExist,
 )
+from pyalluxio.path import STICKY
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, MkdirOptions, Ufs, limits
 from pyalluxio.ufs.attributes import Attributes, as_xattr
 from pyalluxio.ufs.objects.object_store import ObjectUfs
@@ -412,6 +413,16 @@ class UfsContract:
         status = await store.status(f"{root}/f")
         assert status is not None
         assert status.mode == 0o604 or not self.has_modes
+
+    async def test_the_sticky_bit_changes_only_on_request(self, store: Ufs, root: str) -> None:
+        """Without it, the storage's direct users can delete each other's files."""
+        if store.type_name not in ("local", "hdfs"):
+            pytest.skip("has no sticky bit")
+        await store.make_directory(f"{root}/d", MkdirOptions(mode=0o777, is_sticky=True))
+        for sticky, is_expected in ((None, True), (False, False), (None, False), (True, True)):
+            await store.set_mode(f"{root}/d", 0o775, sticky=sticky)
+            status = await store.status(f"{root}/d")
+            assert status is not None and (status.mode, STICKY in status.xattr) == (0o775, is_expected)
 
     async def test_space_is_plausible(self, store: Ufs, root: str) -> None:
         """The report shows these two numbers."""

@@ -140,7 +140,7 @@ class MemoryUfs(Ufs):
         node.owner = owner or node.owner
         node.group = group or node.group
 
-    async def set_mode(self, path: str, mode: int) -> None:
+    async def set_mode(self, path: str, mode: int, *, sticky: bool | None = None) -> None:
         self._node(_plain(path)).mode = mode & 0o777
 
     async def space(self) -> tuple[int, int]:

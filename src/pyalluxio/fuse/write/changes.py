@@ -18,6 +18,7 @@ from pyalluxio.errors import Aborted, PermissionDenied, ReadOnly
 from pyalluxio.fuse.inodes.attributes import GID, MTIME, UID, Attributes
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.refusals import Refused
+from pyalluxio.path import STICKY
 
 
 async def write_new(
@@ -37,16 +38,21 @@ async def write_new(
 async def apply(tree: Tree, path: str, stored: Attributes, wanted: Attributes) -> None:
     """Make the calls that turn `stored` into `wanted`, and update `stored` after each. No difference costs no call."""
     fs, origin_id = tree.fs, stored.version.origin_id
-    if removed := stored.xattr.keys() - wanted.xattr.keys():
+    if removed := stored.xattr.keys() - wanted.xattr.keys() - {STICKY}:
         await fs.remove_xattr(path, *removed, if_origin_id=origin_id)
     values = {name: value for name, value in wanted.xattr.items() if stored.xattr.get(name) != value}
     # The owner may set the time of a read-only file, which the master allows only together with the mode.
     needs_mode = wanted.mode != stored.mode or (MTIME in values and not stored.mode & stat.S_IWUSR)
     needs_mode |= UID in values or GID in values  # so the master refuses them to others than the owner, as a chown
+    clears_sticky = STICKY in stored.xattr and STICKY not in wanted.xattr
+    needs_mode |= clears_sticky or STICKY in values  # the bit reaches the storage only as a part of the mode
     try:
         if values or needs_mode:
             mode = wanted.mode if wanted.kind == stat.S_IFLNK else wanted.mode_without_acl & 0o1777
             await fs.set_attribute(path, xattr=values, mode=mode if needs_mode else None, if_origin_id=origin_id)
+        if clears_sticky:  # official masters ignore the bit in a mode
+            with contextlib.suppress(PermissionDenied):  # the new mode may forbid it
+                await fs.remove_xattr(path, STICKY, if_origin_id=origin_id)
         if needs_mode and stored.group_bits is not None:  # chmod(2) sets the mask, and leaves the owning group alone
             entries = [f"group::{mode_bits(stored.group_bits)}", f"mask::{mode_bits(wanted.mode >> 3)}"]
             await fs.set_acl(path, "MODIFY", entries, if_origin_id=origin_id)

@@ -15,6 +15,7 @@ from pyalluxio.master.state.acl import EXECUTE, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.path import STICKY
 from pyalluxio.ufs.attributes import of_object
 from pyalluxio.wire import key_folders
 
@@ -46,7 +47,10 @@ def plan(context: ReadContext, request: CreateDirectoryRequest) -> tuple[UfsStep
     )
     if len(found.missing) == 1 and found.deepest.direct_children_loaded:
         target = replace(target, is_free=True)
-    return (*create_path.parent_steps(context, found, request), replace(target, xattr=xattr))
+    return (
+        *create_path.parent_steps(context, found, request),
+        replace(target, xattr=xattr, is_sticky=STICKY in request.xattr),
+    )
 
 
 def _gets_marker(request: CreateDirectoryRequest) -> bool:

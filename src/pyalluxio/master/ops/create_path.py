@@ -146,7 +146,9 @@ def parent_step(context: ReadContext, path: str, directory: Inode) -> MakeDirect
     ufs_path, mount = context.mounts.resolve(path)
     is_implied = not key_folders.is_written(directory.xattr)
     acl = directory.acl
-    return MakeDirectory(path, ufs_path, mount.mount_id, acl.owner, acl.group, acl.masked_mode, is_implied)
+    return MakeDirectory(
+        path, ufs_path, mount.mount_id, acl.owner, acl.group, acl.masked_mode, is_implied, is_sticky=directory.is_sticky
+    )
 
 
 def check_results(context: ReadContext, found: Lookup, request: CreateRequest, results: UfsResults) -> None:

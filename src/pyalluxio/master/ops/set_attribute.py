@@ -117,7 +117,7 @@ def plan_in_pages(
     def visit(context: ReadContext, path: str, inode: Inode) -> None:
         if _is_pushed(request, inode):
             checks.check_ufs_mode(context, path, "Setting attributes")
-            steps.append(_step(context, request, path))
+            steps.append(_step(context, request, path, inode))
 
     def visit_below(context: ReadContext, path: str, inode: Inode) -> None:
         _check_below(context, request, path, inode, has_rights=has_rights, is_whole=is_whole)
@@ -370,11 +370,13 @@ def _is_pushed(request: SetAttributeRequest, inode: Inode) -> bool:
     return inode.persistence_state == PERSISTED and is_whole and request.changes_permissions
 
 
-def _step(context: ReadContext, request: SetAttributeRequest, path: str) -> SetAttributes:
+def _step(context: ReadContext, request: SetAttributeRequest, path: str, inode: Inode) -> SetAttributes:
     """Name only what changes: the storage may not know the file's owner in the cluster."""
     ufs_path, mount = context.mounts.resolve(path)
+    # Another program may have set the bit after the directory was loaded. A caller cannot mean to clear that one.
+    sticky = request.sticky if request.sticky or inode.is_sticky else None
     return SetAttributes(
-        path, ufs_path, mount.mount_id, request.owner, request.group, request.mode, path != request.path
+        path, ufs_path, mount.mount_id, request.owner, request.group, request.mode, path != request.path, sticky
     )
 
 

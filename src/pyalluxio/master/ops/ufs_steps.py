@@ -35,6 +35,7 @@ class MakeDirectory(Struct, frozen=True):
     is_implied: bool = False
     is_free: bool = False
     xattr: tuple[tuple[str, bytes], ...] = ()
+    is_sticky: bool = False
 
 
 class DeleteFile(Struct, frozen=True):
@@ -168,6 +169,7 @@ class SetAttributes(Struct, frozen=True):
     the mode was refused.
 
     skips_link  the path lies inside a named tree, where a symbolic link stays as it is
+    sticky      the sticky bit of a directory, which is set together with the mode
     """
 
     path: str
@@ -177,6 +179,7 @@ class SetAttributes(Struct, frozen=True):
     group: str | None
     mode: int | None
     skips_link: bool = False
+    sticky: bool | None = None
 
 
 class PublishPersisted(Struct, frozen=True):

@@ -154,6 +154,8 @@ class HdfsUfs(Ufs):
             if found is not None and found.isdir:
                 return False
             client.mkdirs(where, options.mode & _MODE_BITS, options.create_parents)
+            if options.is_sticky:
+                client.set_permission(where, options.mode & _MODE_BITS | stat.S_ISVTX)
             _try_owner(client, where, options.owner, options.group)
             return True
 
@@ -209,9 +211,15 @@ class HdfsUfs(Ufs):
         where = _path(path)
         await self._change(where, lambda client: client.set_owner(where, owner or None, group or None))
 
-    async def set_mode(self, path: str, mode: int) -> None:
+    async def set_mode(self, path: str, mode: int, *, sticky: bool | None = None) -> None:
         where = _path(path)
-        await self._change(where, lambda client: client.set_permission(where, mode & _MODE_BITS))
+
+        def change(client: Client) -> None:
+            found = client.get_file_info(where)
+            is_sticky = bool(found.permission & stat.S_ISVTX) if sticky is None else sticky
+            client.set_permission(where, mode & _MODE_BITS | (stat.S_ISVTX if is_sticky and found.isdir else 0))
+
+        await self._change(where, change)
 
     async def space(self) -> tuple[int, int]:
         # The library does not support the protocol's call for it, and summing up all files would overload the NameNode.

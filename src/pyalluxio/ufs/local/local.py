@@ -169,8 +169,8 @@ class LocalUfs(Ufs):
     async def set_owner(self, path: str, owner: str, group: str) -> None:
         await self._as_leader(owners.set_owner, local_path(path), owner, group)
 
-    async def set_mode(self, path: str, mode: int) -> None:
-        await self._as_leader(owners.set_mode, local_path(path), mode)
+    async def set_mode(self, path: str, mode: int, *, sticky: bool | None = None) -> None:
+        await self._as_leader(owners.set_mode, local_path(path), mode, sticky)
 
     async def space(self) -> tuple[int, int]:
         usage = await self._run(shutil.disk_usage, self.root)

@@ -69,11 +69,12 @@ def set_new_mode(directory: str, mode: int) -> None:
         set_mode(directory, mode)
 
 
-def set_mode(path: str, mode: int) -> None:
-    """Set the permissions; a directory keeps its set-group-id and sticky bits."""
+def set_mode(path: str, mode: int, sticky: bool | None = None) -> None:
+    """Set the permissions; a directory keeps its set-group-id bit, and its sticky bit if `sticky` is None."""
     found = os.stat(path)
-    kept = found.st_mode & (stat.S_ISGID | stat.S_ISVTX) if stat.S_ISDIR(found.st_mode) else 0
-    os.chmod(path, mode & MODE_BITS | kept)
+    is_sticky = bool(found.st_mode & stat.S_ISVTX) if sticky is None else sticky
+    special = found.st_mode & stat.S_ISGID | (stat.S_ISVTX if is_sticky else 0)
+    os.chmod(path, mode & MODE_BITS | (special if stat.S_ISDIR(found.st_mode) else 0))
 
 
 def set_owner(path: str, owner: str, group: str) -> None:

@@ -373,8 +373,9 @@ def make_directory(path: str, options: MkdirOptions, root: str) -> bool:
         if not options.create_parents:
             break
     for directory in reversed(missing):
+        sticky_bit = stat.S_ISVTX if options.is_sticky and directory == path else 0
         try:
-            os.mkdir(directory, options.mode & owners.MODE_BITS)
+            os.mkdir(directory, options.mode & owners.MODE_BITS | sticky_bit)
         except FileExistsError:
             continue  # created by another process meanwhile
         owners.set_new_mode(directory, options.mode)

@@ -796,7 +796,7 @@ class ObjectUfs(Ufs):
     async def set_owner(self, path: str, owner: str, group: str) -> None:
         await self._check_there(path)
 
-    async def set_mode(self, path: str, mode: int) -> None:
+    async def set_mode(self, path: str, mode: int, *, sticky: bool | None = None) -> None:
         await self._check_there(path)
 
     async def _check_there(self, path: str) -> None:

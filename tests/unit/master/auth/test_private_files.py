@@ -556,6 +556,27 @@ async def test_a_superuser_by_credential_replaces_an_object_in_a_sticky_folder(s
     assert granted.ifHash == site.bucket.objects["secret"].content_hash
 
 
+@only_secure
+async def test_the_sticky_bit_reaches_a_folder(site: Site, folder: Path) -> None:
+    """With mode 777 there, the folder's direct users could delete each other's files."""
+
+    def stored_mode(name: str) -> int:
+        return (folder / name).stat().st_mode & 0o7777
+
+    await site.root.create_directory("/local/new", mode=0o1777, write_type="THROUGH")
+    await site.root.create_directory("/local/late", mode=0o1777, write_type="MUST_CACHE")
+    await site.root.create_directory("/local/late/child", write_type="THROUGH")
+    await site.root.set_attribute("/local/open", mode=0o1777, recursive=True)
+    assert [stored_mode(name) for name in ("new", "late", "open", "open/g")] == [0o1777, 0o1777, 0o1777, 0o777]
+    await site.cluster.set("/local/open", mode=0o770)  # an official client knows nine bits
+    assert stored_mode("open") == 0o1770
+    await site.root.set_attribute("/local/open", mode=0o770)
+    assert stored_mode("open") == 0o770
+    (folder / "open").chmod(0o1770)
+    await site.root.set_attribute("/local/open", mode=0o777)
+    assert stored_mode("open") == 0o1777, "`chmod o+rwx` must not clear a bit that its caller was never shown"
+
+
 @pytest.mark.parametrize("how", ["replace", "ASYNC_THROUGH", "MUST_CACHE"])
 async def test_a_stored_sticky_folder_guards_files_that_were_never_loaded(site: Site, folder: Path, how: str) -> None:
     (folder / "open").chmod(0o1777)

@@ -496,7 +496,9 @@ def fingerprint_text(ufs: Ufs, status: UfsStatus | None, content_hash: str | Non
 
 
 async def _make_directory(ufs: Ufs, step: steps.MakeDirectory, names: CurrentNames) -> StepResult:
-    options = MkdirOptions(owner=step.owner, group=step.group, mode=step.mode, create_parents=False)
+    options = MkdirOptions(
+        owner=step.owner, group=step.group, mode=step.mode, create_parents=False, is_sticky=step.is_sticky
+    )
     try:
         if isinstance(ufs, ObjectUfs):
             if not step.is_implied:
@@ -730,7 +732,7 @@ async def _set_attributes(
             await _set_owner(ufs, step, is_needed=needs_owner)
         is_of_mode = True
         if step.mode is not None:
-            await ufs.set_mode(step.ufs_path, step.mode)
+            await ufs.set_mode(step.ufs_path, step.mode, sticky=step.sticky)
     except UfsFileDoesNotExist as error:
         return StepResult(error=str(error), is_of_mode=is_of_mode, has_vanished=True)
     except AlluxioError as error:
