@@ -16,7 +16,7 @@ import pytest
 
 from tests.support.e2e import mounted
 from tests.support.like_storage import allowed, running, site
-from tests.support.like_storage.programs import CALLS, OTHER, Program, Step, generate
+from tests.support.like_storage.programs import CALLS, OTHER, STORAGES, Program, Step, generate
 from tests.support.scale import rounds
 from tests.support.storage.s3_server import S3Server
 
@@ -71,6 +71,18 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
         Program("bucket", [listed, Step("python", "delete", "f/a", number=1, event="expired")]),
         Program("folder", [*linked, Step("mount", "rename", "link", "a", number=2)]),
     ]
+    assert [str(each) for result in running.run_all(cache, programs) for each in result.findings] == []
+
+
+def test_moves_out_of_the_cache_lose_nothing(cache: site.Site) -> None:
+    """They destroyed a file that a cached listing had lacked, and a version that a request for tags had found."""
+    written = Step(OTHER, "write", "d/a", size=9)
+    programs = [
+        Program(storage, [written, Step(by, "delete_tree", "d", number=1, event="added")])
+        for storage in STORAGES
+        for by in ("endpoint", "mount", "python", "fsspec")
+    ]
+    programs.append(Program("bucket", [written, Step("endpoint", "take", "d/a", number=1, event="replaced")]))
     assert [str(each) for result in running.run_all(cache, programs) for each in result.findings] == []
 
 

@@ -208,6 +208,8 @@ class Bucket:
     def take(self, step: Step) -> bytes:
         """Move a file out of the storage."""
         data = self.read(step)
+        if step.number % 2:  # as a copy to another bucket does
+            self.s3.get_object_tagging(**self.at(step.name))
         self.delete(step)
         return data
 

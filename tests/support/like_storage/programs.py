@@ -61,9 +61,11 @@ EVENTS = {
     "expired": {"read", "stat", "list", "write", "delete"},
     # Another program replaces the file, and a bit flips in its next download.
     "damaged": {"read"},
+    # The caller lists the folder, another program adds a file, and the caller copies the folder at once, as `mv` does.
+    "added": {"delete_tree"},
 }
-_EVENT_SHARES = {"replaced": 0.2, "expired": 0.03, "damaged": 0.2}
-_EVENT_STORAGES = {"replaced": STORAGES, "expired": ("bucket",), "damaged": ("bucket",)}
+_EVENT_SHARES = {"replaced": 0.2, "expired": 0.03, "damaged": 0.2, "added": 0.4}
+_EVENT_STORAGES = {"replaced": STORAGES, "expired": ("bucket",), "damaged": ("bucket",), "added": STORAGES}
 
 
 class Step(NamedTuple):

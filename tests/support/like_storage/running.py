@@ -150,8 +150,24 @@ class _Run:
                 self._change_directly(replacement)
                 self._wait_for_age(step)
                 self._compare(step)
+        elif step.event == "added":
+            self._move_folder_out(step)
         else:
             self._take(step._replace(event=""))
+
+    def _move_folder_out(self, deletion: Step) -> None:
+        """The copy may lack a new file for the maximum age. The deletion must then leave that file."""
+        added = Step(OTHER, "write", f"{deletion.name}/added", size=9, number=deletion.number + 100)
+        self._take(deletion._replace(call="list", event=""))
+        self._change_directly(added)
+        was_added = added.name in self._contents
+        with self._place.turn():
+            copy = self._place.through_cache(deletion._replace(call="download"))
+        self._wait_for_age(deletion)
+        self._take(deletion._replace(call="list", event=""))
+        self._take(deletion)
+        if was_added and isinstance(copy, dict) and "added" not in copy and added.name not in self._contents:
+            self._result.findings.append(Finding(self._storage, deletion, "destroys a file that the copy lacks"))
 
     def _take(self, step: Step, *, waits: bool = True) -> bool:
         """Take a step, and return whether it has succeeded."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from functools import partial
 
 import pytest
 
@@ -11,6 +12,7 @@ from pyalluxio.errors import DirectoryNotEmpty, FailedPrecondition, OtherVersion
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.wire.gen import common_pb2
 from tests.support.master.listing_calls import length
 from tests.support.master.master_harness import Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket, UnknownBucket, by_hash, methods
@@ -82,6 +84,80 @@ async def test_what_was_never_hidden_is_deleted_at_once(path: str, key: str) -> 
         master.clock.ms += 1000
         await master.delete(path, recursive=path != "/d/f")
         assert key not in bucket.objects
+
+
+@pytest.mark.parametrize("with_ids", [False, True])
+@pytest.mark.parametrize("key", ["d/new", "d/deep/er/new"])
+async def test_a_file_that_a_reused_listing_has_missed_survives_one_deletion(key: str, with_ids: bool) -> None:
+    """`mv` copied a folder by a cached listing, listed it again to delete it, and destroyed the new file."""
+    bucket = MemoryBucket(["d/f", "other"])
+    async with bucket.disk().master() as master:
+        list_all = partial(master.names, "/d", recursive=True, withoutIds=not with_ids)
+        await list_all()
+        store_now(master, bucket, key)
+        master.clock.ms += 500
+        assert await list_all() == ["/d/f"]
+        master.clock.ms += HOUR_MS
+        assert f"/{key}" in await list_all()
+        await master.status(f"/{key}")  # as the kernel does before an unlink
+        await master.delete("/d/f")
+        with pytest.raises(OtherVersionKept, match=f'"/{key}" was not deleted'):
+            await master.delete(f"/{key}")
+        assert key in bucket.objects
+        await master.delete(f"/{key}")
+        assert key not in bucket.objects
+
+
+async def test_a_file_that_a_reused_listing_has_missed_in_a_file_system() -> None:
+    """Folders and HDFS keep no pages to compare."""
+    async with Disk(**{MAX_AGE: "1min"}).master() as master:
+        await master.ufs.put("/data/d/f", b"old")
+        await master.names("/d")
+        await master.ufs.put("/data/d/new", b"only copy")
+        assert await master.names("/d") == ["/d/f"]
+        master.clock.ms += HOUR_MS
+        assert await master.names("/d") == ["/d/f", "/d/new"]
+        with pytest.raises(OtherVersionKept, match='"/d/new" was not deleted'):
+            await master.delete("/d", recursive=True)
+        await master.delete("/d", recursive=True)
+        assert "/data/d/new" not in master.ufs.paths()
+
+
+@pytest.mark.parametrize("why", ["it was opened", "no listing was reused", "it came after the reuse"])
+async def test_a_new_file_that_no_caller_can_have_missed_is_deleted_at_once(why: str) -> None:
+    """A program that polls a folder, and reads and deletes each new file, must not fail."""
+    bucket = MemoryBucket(["d/f", "other"])
+    async with bucket.disk().master() as master:
+        list_all = partial(master.names, "/d", withoutIds=True)
+        await list_all()
+        if why == "it came after the reuse":
+            await list_all()
+            master.clock.ms += 2000
+        store_now(master, bucket, "d/new")
+        if why == "it was opened":
+            assert await list_all() == ["/d/f"]
+        master.clock.ms += HOUR_MS
+        assert "/d/new" in await list_all()
+        if why == "it was opened":
+            await master.status("/d/new", accessMode=common_pb2.READ)
+        await master.delete("/d/new")
+        assert "d/new" not in bucket.objects
+
+
+@pytest.mark.parametrize("waited_ms", [2000, HOUR_MS])
+async def test_reading_tags_shows_no_version(waited_ms: int) -> None:
+    """GET, GetObjectTagging and DELETE destroyed a version that only the request for the tags had found."""
+    bucket = MemoryBucket(["f"])
+    async with bucket.disk().master() as master:
+        await master.status("/f")
+        master.clock.ms += 2000
+        new = store_now(master, bucket, "f")
+        master.clock.ms += waited_ms
+        for _ in range(2):
+            await master.status("/f", withObjectAttributes=True, withObjectTags=True)
+        with pytest.raises(OtherVersionKept):
+            await master.delete("/f")
+        assert bucket.objects["f"] == new
 
 
 async def test_a_repeated_call_is_refused_again() -> None:

@@ -294,6 +294,8 @@ class Listing(Children):
                 folder.path, tree.top, after, since_s, is_compared=is_compared, skips_content=not self._recursive
             )
             if segment is not None:
+                if segment.span.asked_s < self._began_s:
+                    self._metadata.missed.note_reuse(folder.path, self._master.freshness.now_s())
                 return segment
         for path, span in reversed(self._own):
             if path == tree.path and span.after <= prefix + after < span.upto and self._times.is_usable(span):

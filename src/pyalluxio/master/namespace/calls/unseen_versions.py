@@ -9,7 +9,7 @@ A deletion also compares its path with the storage first, if that is due, and a 
 not turn a hidden version into a known one. `Shown` records the state before that comparison. An object that it then
 finds counts as hidden if it was written while the earlier answer was still in use. One that was written later was
 never hidden, and is deleted like one that the cluster has never shown. The same holds for an object that an earlier
-listing has found (`sync/replaced_copies.py`).
+listing has found (`sync/replaced_copies.py`), and for an unread one that a listing has missed (`sync/missed_files.py`).
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from pyalluxio.master.namespace.freshness.max_ages import REUSE_S
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.missed_files import MissedFiles
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import delete, older_version
 from pyalluxio.master.ops.context import OpContext, ReadContext
@@ -43,6 +44,7 @@ from pyalluxio.ufs import fingerprint
 log = logging.getLogger(__name__)
 
 REFUSALS_MAX = 10_000
+CLOCK_S = 1.0  # by which the storage's clock may be ahead
 
 
 class UnseenVersions:
@@ -68,7 +70,7 @@ class UnseenVersions:
             return
         descendants = Descendants.ALL if request.recursive else Descendants.NONE
         await self._metadata.revalidation.load_listed(request.path, wanted, descendants)
-        shown = Shown(master, wanted)
+        shown = Shown(master, wanted, self._metadata.missed)
         await master.read_in_parts(None, lambda context: _visit(context, request, shown.record))
         # After a fail-over, the objects that workers have shown get no inodes until the bucket is asked again.
         records = self._metadata.owners().void_versions(request.path)
@@ -83,6 +85,8 @@ class UnseenVersions:
             for path, (content_hash, _) in records.items():
                 self._reported[path, content_hash] = None
             self._forget_replaced(request)
+            for path in shown.missed:
+                self._metadata.missed.note_seen(path)
             error = OtherVersionKept.at(shown.hidden if master.may_know(user, shown.hidden) else request.path)
             with suppress(AlluxioError):
                 await self._remember(request, error)
@@ -124,9 +128,11 @@ class Shown:
     """What the namespace showed of a tree, and until when its answers were in use, in ms on the master's clock.
 
     hidden  the first path at which `compare` has found an object that these answers did not show
+    missed  all those that a listing has missed
     """
 
-    def __init__(self, master: FileSystemMaster, wanted: Wanted) -> None:
+    def __init__(self, master: FileSystemMaster, wanted: Wanted, missed_files: MissedFiles) -> None:
+        self._missed_files = missed_files
         self._freshness = master.freshness
         self._wanted = wanted
         self._epoch_ms = master.clock.now_ms() - master.clock.monotonic_s() * 1000
@@ -135,10 +141,11 @@ class Shown:
         self._replaced: dict[str, float] = {}
         self._listings: dict[str, float] = {}
         self.hidden: str | None = None
+        self.missed: list[str] = []
 
     @property
     def is_empty(self) -> bool:
-        return not (self._files or self._objects or self._replaced or self._listings)
+        return not (self._files or self._objects or self._replaced or self._listings or self._missed_files.has_any)
 
     def record(self, context: ReadContext, path: str, inode: Inode) -> None:
         """Note a path before the comparison."""
@@ -158,8 +165,12 @@ class Shown:
 
     def compare(self, context: ReadContext, path: str, inode: Inode) -> None:
         """Examine a path after the comparison."""
-        is_loaded_file = not inode.is_directory and context.tx.get(LOADED, inode.id) is not None
-        if self.hidden is not None or not is_loaded_file:
+        if inode.is_directory or context.tx.get(LOADED, inode.id) is None:
+            return
+        if self._was_missed(context, path, inode):
+            self.missed.append(path)
+            self.hidden = self.hidden or path
+        if self.hidden is not None:
             return
         until_ms = max(self._other_file_until_ms(path, inode), self._other_object_until_ms(context, path, inode))
         if path not in self._files and path not in self._objects:
@@ -169,6 +180,12 @@ class Shown:
             until_ms = max(until_ms, self._until_ms(self._replaced[path], age_s))
         if inode.last_modified_ms <= until_ms:
             self.hidden = path
+
+    def _was_missed(self, context: ReadContext, path: str, file: Inode) -> bool:
+        """Return whether a file existed when a listing without it was last shown, and has not been read since."""
+        if file.last_modified_ms > self._epoch_ms + (self._missed_files.missed_s(path) + CLOCK_S) * 1000:
+            return False
+        return file.last_accessed_ms <= file.last_modified_ms and not any(map(context.locations, file.block_ids))
 
     def _other_file_until_ms(self, path: str, inode: Inode) -> float:
         known, until_ms = self._files.get(path, ("", -math.inf))

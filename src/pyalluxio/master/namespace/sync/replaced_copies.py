@@ -1,6 +1,6 @@
 """The cached files that a listing has found replaced, until somebody asks for the new version. Pure.
 
-A listing may run in the background, or for another user, between a program's read and its deletion. The cluster then
+A listing may run in the background, or tags may be read, between a program's read and its deletion. The cluster then
 knows the new version, but has given it to nobody. `calls/unseen_versions.py` must still keep it.
 """
 

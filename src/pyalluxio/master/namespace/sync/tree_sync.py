@@ -32,6 +32,7 @@ from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segmen
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted, found_status
 from pyalluxio.master.namespace.sync import hidden_marks
+from pyalluxio.master.namespace.sync.missed_files import MissedFiles
 from pyalluxio.master.namespace.sync.owners import GetOwners
 from pyalluxio.master.namespace.sync.replaced_copies import ReplacedCopies
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of, place_of
@@ -93,6 +94,7 @@ class TreeSync:
         self._compare_path = compare_path
         self.in_use = PathsInUse()
         self.replaced = ReplacedCopies()
+        self.missed = MissedFiles()
         self._applying_count = 0
         self._listings: set[Listing] = set()
         self._loading: dict[int, Mapping[str, FoundStatus]] = {}  # see `begin_loading`
@@ -452,6 +454,7 @@ class TreeSync:
                         has_changed |= old.span.page is not None and self._is_newer(child, directory)
                     elif times.since_s(child, Descendants.NONE, NEVER_S, is_missing=True) < old.span.asked_s:
                         times.changed(child, top, span.asked_s)
+                        self.missed.note_new(child, old.span.asked_s)
                         has_changed = True
                 after = old.upto
             if has_changed and directory is not None:
@@ -483,6 +486,8 @@ class TreeSync:
         for at, inode in differences.replaced.items():
             self._note_replaced(path_of(area, at), inode)
         new: set[str] = set()
+        if not has_page:
+            await self._note_missed(area, part, differences.to_apply)
         if has_page and differences.to_apply:
             options, is_changing = self.options_of(wanted), functools.partial(self._is_changing, area, listing.touched)
             needed, new = await self._master.read_in_parts(
@@ -491,6 +496,19 @@ class TreeSync:
             )
             differences.to_apply = differences.to_apply if area.loads else needed
         return differences, new
+
+    async def _note_missed(self, area: Area, part: Part[ListedEntries], differences: Sequence[Difference]) -> None:
+        """Where a listing keeps no pages, all its names have inodes. So it has lacked each name without one."""
+        budget = LoopBudget(PAGE_ENTRIES)
+        for each in differences:
+            positions = [part.found.positions[index] for index in each.run] if each.run else [each.at]
+            for path in (path_of(area, at) for at in positions):
+                await budget.spend(path)
+                if self.missed.was_reused(paths.parent(path)) and self._master.inode_at(path) is None:
+                    with self._master.view() as context:
+                        listed_s = self._times.confirmed_s(path, context.mounts.mount_of(path).path)
+                    if listed_s > self._times.since_s(path, Descendants.NONE, NEVER_S, is_missing=True):
+                        self.missed.note_new(path, listed_s)
 
     def _note_replaced(self, path: str, old: Inode) -> None:
         """Only cached bytes can have been read after the storage had got others."""

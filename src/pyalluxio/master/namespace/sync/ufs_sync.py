@@ -74,6 +74,7 @@ class Metadata:
         )
         self.in_use, self.begin_loading = trees.in_use, trees.begin_loading
         self.replaced = trees.replaced
+        self.missed = trees.missed
         self.keys, self.take_over = KeyLookups(master, trees), trees.take_over
         self.load_entry, self.packed, self.options_of = trees.load_entry, trees.packed, options_of
         self.absences = Absences(master, trees, self._known)
@@ -90,6 +91,7 @@ class Metadata:
         self._master.syncs.cancel()
         self._known.clear()
         self.replaced.clear()
+        self.missed.clear()
         self.times.clear()
         self.revalidation.reset()
         self._master.clashes.clear()

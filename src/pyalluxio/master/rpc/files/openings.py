@@ -164,6 +164,7 @@ class Openings:
             opening.isUnconfirmed = True
             opening.status.sameUptoMs = same_upto_ms(inode)
         self._answer(opening.status, context, found)
+        self._metadata.missed.note_seen(path)
         opening.isOwner = is_owner
         if question.flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
             self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)

@@ -23,7 +23,7 @@ from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.calls import listings, lost_versions, object_options, writable_folders
 from pyalluxio.master.namespace.calls.consistency import Consistency
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
-from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.freshness.path_times import NEVER_S, Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
@@ -80,6 +80,26 @@ class ReadCalls:
     def get_status(self, request: Any, call: Call) -> Any:
         path = paths.parse(request.path)
         options = request.options
+        if _is_for_tags(options):
+            return self._tagged_status(path, options, call)
+        return self._any_status(path, options, call)
+
+    async def _tagged_status(self, path: str, options: Any, call: Call) -> Any:
+        """Tags come from the bucket, which may have a newer version by now. Their reader has not seen that one."""
+        self._master.check_reach(call.user, path)
+        await self._metadata.take_over(path, Descendants.NONE)
+        old = self._master.inode_at(path)
+        with self._master.view() as context:
+            confirmed_s = self._master.freshness.confirmed_s(path, context.mounts.mount_of(path).path, NEVER_S)
+        if asyncio.iscoroutine(reply := self._any_status(path, options, call)):
+            reply = await reply
+        new = self._master.inode_at(path)
+        if old is not None and new is not None and new.id != old.id:
+            # Without a time, an earlier leader may have shown the old version just now.
+            self._metadata.replaced[path] = self._master.freshness.now_s() if confirmed_s == NEVER_S else confirmed_s
+        return reply
+
+    def _any_status(self, path: str, options: Any, call: Call) -> Any:
         reply = self._young_status(path, options, call)
         if options.withObjectAttributes and (asyncio.iscoroutine(reply) or self._lacks_attributes(path, options)):
             return self._described_status(reply, path, options, call)
@@ -142,7 +162,9 @@ class ReadCalls:
             else:
                 ages = young
             data: bytes = get_status.run(context, path, opens=opens)
-        if self._metadata.replaced and (opens or options.loadMetadataType != Loading.NEVER.value):
+        if opens:
+            self._metadata.missed.note_seen(path)
+        if self._metadata.replaced and (opens or _shows_version(options)):
             self._metadata.replaced.note_shown(path)
         if ages.may_reuse:
             return data
@@ -454,6 +476,15 @@ def _wanted(options: Any) -> Wanted:
     """Return how a call with a type of loading uses the under storage."""
     wanted = requests.metadata_wanted(options.commonOptions, is_read=True)
     return wanted if options.loadMetadataType == ONCE else replace(wanted, loading=Loading(options.loadMetadataType))
+
+
+def _is_for_tags(options: Any) -> bool:
+    """Return whether a caller only reads an object's tags. One that changes the file also needs its attributes."""
+    return bool(options.withObjectTags and not options.needsObjectAttributes)
+
+
+def _shows_version(options: Any) -> bool:
+    return options.loadMetadataType != Loading.NEVER.value and not _is_for_tags(options)
 
 
 def _confirms_absence(options: Any) -> bool:
