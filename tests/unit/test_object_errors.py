@@ -41,6 +41,11 @@ def by_botocore(code: str, message: str = "", status: int = 400, **more: str) ->
     return ClientError({"Error": told, "ResponseMetadata": {"HTTPStatusCode": status, "HTTPHeaders": {}}}, "PutObject")
 
 
+def by_container_agent(status: int) -> CredentialRetrievalError:
+    text = f"Error retrieving metadata: Received non 200 response {status} from container metadata: No."
+    return CredentialRetrievalError(provider="container-role", error_msg=text)
+
+
 def by_obstore(kind: type[Exception], status: str, code: str = "") -> Exception:
     body = (
         f"<Error><Code>{code}</Code><AWSAccessKeyId>{KEY_ID}</AWSAccessKeyId><SignatureProvided>{SIGNATURE}"
@@ -139,6 +144,7 @@ def failure_of(call: Callable[[], object], service: str = "S3") -> AlluxioError:
         ("S3", s3_error(400, "KMS.DisabledException"), UfsAccessDenied, "encryption key"),
         ("S3", s3_error(403, "AccessDenied", "no s3:AbortMultipartUpload"), UfsAccessDenied, "s3:AbortMultipartUpload"),
         ("S3", s3_error(403, "QuotaExceeded"), UfsRefused, "quota"),
+        ("S3", s3_error(403, "RequestTimeTooSkewed"), StorageRefused, "clock of this machine"),
         ("S3", s3_error(400, "RequestTimeout"), UfsError, "RequestTimeout"),
         ("S3", s3_error(501, "NotImplemented"), NotOffered, "NotImplemented"),
         ("S3", s3_error(400, "Novel", "Not so"), StorageRefused, "Novel (Not so)"),
@@ -191,6 +197,9 @@ def test_broken_replies_may_pass(odd: OddService, libraries: list[Callable[[], o
         (EndpointConnectionError(endpoint_url="http://login"), UfsError),
         (by_botocore("Throttling"), Throttled),
         (CredentialRetrievalError(provider="container-role", error_msg="429"), UfsError),
+        (by_container_agent(503), UfsError),
+        (by_container_agent(429), UfsError),
+        (by_container_agent(403), StorageRefused),
         (CredentialRetrievalError(provider="custom-process", error_msg="no such profile"), StorageMisconfigured),
         (FileNotFoundError("token"), StorageMisconfigured),
         (UfsError("No token."), UfsError),

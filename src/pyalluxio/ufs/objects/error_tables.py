@@ -25,7 +25,6 @@ class Cause(Enum):
     BROKEN = auto()
     SILENT = auto()
     GARBLED = auto()
-    CLOCK = auto()
     # Answers about one object.
     ABSENT = auto()
     CONDITION = auto()
@@ -35,6 +34,7 @@ class Cause(Enum):
     BAD_ATTRIBUTES = auto()
     BAD_KEY = auto()
     BAD_SIGNATURE = auto()
+    CLOCK = auto()
     DENIED = auto()
     DISABLED = auto()
     ENCRYPTION_KEY = auto()

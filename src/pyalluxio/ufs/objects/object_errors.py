@@ -63,6 +63,7 @@ _BY_TEXT = {
 }
 # The agent of ECS and EKS may restart. botocore raises the same class then as for a failed `credential_process`.
 _OF_CONTAINER_AGENT = "credentials from container-role"
+_STATUS_OF_AGENT = re.compile(r"Received non 200 response \(?(\d{3})")
 _BY_CLASS = {
     "AlreadyExistsError": Cause.CONDITION,
     "PreconditionError": Cause.CONDITION,
@@ -121,7 +122,6 @@ _SENTENCES: dict[Cause, tuple[type[AlluxioError], str]] = {
     ),
     Cause.SILENT: (UfsError, "{at} does not answer in time for {what}: check that it runs, and {endpoint}."),
     Cause.GARBLED: (UfsError, "{at} sent an invalid reply for {what} ({reply}): check {endpoint}, and any proxy."),
-    Cause.CLOCK: (UfsError, "{at} refuses requests because the clock of this machine is wrong: correct the time."),
     Cause.ABSENT: (UfsFileDoesNotExist, "Under storage path {what} does not exist."),
     Cause.CONDITION: (AlreadyExists, "{what} exists in the under storage, or changed meanwhile."),
     Cause.NOT_EMPTY: (DirectoryNotEmpty, "Cannot delete {what}: the directory is not empty in the under storage."),
@@ -134,6 +134,10 @@ _SENTENCES: dict[Cause, tuple[type[AlluxioError], str]] = {
     Cause.BAD_SIGNATURE: (
         StorageMisconfigured,
         "{at} refuses the signature for {bucket}: the secret is not that of the key id; correct {keys}.",
+    ),
+    Cause.CLOCK: (
+        StorageRefused,
+        "{at} refuses requests because the clock of this machine is wrong: correct the time.",
     ),
     Cause.DENIED: (
         UfsAccessDenied,
@@ -345,7 +349,7 @@ def decoded(error: BaseException) -> Failure:
     text = str(error)
     summary = text.partition("\n\nDebug source:")[0]
     if (at := summary.find(_OF_CONTAINER_AGENT)) >= 0:
-        return Failure(message=f"it gets no {summary[at:]}", cause=Cause.PASSING)
+        return _of_container_agent(summary[at:])
     if provider := _OF_PROVIDER.search(summary):
         return _of_provider(provider[1], provider[2])
     if reply := _REPLY.match(summary):
@@ -362,6 +366,13 @@ def decoded(error: BaseException) -> Failure:
 def _of_reply(code: str, status: int, message: str, region: str = "") -> Failure:
     """botocore uses the status as the code of a reply that has none."""
     return Failure("", int(code), message, region) if code.isdecimal() else Failure(code, status, message, region)
+
+
+def _of_container_agent(text: str) -> Failure:
+    """Return why the agent has given no credentials. Its reply is judged by its status, like that of any service."""
+    status = _first(_STATUS_OF_AGENT, text)
+    is_refused = bool(status) and cause_of("", "", int(status)) not in _REPEATED
+    return Failure(message=f"it gets no {text}", cause=Cause.UNKNOWN if is_refused else Cause.PASSING)
 
 
 def _of_provider(class_name: str, text: str) -> Failure:
