@@ -23,6 +23,7 @@ from pyalluxio.ufs.checked_reader import open_checked
 from pyalluxio.ufs.checksums import ALGORITHMS, Checksum, RunningSum, can_be_joined, offered_in, value_of
 from pyalluxio.ufs.objects import download_check
 from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.storage_keys import keys_of
 from pyalluxio.wire.blocks.checksums import crc32c
 
 CONTENT = bytes(range(256)) * 1000
@@ -78,6 +79,31 @@ async def test_the_same_damage_twice_is_not_taken_for_a_wrong_etag(stored: tuple
     )
     with pytest.raises(UfsError, match="with its CRC32C"):
         await read(*stored)
+
+
+@pytest.mark.parametrize("key", ["a//file", "why?/file"])
+@pytest.mark.parametrize("is_large", [False, True])
+async def test_a_key_that_cannot_be_a_path_is_compared_with_its_checksum(
+    stored: tuple[Ufs, str], odd: OddService, key: str, is_large: bool
+) -> None:
+    """The endpoint passes such an object on uncached. Under KMS, only its CRC shows that it has arrived damaged."""
+    store, path = stored
+    keys = keys_of(store, path.removesuffix("/file"))
+    content = LARGE if is_large else CONTENT
+    headers = {"ETag": f'"{"a" * 32}-2"', "Last-Modified": "Mon, 01 Jan 2024 00:00:00 GMT"}
+    described = {**headers, "Content-Length": str(len(content)), "x-amz-checksum-crc32c": in_base64(content)}
+    headers["Content-Range"] = f"bytes 0-{len(content) - 1}/{len(content)}"
+    odd.answer(lambda request: request.method == "HEAD", Answer(200, headers=described))
+
+    async def read_whole() -> bytes:
+        async with await keys.open_reader(key, 0, len(content)) as reader:
+            return await reader.read(len(content))
+
+    odd.answer(is_download, Answer(206, content, headers), times=1)
+    assert await read_whole() == content
+    odd.answer(is_download, Answer(206, b"\xff" + content[1:], headers))
+    with pytest.raises(UfsError, match="damaged on its way" if is_large else "other bytes each of 3 times"):
+        await read_whole()
 
 
 async def test_etags_that_only_look_like_md5s_cost_one_request(

@@ -81,7 +81,7 @@ class RawKeys(ABC):
 
     @abstractmethod
     async def open_reader(self, key: str, offset: int, length: int) -> UfsReader:
-        """Open an object. Raises UfsFileDoesNotExist."""
+        """Open an object; a whole one is compared with its checksum, if it has any. Raises UfsFileDoesNotExist."""
 
     def require_changeable(self, key: str) -> None:
         """Raise Unimplemented if a key cannot be written or deleted."""

@@ -97,8 +97,13 @@ class BucketKeys(RawKeys):
         return replace(file_status(found, await self._objects.permissions()), xattr=as_xattr(attributes))
 
     async def open_reader(self, key: str, offset: int, length: int) -> UfsReader:
-        if (reader := await self._objects.open_reader(self._whole(key), offset, length)) is None:
-            raise UfsFileDoesNotExist(f"The bucket has no object {self._top + key!r}.")
+        whole_key = self._whole(key)
+        if offset:
+            reader = await self._objects.open_reader(whole_key, offset, length)
+        else:
+            reader = await self._objects.open_checked(whole_key, length)
+        if reader is None:
+            raise UfsFileDoesNotExist(f"The bucket has no object {whole_key!r}.")
         return reader
 
     def require_changeable(self, key: str) -> None:

@@ -157,6 +157,10 @@ class Objects(ABC):
     async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:
         """Read an object from `offset`, None if there is none; at most `length` bytes will be read."""
 
+    async def open_checked(self, key: str, length: int) -> UfsReader | None:
+        """Like `open_reader` from the start, but ask for the checksum first, and compare a whole object with it."""
+        return await self.open_reader(key, 0, length)
+
     async def open_described(self, key: str, offset: int, length: int) -> tuple[UfsReader | None, Fetched | None]:
         """Return `open_reader`, and that version of the object with its attributes if the reply has all of them."""
         return await self.open_reader(key, offset, length), None

@@ -29,6 +29,7 @@ from pyalluxio.errors import (
     UfsRefused,
 )
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
+from pyalluxio.ufs.checked_reader import CheckedReader
 from pyalluxio.ufs.checksums import Checksum
 from pyalluxio.ufs.interface import ABSENT, Condition, UfsChecksums, UfsReader, warn_of_gap
 from pyalluxio.ufs.objects import hedged_requests, metadata_names
@@ -174,6 +175,19 @@ class ObstoreObjects(Objects):
     async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:
         reader = await self._open_reader(key, offset, length, min(length or 1, PREPAID_BYTES))
         return self._compared(reader, offset, length)
+
+    async def open_checked(self, key: str, length: int) -> UfsReader | None:
+        checksums = await self.checksums(key)
+        if (reader := await self._open_reader(key, 0, length, min(length or 1, PREPAID_BYTES))) is None:
+            return None
+        if checksums is not None and checksums.content_hash == reader.content_hash:
+            reader.checksums = checksums
+        self._compared(reader, 0, length)
+        expected = reader.checksums.best if reader.checksums else None
+        if expected is None or not OBJECT_BYTES_MAX < reader.file_bytes <= length:
+            return reader
+        reopen = None if expected.is_certain else functools.partial(self._open_reader, key, 0, None)
+        return CheckedReader(f"{self._place.bucket}/{key}", reader, expected, reopen)
 
     async def open_described(self, key: str, offset: int, length: int) -> tuple[UfsReader | None, Fetched | None]:
         reader, attributes = await self._open_described(key, offset, length, min(length or 1, PREPAID_BYTES))
