@@ -24,7 +24,7 @@ from pyalluxio.ufs.interface import (
     UfsStatus,
 )
 from pyalluxio.ufs.local import local_owners as owners
-from pyalluxio.ufs.local.names import content_hash
+from pyalluxio.ufs.local.names import content_hash, escaped, unescaped
 from pyalluxio.ufs.local.stamps import stamp_of
 from pyalluxio.ufs.sorted_names import SortedNames
 
@@ -115,7 +115,7 @@ class OpenFolder:
         part: Entries = []
         for position in self._names:
             name = position.removesuffix("/")
-            status = self._status(name)
+            status = self._status(unescaped(name))
             # Others were deleted or replaced meanwhile, or are broken links.
             if status is not None and status.is_directory == (name != position):
                 part.append((position, status))
@@ -124,17 +124,13 @@ class OpenFolder:
         return part
 
     def _position(self, entry: os.DirEntry[str]) -> str:
-        """Return the position of an entry in key order; "" if no path can contain its name."""
+        """Return the position of an entry in key order."""
+        name = escaped(entry.name)
         try:
-            entry.name.encode()
-        except UnicodeEncodeError:
-            _log_undecodable(self._path, entry.name)
-            return ""
-        try:
-            return f"{entry.name}/" if entry.is_dir() else entry.name
+            return f"{name}/" if entry.is_dir() else name
         except OSError as error:
             if error.errno in _NOTHING_THERE:
-                return entry.name
+                return name
             raise
 
     def _status(self, name: str) -> UfsStatus | None:
@@ -165,12 +161,6 @@ class OpenFolder:
 
     def __del__(self) -> None:
         self.close()  # a caller that was cancelled while the folder was opened does not have it
-
-
-@functools.lru_cache(maxsize=1024)
-def _log_undecodable(folder: str, name: str) -> None:
-    """Log a name that is not shown; once, however often its folder is listed."""
-    log.warning("%r in the under storage folder %s is not shown: the name is not UTF-8.", name, folder)
 
 
 def next_part(folder: OpenFolder, path: str) -> Entries:
@@ -245,7 +235,7 @@ def as_status(name: str, found: os.stat_result, link: str = "") -> UfsStatus:
     modified_ms = found.st_mtime_ns // 1_000_000
     minute = owners.this_minute()
     return UfsStatus(
-        name=name,
+        name=escaped(name),
         is_directory=is_directory,
         length_bytes=0 if is_directory else found.st_size,
         owner=owners.user_name(found.st_uid, minute),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import secrets
 
 from pyalluxio.errors import (
@@ -14,6 +15,9 @@ from pyalluxio.ufs.interface import (
 
 # File systems allow names of 255 bytes, some (eCryptfs) 143. The mark of a temporary name takes 31.
 _NAME_START_BYTES_MAX = 100
+_ESCAPE = re.compile(rb"\\x(5c|[89a-f][0-9a-f])")
+# A byte that is not UTF-8, as Python decodes it, or a backslash that would be read as the beginning of an escape.
+_NEEDS_ESCAPE = re.compile(r"[\udc80-\udcff]|\\(?=x(?:5c|[89a-f][0-9a-f]))")
 
 
 def local_path(path: str) -> str:
@@ -21,7 +25,24 @@ def local_path(path: str) -> str:
     plain = without_scheme(path.removeprefix("file:") if path.startswith("file:/") and "://" not in path else path)
     if not plain.startswith("/") or "\0" in plain:
         raise InvalidArgument(f"The under storage path {path!r} is not absolute; write /folder or file:///folder.")
-    return plain.rstrip("/") or "/"
+    return unescaped(plain.rstrip("/") or "/")
+
+
+def escaped(name: str) -> str:
+    r"""Return a name of the file system as listings have it: a byte that is not UTF-8 is written like `\xe9`.
+
+    Messages and the journal can carry that text. No path can have its backslash, so the entry is a hidden key like
+    `a\b` (`ufs/key_marks.py`), which no copy leaves out unnoticed.
+    """
+    return _NEEDS_ESCAPE.sub(lambda found: f"\\x{os.fsencode(found[0]).hex()}", name)
+
+
+def unescaped(text: str) -> str:
+    """Return the name or path for which `escaped` returns this text; the text itself if there is none."""
+    if "\\" not in text:
+        return text
+    name = os.fsdecode(_ESCAPE.sub(lambda found: bytes([int(found[1], 16)]), os.fsencode(text)))
+    return name if escaped(name) == text else text
 
 
 def temporary_name(path: str) -> str:

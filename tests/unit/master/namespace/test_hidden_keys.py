@@ -9,15 +9,17 @@ import pytest
 
 from pyalluxio.client import hidden_keys, key_listing
 from pyalluxio.client.key_page import page_in, page_of
+from pyalluxio.errors import AlluxioError
 from pyalluxio.master.rpc.files.hidden_key_service import HiddenKeyService
 from pyalluxio.proxy.s3 import keys
 from pyalluxio.proxy.s3.names import Address
 from pyalluxio.ufs import key_marks, raw_keys
+from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.hidden_keys_pb2 import ListRequest
 from pyalluxio.wire.server.handlers import Call
-from tests.support.master.master_harness import OWNER
+from tests.support.master.master_harness import OWNER, Disk
 from tests.support.master.memory_bucket import MemoryBucket, UnknownBucket, by_folder, methods
 from tests.support.scale import rounds
 
@@ -118,6 +120,27 @@ async def test_only_the_page_with_a_hidden_key_costs_a_request_also_under_the_ne
         bucket.taken()
         assert len(await endpoint.list(count=10)) == 30
         assert not bucket.taken()
+
+
+@pytest.mark.parametrize(
+    ("name", "key"),
+    [("caf\udce9.csv", r"caf\xe9.csv"), ("\udcff/é", r"\xff/é"), (r"caf\xe9.csv", r"caf\x5cxe9.csv"), (r"a\b", r"a\b")],
+    ids=["file", "folder", "like an escape", "backslash"],
+)
+async def test_a_name_in_a_folder_that_is_not_utf8_is_a_hidden_key(name, key, tmp_path, monkeypatch):
+    """A copy would succeed without the file, and its user would then delete the original."""
+    file = tmp_path / "old" / name
+    file.parent.mkdir(parents=True)
+    file.write_bytes(b"only copy")
+    (tmp_path / "old/a").write_bytes(b"a")
+    async with Disk().master() as cluster:
+        await cluster.mount("/b", f"file://{tmp_path}")
+        endpoint = Endpoint(cluster, monkeypatch)
+        assert await endpoint.list() == sorted(["old/a", f"old/{key}"])
+        assert await endpoint.left_out() == [f"old/{key}"]
+        with pytest.raises(AlluxioError, match="files unknown here"):
+            await cluster.delete("/b/old", recursive=True)
+    assert await LocalUfs(str(tmp_path)).read(f"{tmp_path}/old/{key}", 0, 100) == b"only copy"
 
 
 async def test_a_data_set_below_an_odd_name_is_not_listed_as_a_whole_for_its_first_page(monkeypatch):
