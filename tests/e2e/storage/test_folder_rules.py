@@ -371,3 +371,17 @@ def test_a_move_to_another_file_system_keeps_files_cached(fs: FileSystem, run: P
         fs.get_status(f"{top}/elsewhere")
         fs.rename(f"{top}/folder", f"{top}/elsewhere/folder")
         assert compared_id(fs, f"{top}/elsewhere/folder/file") == file_id
+
+
+@needs_fuse
+def test_a_name_that_another_program_has_just_taken_is_refused_at_the_open(mount: Path, run: Path, top: str) -> None:
+    """A shell ignores the error of `close`, so two jobs would both believe that they hold the lock."""
+    here = mount / run.name
+    assert not list(here.iterdir())
+    for name in ("lock", "log"):
+        assert not (here / name).exists()
+        (run / name).write_text("other\n")
+    with pytest.raises(FileExistsError):
+        os.open(here / "lock", os.O_WRONLY | os.O_CREAT | os.O_EXCL)
+    assert os.system(f"echo mine >> {here}/log") == 0
+    assert ((run / "lock").read_text(), (run / "log").read_text()) == ("other\n", "other\nmine\n")

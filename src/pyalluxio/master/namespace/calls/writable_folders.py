@@ -1,7 +1,8 @@
-"""Refuses a file when it is opened, if the folder that is its storage cannot be written.
+"""Refuses a file when it is opened, if the folder that is its storage would refuse it.
 
 A mount stores a small file only at its `close`, whose error shells and many programs ignore. A folder on a read-only
-file system, or one that the servers' user may not write, says so beforehand. A bucket does not.
+file system, or one that the servers' user may not write, says so beforehand. A bucket does not. A folder also shows
+at almost no cost that another program has taken the name, where a bucket would need a request for each new file.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks
 from pyalluxio.master.state.acl import WRITE
-from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.ufs.local.local import LocalUfs
 
 
@@ -33,6 +34,18 @@ async def require_writable(master: FileSystemMaster, user: str, path: str) -> No
         with master.view(user) as context:  # the refusal names a path of the storage, so it comes second
             checks.check_parent_permission(context, lookup(context.tx, path), WRITE)
         raise refusal
+
+
+async def has_unknown_name(master: FileSystemMaster, path: str) -> bool:
+    """Return whether a folder has something at a path that the namespace lacks, however young its listing is."""
+    with master.view() as context:
+        ufs_path, mount = context.mounts.resolve(path)
+        if inode_at(context.tx, path) is not None:
+            return False
+    if isinstance(master.under_storages.of_mount(mount.mount_id), LocalUfs):
+        with suppress(AlluxioError):  # the folder decides at the `close` in any case
+            return await master.under_storages.status(mount.mount_id, ufs_path) is not None
+    return False
 
 
 async def require_replaceable(master: FileSystemMaster, user: str, path: str) -> None:

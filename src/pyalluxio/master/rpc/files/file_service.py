@@ -298,6 +298,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                 await self._publications.compare(request.path)
         elif not await self._metadata.access(request.path, wanted, Descendants.NONE):
             await self._load_stored(user, request, wanted)
+        if not request.overwrite and await writable_folders.has_unknown_name(self._master, request.path):
+            await self._publications.compare(request.path)
 
     async def _load_stored(self, user: str, request: CreateFileRequest, wanted: Wanted) -> None:
         """Load the under storage's file at a path if it may be unknown here.
