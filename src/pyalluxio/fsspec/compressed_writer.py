@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import io
 import os
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Self
 
 from fsspec.compression import compr
@@ -68,12 +69,12 @@ class CompressedWriter(io.BufferedIOBase):
             self._end_compressor()
         self._file.__exit__(kind)
 
-    def __del__(self) -> None:
-        if self.unclosed is not None and self._process_id == os.getpid():
+    def __del__(self, getpid: Callable[[], int] = os.getpid) -> None:  # the module may be gone by then
+        if self.unclosed is not None and self._process_id == getpid():
             self.unclosed.dropped(self)
         elif not self.closed:
             self._end_compressor()
-            if self._file.mode == "ab" and self._process_id != os.getpid():
+            if self._file.mode == "ab" and self._process_id != getpid():
                 self._file.discard()  # the parent appends these bytes
             self._file.__del__()
 

@@ -368,6 +368,12 @@ def test_an_exit_with_an_unknown_status_is_not_guessed_at(running: Cluster, line
     assert f"SystemExit ended the {ended} that had it open" in done.stderr
 
 
+def test_a_file_that_outlives_our_modules_is_quiet(running: Cluster) -> None:
+    """Python empties `os` after them. A traceback at the end makes a successful job look failed."""
+    done, files = run_program(running, "os.kept = opened('global')")
+    assert (done.returncode, done.stderr, len(files)) == (0, "", len(WAYS))
+
+
 LATER_CHANGES = """
 def write(path): fs.open(path, "wb").write(b"later")
 def move(path): fs.pipe(f"{folder}/temporary", b"later"), fs.mv(f"{folder}/temporary", path)

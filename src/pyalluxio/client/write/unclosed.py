@@ -115,9 +115,9 @@ class Unclosed:
             self.dropped(layer)
         return self.state is State.DROPPED
 
-    def dropped(self, layer: Layer) -> None:
+    def dropped(self, layer: Layer, _open: State = State.OPEN) -> None:  # the module may be gone by then
         """Take over from the program; the layer's finalizer calls this, or a method that a finalizer has called."""
-        if self.state is not State.OPEN or self._on_error.is_inherited:
+        if self.state is not _open or self._on_error.is_inherited:
             return
         self.state, self._layer = State.DROPPED, lambda: layer
         self.has_failed |= self._is_handling_failure()
