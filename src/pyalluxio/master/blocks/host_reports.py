@@ -15,9 +15,11 @@ class HostReports:
     def __init__(self) -> None:
         self._reports: BoundedMap[int, HostReport] = BoundedMap(WORKERS_MAX)
         self._unusable: BoundedMap[int, frozenset[int]] = BoundedMap(WORKERS_MAX)
+        self._unreachable: BoundedMap[int, frozenset[int]] = BoundedMap(WORKERS_MAX)
 
     def take(self, worker_id: int, report: HostReport | None) -> None:
         self._unusable.pop(worker_id, None)
+        self._unreachable.pop(worker_id, None)
         if report is None:
             self._reports.pop(worker_id, None)
             return
@@ -25,6 +27,8 @@ class HostReports:
         self._reports[worker_id] = HostReport.FromString(report.SerializeToString())
         if mount_ids := frozenset(fault.mountId for fault in report.storageFaults if fault.isOutOfUse):
             self._unusable[worker_id] = mount_ids
+        if mount_ids := frozenset(fault.mountId for fault in report.storageFaults if not fault.isRefusal):
+            self._unreachable[worker_id] = mount_ids
 
     def of(self, worker_id: int) -> HostReport | None:
         return self._reports.get(worker_id)
@@ -33,6 +37,6 @@ class HostReports:
         """Return the mounts for which a worker is out of use, since their storages refuse it and accept others."""
         return self._unusable.get(worker_id) or _NO_MOUNTS
 
-    @property
-    def is_any_out_of_use(self) -> bool:
-        return bool(self._unusable)
+    def unreachable_mounts(self, worker_id: int) -> frozenset[int]:
+        """Return the mounts whose storages fail a worker's probes without a refusal, as a missing folder does."""
+        return self._unreachable.get(worker_id) or _NO_MOUNTS

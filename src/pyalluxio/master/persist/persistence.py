@@ -5,8 +5,9 @@ derived from its id, and reports it. The master then gives the file its final na
 records that. So a concurrent rename or delete never leaves a file under its old name.
 
 The worker with all blocks gets the file. If they are scattered, the worker of the first reads the others from its
-peers. Official workers cannot persist, so the master itself copies their files, a few at a time. It also writes
-empty files.
+peers. So does a worker that stands in for one that cannot use the storage, such as a folder on the leader's own disk.
+If no worker can write a file, the master itself copies it, a few at a time: official workers cannot persist at all. It
+also writes empty files.
 
 In a bucket a rename is a copy, so there the worker stores the file under its own key, with the leader's permission
 (`publications.py`). Only at feature level 0 is the temporary name used there. Either way the storage decides the
@@ -61,6 +62,7 @@ from pyalluxio.master.state.effects import FileGrew
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES, PUBLISHING, View
 from pyalluxio.master.state.tx import TO_BE_PERSISTED as WAITING
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes
 from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.object_store import ObjectUfs
@@ -181,7 +183,7 @@ class Persistence:
         is_stored  whether a block is stored separately in the under storage, because no worker had space for it
         append_wait_ms  how long appended bytes wait for further ones
         is_python  whether a worker is going to ask for work, if it has not yet
-        hosts      name the workers that are out of use for a storage
+        hosts      name the workers that cannot use a storage
         """
         self._hosts = hosts or HostReports()
         self._is_python = is_python
@@ -473,6 +475,11 @@ class Persistence:
         """Record the files that a worker has written or failed to write; return those to write next."""
         for file_id in (left := {file_id for file_id, why in failed.items() if WorkerOutOfUse.is_in(why)}):
             self._queue.failed(file_id, self._now_ms())  # another worker takes it, so users need not know
+        for file_id in failed.keys() - left:
+            if self._is_excused(worker_id, file_id):
+                left.add(file_id)
+                if self._queue.last_worker_of(file_id) == worker_id:  # it also reports its further attempts
+                    self._queue.withdraw(file_id)
         failed = {file_id: why for file_id, why in failed.items() if file_id not in left}
         for file_id, why in failed.items():
             if refusal := refusal_in(why):  # the worker does not try again by itself
@@ -527,10 +534,10 @@ class Persistence:
 
     def _is_direct(self, context: ReadContext, mount_id: int) -> bool:
         try:
-            is_bucket = isinstance(self._master.under_storages.of_mount(mount_id), ObjectUfs)
+            has_objects = isinstance(self._master.under_storages.of_mount(mount_id), ObjectUfs)
         except AlluxioError:
-            is_bucket = False  # the attempt reports why it cannot be opened
-        return is_bucket and features.is_on(context.tx, features.Feature.EXTENSIONS)
+            has_objects = False  # the attempt reports why it cannot be opened
+        return has_objects and features.is_on(context.tx, features.Feature.EXTENSIONS)
 
     def _task_of(self, context: ReadContext, inode: Inode) -> OwnTask:
         mount_id, temp_path, ufs_path = self._places_of(context, inode)
@@ -652,18 +659,23 @@ class Persistence:
             return readers - {self._queue.last_worker_of(inode.id)} or readers
         return next(filter(None, map(readers.intersection, holders)), readers)
 
-    def _in_use(self, worker_ids: set[int], inode: Inode) -> set[int]:
-        """Return the workers without those that the file's storage refuses."""
-        if not self._hosts.is_any_out_of_use:
-            return worker_ids
+    def _is_excused(self, worker_id: int, file_id: int) -> bool:
+        """Return whether a worker cannot use the storage of a file, so that another process has to write it.
+
+        The outage of a bucket does not count: it hits all hosts, and the worker's own attempts outlast it.
+        """
+        unusable = self._hosts.unusable_mounts(worker_id)
+        unreachable = self._hosts.unreachable_mounts(worker_id)
+        if not (unusable or unreachable) or not (path := self.path_of(file_id)):
+            return False
         with self._master.view() as context:
-            mount_id = context.mounts.mount_of(inode_tree.path_of(context.tx, inode)).mount_id
-        return {one for one in worker_ids if mount_id not in self._hosts.unusable_mounts(one)}
+            mount = context.mounts.mount_of(path)
+        return mount.mount_id in unusable or (mount.mount_id in unreachable and not is_bucket(mount.ufs_uri))
 
     def _is_able(self, worker_id: int, inode: Inode) -> bool:
         if worker_id in self._dropping_options and attributes.lost_by_older(inode.xattr or {}, {}):
             return False
-        return worker_id in self._asked_ms and bool(self._in_use({worker_id}, inode))
+        return worker_id in self._asked_ms and not self._is_excused(worker_id, inode.id)
 
     def _report_missing(self, inode: Inode, block_id: int) -> None:
         """Log once that a file waits for a block that no worker has, unless a worker may be restarting."""

@@ -17,6 +17,7 @@ from pyalluxio.processes.master.master_gauges import master_gauges
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.gen.problems_pb2 import HostReport, StorageFault
 from pyalluxio.wire.server.handlers import Call
 from tests.support.master.master_harness import Disk, Harness, MemoryStorage, eventually, plain, settle
 from tests.support.master.persisting import NEVER, ordered, persisted, state
@@ -427,6 +428,39 @@ async def test_only_official_workers_hold_it() -> None:
         assert [(task.file_id, task.blocks) for task in writer.tasks] == [(info.fileId, ((info.blockIds[0], 5),))]
         assert "/data/d/f" in disk.ufs.paths()
     disk.check()
+
+
+async def lose_the_folder(cluster: Harness, worker: int, file_id: int) -> None:
+    """Report what a worker does whose host lacks the root folder."""
+    fault = StorageFault(mountId=(await cluster.status("/")).mountId, reason="It does not exist on w1.")
+    cluster.master.block_master.host_reports.take(worker, HostReport(storageFaults=[fault]))
+    assert await cluster.master.persistence.heartbeat(worker, {}, {file_id: fault.reason}) == []
+
+
+async def test_the_master_stands_in_for_a_worker_without_the_folder() -> None:
+    """With the default root, a worker on another host would keep the only copy for good."""
+    async with Disk().master() as cluster:
+        Writer(cluster)
+        worker, file_id = await ordered(cluster, "/f")
+        await lose_the_folder(cluster, worker, file_id)
+        await persisted(cluster, "/f")
+        await lose_the_folder(cluster, worker, file_id)
+        assert not cluster.master.persistence.history.failures
+
+
+async def test_a_worker_with_the_folder_stands_in_for_one_without() -> None:
+    """The further attempts of the first worker must not end the assignment of the second."""
+    async with Disk().master() as cluster:
+        writer = Writer(cluster)
+        worker, file_id = await ordered(cluster, "/f")
+        beside = await cluster.worker("beside")
+        assert await cluster.heartbeat(beside) == {}
+        await lose_the_folder(cluster, worker, file_id)
+        assert list(await cluster.heartbeat(beside)) == [file_id]
+        await lose_the_folder(cluster, worker, file_id)
+        assert [task.ordered_from for task in cluster.master.persistence.running()] == [beside]
+        await cluster.heartbeat(beside, [file_id])
+        assert await state(cluster, "/f") == "PERSISTED" and not writer.tasks
 
 
 async def test_empty_file() -> None:
