@@ -94,11 +94,11 @@ def for_masters(configuration: Configuration, addresses: Sequence[str]) -> Confi
     if not configuration.text_or_none(ID) or configuration.text_or_none("alluxio.master.rpc.addresses.file"):
         return configuration
     own = f"{configuration.text_or_none(HOSTNAME)}:{configuration.integer(RPC_PORT)}"
-    is_own = [_spelled(each) for each in addresses] == [_spelled(own)]
+    is_own = [spelled(each) for each in addresses] == [spelled(own)]
     return configuration if is_own else configuration.with_overrides({ID: ANY_ID})
 
 
-def _spelled(address: str) -> str:
+def spelled(address: str) -> str:
     """Return one spelling for all common names of a port on loopback."""
     host, _, port = address.lower().rpartition(":")
     return f"localhost:{port}" if host in ("127.0.0.1", "[::1]") else f"{host}:{port}"

@@ -14,7 +14,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from pyalluxio.errors import DeadlineExceeded, FailedPrecondition
+from pyalluxio import conf
+from pyalluxio import path as paths
+from pyalluxio.conf.addresses import master_rpc_addresses
+from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition
 from pyalluxio.fuse.kernel import shared_memory
 from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.local import proc
@@ -23,6 +26,7 @@ from pyalluxio.runtime import system_calls
 # After a crash, a new process waits at least so long for a leading master, as the calls of programs would.
 RESTART_CONNECT_S = 120.0
 ANSWER_POLL_S = 0.05
+_LAUNCH = "alluxio-launch"
 # The variables by which bin/alluxio selects an installation, and those that name files of the configuration.
 _OF_INSTALLATION = ("PYTHONPATH", "PYTHONHOME", "PYTHONPYCACHEPREFIX", "PYALLUXIO_ROOT")
 _OF_CONFIGURATION = ("ALLUXIO_HOME", "ALLUXIO_CONF_DIR")
@@ -52,7 +56,7 @@ def fork_supervised(launch: Launch, start_timeout_s: float) -> Supervised:
             os.environ[name] = str(Path(os.environ[name]).absolute())
     program, script = _this_program(), str(Path(supervisor.__file__).absolute())
     os.chdir("/")  # or the processes would keep the user's folder from being unmounted
-    memory = [system_calls.memfd_create("alluxio-launch"), *shared_memory.create()]
+    memory = [system_calls.memfd_create(_LAUNCH), *shared_memory.create()]
     os.write(memory[0], json.dumps({"format": shared_memory.FORMAT, **launch._asdict()}).encode())
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     for stream in (sys.stdout, sys.stderr):
@@ -75,6 +79,21 @@ def read_launch(descriptor: int) -> Launch:
     saved = json.loads(os.pread(descriptor, os.fstat(descriptor).st_size, 0))
     shared_memory.require_format(saved["format"])
     return Launch(*(saved[name] for name in Launch._fields))
+
+
+def masters_of(pid: int) -> list[str]:
+    """Return the masters that a serving process is configured for; none if this user cannot find that out."""
+    import psutil
+
+    if (parent := supervisor_of(pid)) is None or (file := _memory_file_of(parent.pid, _LAUNCH)) is None:
+        return []
+    try:
+        with file.open("rb") as opened:
+            launch = read_launch(opened.fileno())
+        configuration = conf.load("fuse", launch.overrides, psutil.Process(parent.pid).environ(), check=False)
+        return master_rpc_addresses(configuration, paths.authority(launch.path))
+    except (AlluxioError, OSError, psutil.Error):
+        return []
 
 
 def supervisor_of(pid: int) -> proc.Identity | None:
@@ -123,9 +142,13 @@ def _this_program() -> dict[str, Any]:
 
 
 def _mailbox_of(pid: int) -> Path | None:
+    return _memory_file_of(pid, supervisor.MAILBOX)
+
+
+def _memory_file_of(pid: int, name: str) -> Path | None:
     with contextlib.suppress(OSError):
         for link in Path(f"/proc/{pid}/fd").iterdir():
             with contextlib.suppress(FileNotFoundError):  # closed meanwhile
-                if str(link.readlink()) == f"/memfd:{supervisor.MAILBOX} (deleted)":
+                if str(link.readlink()) == f"/memfd:{name} (deleted)":
                     return link
     return None

@@ -38,13 +38,15 @@ from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.masters.session import client_name
 from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf import Configuration
-from pyalluxio.conf.up_cluster import pending_settings
+from pyalluxio.conf.addresses import master_rpc_addresses
+from pyalluxio.conf.up_cluster import pending_settings, spelled
 from pyalluxio.errors import AlluxioError, Unimplemented
 from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.master.state import features
 from pyalluxio.passwords import without_passwords
 from pyalluxio.path import has_prefix
+from pyalluxio.processes import mount_launch
 from pyalluxio.processes.local.crashes import Crashes, crashes_in
 from pyalluxio.processes.security_warnings import expiring_files
 from pyalluxio.processes.up import supervisor
@@ -81,9 +83,10 @@ def of_this_host(cache: HostCache | None, conf: Configuration) -> Data:
     """Return a status with the mounted folders of this host and the processes of `up`, and nothing of the cluster."""
     status: Data = {**dict.fromkeys(_OF_CLUSTER), "version": __version__, "up": None, "mounts": [], "problems": []}
     for mount in mount_table.mounts():
-        if cache is not None and mount.folder not in cache.folders:  # it may show another cluster
+        state, pid = mount_table.state_of(mount)
+        if cache is not None and mount.folder not in cache.folders and not _shows_cache(pid, cache):
             continue
-        if (state := mount_table.state_of(mount)[0]) != mount_table.FOREIGN:
+        if state != mount_table.FOREIGN:
             row: Data = {"folder": mount.folder, "path": mount_table.path_of(mount, state), "state": state}
             row["version"] = mount_table.release_of(mount, state)
             command = device.read_ahead_command(mount.device, MountOptions().max_readahead)
@@ -105,6 +108,14 @@ def of_this_host(cache: HostCache | None, conf: Configuration) -> Data:
     for problem in status["problems"]:
         problem["servers"] = (host,)
     return status
+
+
+def _shows_cache(pid: int | None, cache: HostCache) -> bool:
+    """Return whether the process of a mount uses this cache. One of `fuse mount` may show another cluster."""
+    if pid is None or not (masters := mount_launch.masters_of(pid)):
+        return False
+    own = master_rpc_addresses(cache.client_configuration())
+    return not set(map(spelled, masters)).isdisjoint(map(spelled, own))
 
 
 def _up_command(cache: HostCache) -> str:
