@@ -15,11 +15,12 @@ import signal
 import socket
 import time
 from collections.abc import Sequence
+from pathlib import Path
 from typing import NoReturn
 
 import uvloop
 
-from pyalluxio.conf import Configuration
+from pyalluxio.conf import Configuration, up_cluster
 from pyalluxio.errors import ConfigurationError, Unavailable
 from pyalluxio.obs import log as logs
 from pyalluxio.processes import installation, proxy_address
@@ -46,6 +47,7 @@ def run(conf: Configuration) -> int:
     """Serve until SIGTERM or SIGINT; return the exit code. Raises ConfigurationError."""
     plan = Plan.of(conf)
     host = proxy_address.bind_host(conf)
+    _require_unreserved(conf)
     listeners = _listen(host, conf.integer(PORT), plan.process_count)
     name, now_ms = secrets.token_hex(8), time.time_ns() // 1_000_000
     places = [Place(number, listener, name, now_ms) for number, listener in enumerate(listeners)]
@@ -76,6 +78,22 @@ def run(conf: Configuration) -> int:
             _stop(set(running))
     log.info("The proxy has stopped")
     return 0
+
+
+def _require_unreserved(conf: Configuration) -> None:
+    """Refuse the default port if this user's cache of `up` has it, also after a crash. `up` always sets the port.
+
+    S3 clients know their cache only by that port, so their writes would arrive in this cluster.
+    """
+    if conf.is_set_by_user(PORT):
+        return
+    port = conf.integer(PORT)
+    cache = up_cluster.read(up_cluster.file_in(up_cluster.state_folder(os.environ, conf.machine.user_home)))
+    if cache is not None and cache.properties.get(PORT) == str(port) and Path(cache.folder).is_dir():
+        raise ConfigurationError(
+            f"Port {port} belongs to your cache in {cache.folder}, and programs may still write to it. Set {PORT} to "
+            "another port, or run `alluxio down` first."
+        )
 
 
 def _listen(host: str, port: int, count: int) -> list[socket.socket]:
