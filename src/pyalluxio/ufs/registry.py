@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 OPENS_FOLDERS = "alluxio.underfs.local.enabled"
 # The options of a mount that name a file on the servers.
-_FILE_OPTIONS = ("fs.gcs.credential.path",)
+_FILE_OPTIONS = ("fs.gcs.credential.path", "alluxio.underfs.hdfs.configuration")
 
 Factory = Callable[[str, Mapping[str, str], "Configuration | None"], Ufs]
 

@@ -208,6 +208,8 @@ def up(
         if not demo and uri.startswith("/") and (folder.is_relative_to(uri) or Path(uri).is_relative_to(folder)):
             raise InvalidArgument(f"{uri} overlaps with the cache's folder {folder}: name another one with --dir.")
         defaults = slow_storage.OPTIONS if demo else options_for_other_cluster(installation, uri, {})
+        # Each host has its own files for Hadoop, which its servers get as a property.
+        defaults = {key: value for key, value in defaults.items() if key != environment.HADOOP_FILES}
         request = settings.Request(uri, name, is_read_only, _options(uri, properties), defaults)
     plan = settings.plan(request, before.storages.values(), prepare) if request else None
     storage = plan.named if plan else None

@@ -31,7 +31,8 @@ def open_hdfs(uri: str, options: Mapping[str, str], conf: Configuration | None) 
     from pyalluxio.ufs.hdfs.hdfs import HdfsUfs
     from pyalluxio.ufs.hdfs.name_node import NameNodeClients
 
-    properties = {**DEFAULTS, **_of_files(conf or Configuration()), **options}
+    of_mount = (conf or Configuration()).with_mount_options(options)
+    properties = {**DEFAULTS, **_of_files(of_mount), **options}
     address = address_of(uri, properties)
     try:
         clients = NameNodeClients(lambda: Client(address, properties))

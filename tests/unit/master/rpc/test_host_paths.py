@@ -22,6 +22,7 @@ ACCOUNT = "fs.gcs.credential.path"
         ("gs://bucket/", {}, False),
         ("s3://bucket/", {"s3a.accessKeyId": "id", "s3a.secretKey": "/begins/with/a/slash"}, False),
         ("hdfs://namenode:8020/user", {}, False),
+        ("hdfs://namenode:8020/user", {"alluxio.underfs.hdfs.configuration": "/home/ann/site.xml"}, True),
     ],
 )
 def test_which_mounts_name_a_path(uri: str, options: dict[str, str], names_path: bool) -> None:
