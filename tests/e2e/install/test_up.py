@@ -250,7 +250,7 @@ def test_again_and_with_more(user: User, s3: S3Server, bucket: str, tmp_path: Pa
     assert "choose another name with --name" in user.up(tmp_path / "b/My Data", code=1)
     printed = user.up(tmp_path / "b/My Data", "--name", "second", "--readonly")
     assert "are refused; to writable storages they are in the storage" in printed
-    assert "need their STORAGE" in user.up("--write-type", "ASYNC_THROUGH", code=1)
+    assert "--write-type if the cache has several" in user.up("--write-type", "ASYNC_THROUGH", code=1)
     assert (get(user, "second/x.bin"), put(user, "second/y")) == (b"b", 403)
     assert user.paste(user.up(f"s3://{s3.new_bucket()}"))["boto3"] == "[]\n"
     user.alluxio("fs", "unmount", "/second")

@@ -13,6 +13,7 @@ from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.client.masters.session import client_name
 from pyalluxio.master.state.features import HIGHEST
 from pyalluxio.processes.local.crashes import Crashes
+from pyalluxio.processes.up.write_types import WRITE_TYPE
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from tests.support.configuration import conf_of
 
@@ -104,6 +105,22 @@ def test_recent_failovers_are_collected_from_all_masters() -> None:
     assert latest.startswith("failovers m5:2 took over at ") and latest.endswith("after 1,200 ms without a leader")
     assert "m4:2" in earlier
     assert "took over" not in shown(QuorumView({"a": answer_of("a", "a", failovers=seen)}))
+
+
+@pytest.mark.parametrize(
+    ("folders", "words"),
+    [
+        ([], "CACHE_THROUGH"),
+        (["/lake"], "ASYNC_THROUGH"),
+        (["/lake/runs"], "CACHE_THROUGH or ASYNC_THROUGH, depending on the folder"),
+    ],
+)
+def test_the_write_types_are_those_in_force(folders: list[str], words: str) -> None:
+    """A user who reads CACHE_THROUGH believes that every closed file is stored."""
+    storage = {"path": "/lake", "uri": "s3://lake", "readOnly": False, "shared": False, "options": {}}
+    storage["folders"] = {folder: {WRITE_TYPE: "ASYNC_THROUGH"} for folder in folders}
+    status = facts.of_this_host(None, conf_of({})) | {"writeType": "CACHE_THROUGH", "storages": [storage]}
+    assert f"writes    {words}" in list(text.lines(status))
 
 
 def test_the_pause_grows_until_a_process_runs_steadily() -> None:

@@ -10,7 +10,9 @@ from pyalluxio.cli.status.facts import HEALTHY, RUNNING, Data, is_healthy
 from pyalluxio.client.admin import waits
 from pyalluxio.client.admin.problems import Problem
 from pyalluxio.master.state.mount_table import MAY_BE_EMPTY
+from pyalluxio.processes.up import write_types
 from pyalluxio.processes.up.storage import NO_OWNER
+from pyalluxio.processes.up.write_types import WRITE_TYPE
 from pyalluxio.web.views.words import milliseconds, size, time_text
 
 ROWS_MAX = 8
@@ -22,7 +24,7 @@ def lines(status: Data) -> Iterator[str]:
     up, cache, waiting = status["up"], status["cache"], status["unpersistedFiles"]
     level = status["featureLevel"]
     processes = up["processes"] if up else []
-    writes = [status["writeType"], None if waiting is None else f"{_counted(waiting, 'file')} waiting to be stored"]
+    writes = [_write_types(status), None if waiting is None else f"{_counted(waiting, 'file')} waiting to be stored"]
     parts = {
         "hosts": _hosts(status),
         "survives": [_survives(status)] if status["survives"] else [],
@@ -91,6 +93,19 @@ def _storage(storage: Data) -> str:
     settings += [f"{each} in {folder}" for folder, own in storage["folders"].items() for each in _settings(own)]
     shown = [*settings[:ROWS_MAX], *["..."] * (len(settings) > ROWS_MAX)]
     return f"{storage['uri']} at {storage['path']}: {', '.join(shown)}"
+
+
+def _write_types(status: Data) -> str | None:
+    """Return the write types that are in force in the writable storages, whose rows name the folders."""
+    default = status["writeType"]
+    if default is None:
+        return None
+    storages = status["storages"] or ()
+    folders = {path: own for storage in storages for path, own in storage["folders"].items()}
+    chosen = {path: own[WRITE_TYPE].upper() for path, own in folders.items() if WRITE_TYPE in own}
+    writable = [path for each in storages if not each["readOnly"] for path in (each["path"], *each["folders"])]
+    types = list(dict.fromkeys(write_types.at(chosen, path, default) for path in writable)) or [default]
+    return " or ".join(types) + ", depending on the folder" * (len(types) > 1)
 
 
 def _mount(mount: Data) -> str:

@@ -184,7 +184,8 @@ def up(
             or (mount_at and len(before.storages) > 1 and not before.share)
         ):
             raise click.UsageError(
-                "--mount, --name, --readonly, --anonymous, --write-type, --max-age and --option need their STORAGE."
+                "--name, --readonly, --anonymous, --max-age and --option need their STORAGE. So do --mount and "
+                "--write-type if the cache has several."
             )
     local_cluster.split_ports(invocation.overrides)  # refuses invalid ones
     port = port or (installation.integer(PROXY_PORT) if PROXY_PORT in invocation.overrides else before.port)
