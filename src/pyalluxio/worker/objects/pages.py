@@ -172,8 +172,9 @@ class Pages:
     def note_missing(self, lease: FolderLease, path: str, *, is_open: bool) -> None:
         folder = self._folder(path)
         now_s = self._catalog.now_s()
+        if not folder.has_had_misses:  # further ones say nothing about other folders
+            self._earn_credit()
         folder.has_had_misses = True
-        self._earn_credit()
         if not is_open:
             return
         if now_s >= folder.probed_s + lease.listing_age_s:
