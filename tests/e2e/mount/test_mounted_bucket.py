@@ -143,6 +143,7 @@ def test_a_change_begins_with_the_stored_version(
     folder: Folder, is_cached: bool, mode: str, new: bytes | None, result: bytes
 ) -> None:
     """It failed at `close`, which a shell ignores: the line of `echo >> log` was lost."""
+    folder.put("other", b"")  # or the folder would end with its only file
     path = folder.listed(b"an old version")
     if is_cached:
         path.read_bytes()
