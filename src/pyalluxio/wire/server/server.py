@@ -143,7 +143,7 @@ class Server:
     async def _offer_links(self, direct: DirectPort) -> None:
         """Offer links on the RPC port. They get a second port if it is configured."""
         try:
-            second = await direct.start(self._host, self._direct_port)
+            second = await direct.start(self._host, self._direct_port or 0)
         except (OSError, OverflowError) as error:
             log.warning(
                 "Cannot listen on %s:%d (%s). Choose another direct port.", self._host, self._direct_port, error

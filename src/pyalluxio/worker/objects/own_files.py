@@ -56,7 +56,8 @@ class OwnFiles:
 
     async def file_info(self, file_id: int) -> FileInfo:
         if (owned := self._find(file_id)) is None:
-            return await self._master.file_info(file_id)
+            info: FileInfo = await self._master.file_info(file_id)
+            return info
         return FileInfo.FromString(self._catalog.form_of(owned[1]).status(*owned, None))
 
     async def request_hand_over(self, ufs_path: str) -> bool:
