@@ -28,7 +28,7 @@ from bench.interfaces import drop_pages
 from bench.meters import cpu_s_of
 from bench.site import ROOT, STOP_TIMEOUT_S, Child, Missing, Site
 
-PORTS = 19998, 19200, 19201, 29999
+PORTS = 19998, 19200, 29999
 MOUNT_POINT, ENDPOINT = f"{network.HOME}/lake", "http://127.0.0.1:39999"
 CACHE_FOLDER = ".local/state/pyalluxio/up/worker1/tier"
 # A process has the first role whose pattern is in its command line.

@@ -18,7 +18,6 @@ from pyalluxio.journal.driver import RoleChange
 from pyalluxio.master.commit.applied import read_applied, read_configuration
 from pyalluxio.raft.messages import Configuration, Entry, LogPosition, Message, Peer, Role
 from tests.sim.checker import check
-from tests.sim.direct_links import Host
 from tests.sim.disk import Crash, SimDisk, SimStore, Snapshot
 from tests.sim.master import SimMaster
 from tests.sim.node import SimNode, ignore
@@ -53,7 +52,6 @@ class Member:
         self._timer: asyncio.TimerHandle | None = None
         self._is_fetching = False
         self._delivered_index: Index
-        self.direct: Host | None = None
         self.store: SimStore
         self.node: SimNode
         self.master: SimMaster
@@ -139,8 +137,6 @@ class Member:
         self.master = self.sim.new_master(self)
         applied = self._delivered_index = self.master.applied_index
         self.node = self.sim.new_node(self)
-        if self.sim.has_direct_links:
-            self.direct = Host(self.sim, self, self.rng)
         self.node.start(
             self.loop,
             self.committed,
@@ -205,9 +201,9 @@ class Member:
             )
             self._delivered_index = entry.index
             self.sim.checker.handed(self.id, entry)
-            if not self.sim.has_direct_links:
+            if not self.sim.shares_transactions:
                 self.master.pipeline.on_committed([entry])
-        if self.sim.has_direct_links:  # these runs also apply several entries in one transaction
+        if self.sim.shares_transactions:
             self.master.pipeline.on_committed(entries)
         self._take_snapshot_when_due()
 

@@ -14,10 +14,8 @@ from typing import Any
 from unittest.mock import patch
 
 from pyalluxio.errors import InvariantViolated
-from pyalluxio.ids import Index, Term
+from pyalluxio.ids import Index
 from pyalluxio.journal.driver import Driver
-from pyalluxio.journal.transport.direct import links
-from pyalluxio.journal.transport.direct.links import Link, Links
 from pyalluxio.master.commit import pipeline as pipelines
 from pyalluxio.master.commit.pipeline import Batch, Pipeline
 from pyalluxio.master.ops import get_status
@@ -35,7 +33,7 @@ from tests.sim.checker import Violation
 from tests.sim.disk import SimDisk
 from tests.sim.master import SimMaster
 from tests.sim.node import SimNode
-from tests.sim.simulation import DIRECT_FROM, Simulation
+from tests.sim.simulation import Simulation
 
 SEEDS_MAX = 200
 Mutant = Callable[[], AbstractContextManager[None]]
@@ -342,55 +340,13 @@ def operation_id_not_stored() -> Iterator[None]:
         yield
 
 
-# --- direct links ----------------------------------------------------------------------------------------------------
-
-
-@mutant
-def link_keeps_torn_frame() -> Iterator[None]:
-    """The beginning of a frame from a broken connection is completed with the bytes of the next one."""
-    opened = Links.opened
-    unread: dict[tuple[Links, str, bool], Any] = {}
-
-    def with_old_bytes(self: Links, peer: Any, now_s: float, *, is_outgoing: bool) -> Link:
-        link = opened(self, peer, now_s, is_outgoing=is_outgoing)
-        link.unread = unread.setdefault((self, peer, is_outgoing), link.unread)
-        return link
-
-    with _patched((Links, "opened", with_old_bytes)):
-        yield
-
-
-@mutant
-def link_carries_reply_from_before_reconnect() -> Iterator[None]:
-    """A new connection takes over the unanswered appends of the one before; a first connection behaves correctly."""
-    opened = Links.opened
-    unanswered: dict[tuple[Links, str], dict[int, Term]] = {}
-
-    def with_old_requests(self: Links, peer: Any, now_s: float, *, is_outgoing: bool) -> Link:
-        link = opened(self, peer, now_s, is_outgoing=is_outgoing)
-        if not is_outgoing:
-            link.unanswered = unanswered.setdefault((self, peer), link.unanswered)
-        return link
-
-    with _patched((Links, "opened", with_old_requests)):
-        yield
-
-
-@mutant
-def link_stays_half_open() -> Iterator[None]:
-    """Appends go into a dead connection for ever, while heartbeats keep the leader in office."""
-    with _patched((links, "SILENCE_S", float("inf"))):
-        yield
-
-
 # --- running ---------------------------------------------------------------------------------------------------------
 
 
 def find(name: str, first: Iterable[int] = ()) -> tuple[int, str] | None:
     """Return the first seed that shows a bug, and how; None when none does. `first` are tried before the usual ones."""
-    usual = range(DIRECT_FROM, DIRECT_FROM + 2 * SEEDS_MAX, 2) if name.startswith("link_") else range(1, SEEDS_MAX + 1)
     with MUTANTS[name]():
-        for seed in (*first, *usual):
+        for seed in (*first, *range(1, SEEDS_MAX + 1)):
             try:
                 Simulation(seed).run()
             except Violation as violation:

@@ -38,8 +38,8 @@ from tests.support.master.state_digest import differences, digest
 TROUBLE_S = 4.0
 HEALED_WITHIN_S = 20.0
 LAG_MAX = 5
-# Runs with odd seeds from here on have direct links. In all others every message is on its own, as with gRPC.
-DIRECT_FROM = 1001
+# Runs with odd seeds from here on apply several entries in one transaction. In all others each has its own.
+BATCHES_FROM = 1001
 OPTIONS = JournalOptions(
     election_timeout_min_ms=200,
     election_timeout_max_ms=400,
@@ -57,12 +57,12 @@ class Simulation(World):
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, VirtualLoop(), WATCHED, DIRECTORIES)
-        self.has_direct_links = seed >= DIRECT_FROM and seed % 2 == 1
+        self.shares_transactions = seed >= BATCHES_FROM and seed % 2 == 1
         self.options = replace(
             OPTIONS,
             append_size_max_bytes=self.rng.choice([1, 600, 1 << 14]),
             lease_percent=self.rng.choice([70, 70, 70, 0]),
-            gathers_entries=seed >= DIRECT_FROM,
+            gathers_entries=seed >= BATCHES_FROM,
         )
         self.in_flight_max = self.rng.choice([1, 4, 4])
         size = self.rng.choice([1, 3, 3, 3, 3, 5])

@@ -12,13 +12,16 @@ import subprocess
 import sys
 from collections import Counter
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
-from tests.sim import direct_links
+from pyalluxio.ids import Index, Term
+from pyalluxio.raft.messages import Configuration, Entry, EntryKind
 from tests.sim.checker import CHECKS, HEALED, SHARED_TRANSACTION, Violation
+from tests.sim.disk import SimDisk
 from tests.sim.plots import PLOTS
-from tests.sim.simulation import DIRECT_FROM, Simulation
+from tests.sim.simulation import BATCHES_FROM, Simulation
 from tests.support.scale import IS_FULL
 
 # The gate has no fresh seeds, so that a commit always has the same result.
@@ -105,14 +108,14 @@ def test_safety_always_and_liveness_after_healing() -> None:
         assert runs[HEALED] == len(chosen)
 
 
-def test_direct_links_meet_every_trouble() -> None:
-    """Half of the fresh seeds have direct links, too; these show that such runs test something."""
+def test_entries_share_transactions() -> None:
+    """Half of the fresh seeds apply entries in batches, too; these show that such runs test something."""
     seen: Counter[str] = Counter()
-    for seed in range(DIRECT_FROM, DIRECT_FROM + 10, 2):
+    for seed in range(BATCHES_FROM, BATCHES_FROM + 10, 2):
         sim = Simulation(seed)
         sim.run()
         seen.update(sim.checker.seen)
-    assert [what for what in (*direct_links.TROUBLES, SHARED_TRANSACTION) if not seen[what]] == []
+    assert seen[SHARED_TRANSACTION]
 
 
 def test_a_change_that_is_first_applied_with_older_ones_may_be_read() -> None:
@@ -124,9 +127,17 @@ def test_a_change_that_is_first_applied_with_older_ones_may_be_read() -> None:
 
 def test_an_entry_that_survived_a_power_cut_survives_the_next() -> None:
     """Its member acknowledges it without writing it again."""
-    sim = Simulation(167500859849)
-    sim.run()
-    assert sim.checker.seen["power cut"] >= 2 and sim.checker.seen[HEALED]
+    entries = [Entry(Term(1), Index(index), EntryKind.DATA, b"x") for index in range(5)]
+    survivor_count = 0
+    for seed in range(20):
+        disk = SimDisk(Configuration(()), random.Random(seed), Mock())
+        disk.append(entries)
+        disk.crash(Mock(), is_power_cut=True)
+        last_index = disk.log.last_index
+        survivor_count += last_index + 1
+        disk.crash(Mock(), is_power_cut=True)
+        assert disk.log.last_index == last_index
+    assert survivor_count
 
 
 def test_the_same_seed_gives_the_same_run() -> None:

@@ -36,7 +36,7 @@ class World(ABC):
     """One run. `watched` and `directories` are the paths whose committed values the checker records."""
 
     module: str  # the module that replays a seed
-    has_direct_links = False
+    shares_transactions = False  # whether members apply several entries in one transaction
 
     def __init__(
         self, seed: int, loop: VirtualLoop, watched: tuple[str, ...] = (), directories: tuple[str, ...] = ()
@@ -126,9 +126,6 @@ class World(ABC):
     def send(self, message: Message) -> None:
         self.trace_message(message)
         self.on_sent(message)
-        direct = self.members[message.sender].direct
-        if direct is not None and direct.takes(message):
-            return
         target = self.members.get(message.to)
         if target is not None:
             if target.is_alive:

@@ -145,7 +145,7 @@ def declared_ports(objects: dict[str, Manifest], role: str) -> dict[str, int]:
 
 def test_every_port_that_a_process_opens_is_declared(least: dict[str, Manifest], tmp_path: Path) -> None:
     """A NetworkPolicy can only allow ports with known numbers."""
-    further = {"master": ["master.embedded.journal", "master.embedded.journal.direct", "job.master.rpc"], "worker": []}
+    further = {"master": ["master.embedded.journal", "job.master.rpc"], "worker": []}
     for role, names in further.items():
         settings = configuration(least, f"alluxio-{role}", tmp_path)
         keys = [f"alluxio.{name}.port" for name in (*names, f"{role}.rpc", f"{role}.rpc.direct", f"{role}.web")]

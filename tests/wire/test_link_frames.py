@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 
 from pyalluxio.client import copy_process
 from pyalluxio.errors import RemoteProtocolError
-from pyalluxio.journal.transport.direct import links
 from pyalluxio.wire.links import call_frames
 from pyalluxio.wire.links.link_frames import Frame, FrameReader, Framing
 from pyalluxio.worker.serving import link
@@ -24,7 +23,6 @@ FRAMES = st.tuples(st.integers(0, call_frames.NUMBER_MAX), st.integers(0, 255), 
     ("framing", "frame", "released"),
     [
         pytest.param(call_frames.FRAMING, (258, 0x81, b"/p", b"abc"), b"\3\0\0\0\2\1\0\0\x81\2\0/pabc", id="calls"),
-        pytest.param(links.FRAMING, (0, 0, b"", b"abc"), b"\0\0\0\3abc", id="journal"),
         pytest.param(link.FRAMING, (258, 2, b"", b"abc"), b"\3\0\0\0\2\1\0\0\0\0\0\0\2abc", id="serving process"),
         pytest.param(copy_process._FRAMING, (0, 0, b"", b"abc"), b"\3\0\0\0abc", id="copy process"),
     ],
@@ -58,8 +56,8 @@ def test_a_long_frame_is_refused_before_it_has_arrived(framing: Framing) -> None
 
 def test_a_body_in_tiny_pieces_takes_little_more_than_its_bytes() -> None:
     """The limit of a frame would not bound the memory of its link."""
-    reader = FrameReader(links.FRAMING, 1 << 20)
-    reader.feed(links.FRAMING.prefix(1 << 20))
+    reader = FrameReader(link.FRAMING, 1 << 20)
+    reader.feed(link.FRAMING.prefix(1 << 20))
     tracemalloc.start()
     try:
         for _ in range(10_000):

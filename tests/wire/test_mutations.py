@@ -13,17 +13,6 @@ import pytest
 
 from pyalluxio import path as paths
 from pyalluxio.errors import RemoteProtocolError
-from pyalluxio.journal.transport.direct import append_codec, links
-from pyalluxio.raft.messages import (
-    AppendReply,
-    AppendRequest,
-    AppendResult,
-    Configuration,
-    Entry,
-    EntryKind,
-    LogPosition,
-    Peer,
-)
 from pyalluxio.wire.auth.sasl import build_plain
 from pyalluxio.wire.blocks.frames import data_of_read_response, data_of_write_request, write_request
 from pyalluxio.wire.budget import Budget
@@ -193,31 +182,3 @@ def test_the_fast_readers_of_chunks_agree_with_protobuf() -> None:
             with suppress(RemoteProtocolError):
                 if (chunk := data_of_read_response(data)) is not None:
                     assert chunk == block_worker_pb2.ReadResponse.FromString(data).chunk.data
-
-
-@pytest.mark.parametrize("is_outgoing", [False, True], ids=["appends", "replies"])
-def test_a_damaged_frame_closes_a_link_of_the_journal_and_raises_nothing(is_outgoing: bool) -> None:
-    """An exception would end the journal's thread, and with it the master."""
-    members = Configuration((Peer.at("a:1"), Peer.at("b:1")))
-    entries = (
-        Entry(2, 5, EntryKind.DATA, b"change", None, 4, b"client", 7),
-        Entry(2, 6, EntryKind.CONFIGURATION, b"", members),
-    )
-    request = AppendRequest("a", "b", 2, LogPosition(1, 4), entries, 4, 9)
-    reply = AppendReply("a", "b", 2, AppendResult.SUCCESS, 7, 6, 9, False, 4)
-    content = append_codec.encode_reply(reply) if is_outgoing else append_codec.encode_request(request)
-
-    def received(data: bytes) -> tuple[list[Any], links.Link]:
-        member = links.Links("b", frame_bytes_max=MB, unsent_bytes_max=MB)
-        member.set_peers(["a"], 0.0)
-        link = member.opened("a", 0.0, is_outgoing=is_outgoing)
-        return [message for piece in pieces(data) for message in member.received(link, piece, 0.0)], link
-
-    assert received(links.frame(content))[0] == [reply if is_outgoing else request]
-    for mutant in mutants([content], usual=1500, full=150_000):
-        with mutant as data:
-            messages, link = received(links.frame(data))
-            assert len(messages) + bool(link.why_closed) == bool(data)
-    for mutant in mutants([links.frame(content) + links.frame(b"")], usual=300, full=30_000):
-        with mutant as data:
-            received(data)

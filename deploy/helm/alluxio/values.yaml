@@ -95,7 +95,7 @@ master:
   resources:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 4Gi}
-  # job serves official shells. direct and embedded-direct are faster ways to rpc and embedded.
+  # job serves official shells. direct is a faster way to rpc. embedded-direct is accepted without effect.
   ports: {embedded: 19200, embedded-direct: 19196, rpc: 19998, direct: 19996, job: 20001, web: 19999}
   startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
   # A pod serves before it counts as ready. The delay is the pause between two pods of a rolling upgrade, since name

@@ -16,7 +16,6 @@ from typing import Any
 from msgspec import Struct
 
 from pyalluxio.ids import Index
-from pyalluxio.journal.transport.interface import Sockets
 from pyalluxio.raft.messages import Configuration, LogPosition, Message, PeerId
 
 MESSAGES_MAX = 4096
@@ -147,9 +146,7 @@ class Inbox:
     dropped         messages dropped because the queue was full
     """
 
-    def __init__(self, applied_index: Index, sockets: Sockets | None = None) -> None:
-        self._sockets = sockets
-        self._waits_on: Sockets | None = None
+    def __init__(self, applied_index: Index) -> None:
         self._queue: queue.SimpleQueue[Stimulus] = queue.SimpleQueue()
         self._lock = threading.Lock()
         self.applied_index = applied_index
@@ -158,27 +155,15 @@ class Inbox:
         self.dropped = 0
 
     def put(self, stimulus: Stimulus) -> None:
-        self._enqueue(stimulus)
-
-    def _enqueue(self, stimulus: Stimulus) -> None:
         self._queue.put(stimulus)
-        if (sockets := self._waits_on) is not None:
-            sockets.wake()
 
     def take(self, timeout_s: float) -> list[Stimulus]:
         """Wait for the first stimulus, at most `timeout_s`; return it with all others in the queue."""
-        stimuli: list[Stimulus]
-        if self._sockets is not None:
-            # Set before the queue is checked: a stimulus is then either seen here, or ends the wait.
-            self._waits_on = self._sockets
-            stimuli = [*map(Received, self._sockets.wait(timeout_s if self._queue.empty() else 0.0))]
-            self._waits_on = None
-        else:
-            try:
-                stimuli = [self._queue.get(timeout=timeout_s)]
-            except queue.Empty:
-                return []
-        return stimuli + self.take_queued()
+        try:
+            first = self._queue.get(timeout=timeout_s)
+        except queue.Empty:
+            return []
+        return [first, *self.take_queued()]
 
     def take_queued(self) -> list[Stimulus]:
         """Return the stimuli in the queue, without waiting."""
@@ -191,15 +176,15 @@ class Inbox:
             with self._lock:
                 self.dropped += 1
             return
-        self._enqueue(Received(message))
+        self._queue.put(Received(message))
 
     def unreachable(self, peer: PeerId) -> None:
         if self._queue.qsize() < 2 * MESSAGES_MAX:
-            self._enqueue(Unreachable(peer))
+            self._queue.put(Unreachable(peer))
 
     def streams_closed(self, peer: PeerId) -> None:
         if self._queue.qsize() < 2 * MESSAGES_MAX:
-            self._enqueue(StreamsClosed(peer))
+            self._queue.put(StreamsClosed(peer))
 
     # --- from the loop ---------------------------------------------------------------------------------------------
 
@@ -209,7 +194,7 @@ class Inbox:
             # A snapshot may have advanced the state beyond an `applied` that was already on its way.
             self.applied_index = max(index, self.applied_index)
         if self.is_driver_throttled:
-            self._enqueue(Wake())
+            self._queue.put(Wake())
 
     def beat(self) -> None:
         """Show that the loop runs."""

@@ -54,7 +54,7 @@ from pyalluxio.journal.inbox import (
 from pyalluxio.journal.options import JournalOptions
 from pyalluxio.journal.progress_watch import ProgressWatch
 from pyalluxio.journal.status import JournalStatus, PeerStatus, RoleChange
-from pyalluxio.journal.transport.interface import Sockets, Transport
+from pyalluxio.journal.transport.interface import Transport
 from pyalluxio.obs.histogram import Histogram
 from pyalluxio.raft.core import Core
 from pyalluxio.raft.messages import NO_INDEX, NO_PEER, NO_TERM, Configuration, Entry, EntryKind, LogPosition, Peer, Role
@@ -120,7 +120,7 @@ class JournalNode:
         self._rng = rng
         self._driver: Driver | None = None
         self._thread: threading.Thread | None = None
-        self._inbox = Inbox(NO_INDEX, transport if isinstance(transport, Sockets) else None)
+        self._inbox = Inbox(NO_INDEX)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._beat: asyncio.TimerHandle | None = None
         self._on_committed: Callable[[list[CommittedEntry]], None] | None = None
@@ -196,15 +196,6 @@ class JournalNode:
     def fsync_times(self) -> Histogram:
         """How long the disk took for each fsync of the log."""
         return self._journal.store.fsync_times
-
-    @property
-    def direct_link_count(self) -> int:
-        """The number of peers that appends reach without gRPC."""
-        return self._transport.link_count if isinstance(self._transport, Sockets) else 0
-
-    def unlinked_peers(self) -> list[str]:
-        """Return the addresses of the peers that answer, but cannot be reached without gRPC."""
-        return self._transport.blocked_peers if isinstance(self._transport, Sockets) else []
 
     @property
     def is_recovering(self) -> bool:

@@ -300,7 +300,7 @@ METRICS = (
         ("kind", "severity", "server"),
     ),
     Metric("alluxio_journal_term", GAUGE, MASTER, "the term; it grows with every election"),
-    Metric("alluxio_journal_direct_links", GAUGE, MASTER, "other masters that it reaches on their direct port"),
+    Metric("alluxio_journal_direct_links", GAUGE, MASTER, "always 0, since masters reach each other only by gRPC"),
     Metric("alluxio_journal_log_bytes", GAUGE, MASTER, "size of the journal's log on this master's disk"),
     Metric(
         "alluxio_journal_member_lag_entries",

@@ -72,7 +72,6 @@ def run(folder: Path, marked: MarkedBytes) -> Iterator[Callable[[str], None]]:
                 assert client.stdout.readline() == "done\n"
 
             try:
-                wait_until(lambda: cluster.master.log_text().count("use a direct link") >= 2, TIMEOUT_S)
                 yield run_line
             finally:
                 client.kill()

@@ -92,11 +92,6 @@ def per_call(sent: Counter[str]) -> Counter[str]:
     return +Counter({name: round(count / CALLS) for name, count in sent.items()})
 
 
-def test_masters_use_direct_links(served: Cluster) -> None:
-    """Without them everything still works, so no other test would notice."""
-    wait_until(lambda: metric(served, "alluxio_journal_direct_links") == 2, 90)
-
-
 def write_in_a_block(fs: FileSystem, path: str, data: bytes = b"x", **options: Any) -> None:
     with fs.create_file(path, **options) as file:
         file.write(data)

@@ -18,13 +18,12 @@ from pyalluxio.wire.gen.block_worker_pb2 import ReadRequest
 from pyalluxio.wire.methods import method
 from tests.support.e2e import quorum
 from tests.support.e2e.cluster import HOST, Cluster
-from tests.support.waiting import wait_until
 
 # Alone, because other tests stretch the time between two calls, in which heartbeats and timers add their switches.
 pytestmark = [pytest.mark.e2e, pytest.mark.full, pytest.mark.alone]
 
 SERIES_CALLS, CHEAP_CALLS_MIN, CALLS_MAX = 40, 32, 500
-SWITCHES_MAX, READ_SWITCHES_MAX = 20, 7
+SWITCHES_MAX, READ_SWITCHES_MAX = 70, 7
 TIMEOUT_S = 60
 MKDIR = method("alluxio.grpc.file.FileSystemMasterClientService", "CreateDirectory")
 READ_BLOCK = method("alluxio.grpc.block.BlockWorker", "ReadBlock")
@@ -91,20 +90,19 @@ async def require_few_switches(call: Callable[[int], Awaitable[object]], switche
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three masters, of which `master` leads over direct links, and a worker."""
+    """Three masters, of which `master` leads, and a worker."""
     folder = tmp_path_factory.mktemp("switches")
     with quorum.running(folder) as masters:
         cluster = Cluster(folder, masters.client, asyncio.run(masters.leader()))
         worker = cluster.add_worker()
         try:
-            wait_until(lambda: cluster.master.log_text().count("use a direct link") >= 2, TIMEOUT_S)
             yield cluster
         finally:
             worker.stop()
 
 
 async def test_a_mkdir_takes_few_thread_switches(served: Cluster) -> None:
-    """Each switch delays a commit. Appends through gRPC's threads take several times as many, and still work."""
+    """Each switch delays a commit, and a further hand-over between threads changes no result."""
     options = messages.CreateDirectoryPOptions(writeType=messages.MUST_CACHE)
     channel = Channel(f"{HOST}:{served.master.properties['alluxio.master.rpc.port']}", ChannelOptions(user="root"))
 
@@ -117,7 +115,7 @@ async def test_a_mkdir_takes_few_thread_switches(served: Cluster) -> None:
         await channel.close()
 
 
-@pytest.mark.parametrize(("length", "switches_max"), [(4096, 70), (1 << 20, 80)], ids=["small file", "block"])
+@pytest.mark.parametrize(("length", "switches_max"), [(4096, 85), (1 << 20, 160)], ids=["small file", "block"])
 async def test_a_file_takes_few_thread_switches(served: Cluster, length: int, switches_max: int) -> None:
     """Those of leader and worker together; a step that moves to a thread, or to gRPC, would go unnoticed."""
     properties = {"alluxio.home": str(served.folder / "client"), **served.client}

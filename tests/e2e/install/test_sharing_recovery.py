@@ -106,6 +106,7 @@ def test_hosts_are_upgraded_one_by_one_under_a_job(site: Site, tmp_path: Path) -
     hosts, usual = ["g1", "h3", "h2", "h1"], site.profile
     for host in hosts:
         shutil.copytree(source, site.host(host).root / "opt/old")
+        site.open_only(host, [*PORTS, 19201])  # `join` of 0.6 demands this second port between masters
     site.profile += "export PYTHONPATH=/opt/old\n"
     type_lines(site, START[1:], site.run("h1", START[0].command))
     restart, upgrade_mount = next(each for each in pages.blocks(SHARING) if each.heading == UPGRADE).text.splitlines()

@@ -17,7 +17,7 @@ from pyalluxio import errors
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.journal.node import CommittedEntry, EntryKind, JournalNode, Role, RoleChange
 from pyalluxio.journal.options import JournalOptions
-from pyalluxio.journal.transport.direct.direct_transport import DirectTransport
+from pyalluxio.journal.transport.grpc_transport import GrpcTransport
 from pyalluxio.raft.messages import Peer
 from tests.peer.ratis import RatisPeer, ratis_peer
 from tests.support.ports import free_port
@@ -56,7 +56,7 @@ class Member:
     def start(self, election_timeout_min_ms: int = 1000) -> None:
         """Start over the log in the folder, with an empty state: everything is applied again."""
         self.applied, self.role = [], None
-        transport = DirectTransport(Peer.at(self.address), HOST, int(self.address.rpartition(":")[2]))
+        transport = GrpcTransport(Peer.at(self.address), HOST, int(self.address.rpartition(":")[2]))
         options = JournalOptions(
             election_timeout_min_ms=election_timeout_min_ms, election_timeout_max_ms=election_timeout_min_ms + 1000
         )

@@ -9,20 +9,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import secrets
-import socket
-import ssl
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass
 from typing import Any
 
 import grpc
 import pytest
-from msgspec import msgpack
 
-from pyalluxio.errors import AlluxioError, PermissionDenied, Status, Unauthenticated
-from pyalluxio.journal.transport.direct import handshake
+from pyalluxio.errors import AlluxioError, Status, Unauthenticated
 from pyalluxio.master.rpc.security.audited_calls import COMMANDS, IN_SECURE_MODE
-from pyalluxio.raft.messages import Peer
 from pyalluxio.wire.auth.credentials import TOKEN_PREFIX, hash_of
 from pyalluxio.wire.auth.sasl import CHANNEL_ID_HEADER
 from pyalluxio.wire.auth.tls import Tls
@@ -347,26 +342,19 @@ async def test_with_the_owners_read_only_token(site: Site) -> None:
 
 
 @pytest.mark.parametrize("hosts", [(), (HOST,)])
-def test_the_journals_ports_admit_only_nodes(site: Site, hosts: tuple[str, ...]) -> None:
+def test_the_journals_port_admits_only_nodes(site: Site, hosts: tuple[str, ...]) -> None:
     """A caller that can append entries or win a vote owns the namespace. A proxy may run on a master's host."""
     address = f"{HOST}:{site.running.cluster.master.properties['alluxio.master.embedded.journal.port']}"
     paths = [rpc.path for service in SERVICES if service.startswith("ratis.") for rpc in methods_of(service)]
-    stranger, node = tls_of(site.running.authority.issue("proxy", *hosts)), Tls.named(site.running.node.get)
-    offer = f"/{handshake.SERVICE}/offer"
+    stranger = tls_of(site.running.authority.issue("proxy", *hosts))
     codes = []
     with grpc.secure_channel(address, stranger.channel_credentials()) as channel:
-        for path in (*paths, offer):
+        for path in paths:
             with pytest.raises(grpc.RpcError) as refusal:
                 list(channel.stream_stream(path)(iter([b""]), timeout=TIMEOUT_S))
             codes.append(refusal.value.code())
     assert set(codes) == {grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNIMPLEMENTED}
-    assert codes.count(grpc.StatusCode.PERMISSION_DENIED) >= 8
-    with grpc.secure_channel(address, node.channel_credentials()) as channel:
-        _, port, secret = msgpack.decode(channel.unary_unary(offer)(b"", timeout=TIMEOUT_S))
-    with pytest.raises(PermissionDenied, match="not that of a node"):
-        handshake.greet(HOST, port, stranger, (secret, Peer.at(f"{HOST}:1").id, Peer.at(address).id))
-    with pytest.raises((ssl.SSLError, ConnectionError, socket.timeout)):
-        handshake.greet(HOST, port, Tls(stranger.ca), (secret, Peer.at(f"{HOST}:1").id, Peer.at(address).id))
+    assert codes.count(grpc.StatusCode.PERMISSION_DENIED) >= 7
 
 
 async def test_a_copy_runs_with_the_limits_of_its_token(site: Site) -> None:

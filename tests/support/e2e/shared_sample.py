@@ -64,7 +64,7 @@ for role, host, folder in zip(*[iter(sys.argv[1:])] * 3):
 @contextlib.contextmanager
 def hosts() -> Iterator[Site]:
     """Provide the hosts with empty homes, in front of the bucket."""
-    with moto_server("127.0.0.1") as s3, site_before(s3.endpoint, [19998, 19200, 19201, 29999]) as site:
+    with moto_server("127.0.0.1") as s3, site_before(s3.endpoint, [19998, 19200, 29999]) as site:
         s3.client.create_bucket(Bucket="lake")
         for key, content in (FILES | {"private/plan": b"secret"}).items():
             s3.put("lake", key, content)

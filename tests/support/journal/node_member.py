@@ -17,7 +17,7 @@ from pathlib import Path
 from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.journal.node import CommittedEntry, JournalNode, Role, RoleChange
-from pyalluxio.journal.transport.direct.direct_transport import DirectTransport
+from pyalluxio.journal.transport.grpc_transport import GrpcTransport
 from pyalluxio.raft.messages import Peer
 
 HOST = "127.0.0.1"
@@ -28,7 +28,7 @@ async def run(folder: str, port: int, peers: list[str]) -> None:
     ended: asyncio.Future[BaseException] = loop.create_future()
     address = f"{HOST}:{port}"
     node = JournalNode.open(
-        folder, self_address=address, peers=peers, transport=DirectTransport(Peer.at(address), HOST, port)
+        folder, self_address=address, peers=peers, transport=GrpcTransport(Peer.at(address), HOST, port)
     )
     first_index: int | None = None
 

@@ -9,17 +9,19 @@ from pathlib import Path
 
 import grpc
 import pytest
+from cryptography import x509
 from tests.support import strangers
 from tests.support.certificates import Authority, Files
 from tests.support.journal.callers import H1, H2, H3, Caller, Names
-from tests.support.journal.transport_member import HOST, Member, heartbeat
+from tests.support.journal.transport_member import HOST, Member, answer_to, append, heartbeat
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 from pyalluxio.journal.transport.admission import ALLOWED, Admission
 from pyalluxio.journal.transport.grpc_transport import GrpcTransport
 from pyalluxio.journal.transport.options import TransportOptions, path
-from pyalluxio.wire.auth.callers import KnownAddresses, address_of
+from pyalluxio.raft.messages import Message
+from pyalluxio.wire.auth.callers import NODE_UNIT, KnownAddresses, address_of
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.server.admission import OF_THIS_PROCESS
 
@@ -233,3 +235,82 @@ def test_members_hear_each_other_under_tls_and_a_user_is_refused(tmp_path: Path,
     assert vote_of_a_stranger(b.port, tls_of(person).channel_credentials()) is grpc.StatusCode.PERMISSION_DENIED
     without = Tls(str(person.authority)).channel_credentials()
     assert vote_of_a_stranger(b.port, without) is grpc.StatusCode.UNAVAILABLE
+
+
+def test_a_master_of_0_6_is_offered_no_second_port(members: list[Member]) -> None:
+    """It asks each peer for one, and uses gRPC if the call is unknown. A refusal would be logged as a stranger's."""
+    admission = Admission(lambda: [f"{HOST}:1"])
+    member = started(members, admission)
+    with grpc.insecure_channel(member.peer.address) as channel, pytest.raises(grpc.RpcError) as caught:
+        channel.unary_unary("/pyalluxio.DirectAppends/offer")(b"", timeout=10)
+    assert caught.value.code() is grpc.StatusCode.UNIMPLEMENTED
+    assert not admission.has_refused
+
+
+def secure_member(members: list[Member], files: Files) -> tuple[Member, Admission]:
+    admission = Admission(lambda: [f"{HOST}:1"], has_certificates=True, is_secure=True)
+    return started(members, admission, tls_of(files)), admission
+
+
+def serial_of(files: Files) -> str:
+    return f"{x509.load_pem_x509_certificate(files.certificate.read_bytes()).serial_number:X}"
+
+
+def send_until_answered(sender: Member, request: Message) -> None:
+    def is_answered() -> bool:
+        sender.transport.send([request])
+        return answer_to(request) in sender.messages
+
+    wait_until(is_answered, what="the reply")
+
+
+def test_a_revoked_certificate_loses_its_streams(tmp_path: Path, members: list[Member]) -> None:
+    """A thief of a master's key could otherwise write the journal, and so restore the certificate."""
+    authority = Authority(tmp_path)
+    stolen, own = (authority.issue(name, HOST, unit=NODE_UNIT) for name in ("a", "b"))
+    a, _ = secure_member(members, stolen)
+    b, admission = secure_member(members, own)
+    a.transport.set_peers([b.peer])
+    send_until_answered(a, heartbeat(a.id, b.id, 1))
+    send_until_answered(a, append(a.id, b.id, 2))
+
+    admission.revoked = frozenset({serial_of(stolen)})
+    late = [heartbeat(a.id, b.id, 3), append(a.id, b.id, 4)]
+    for _ in range(3):  # on the open streams, and on those that replace them
+        a.transport.send(late)
+        admission.has_refused = False
+        wait_until(lambda: admission.has_refused, what="a refused call")
+    assert not [request for request in late if request in b.messages]
+
+    admission.revoked = frozenset()
+    send_until_answered(a, heartbeat(a.id, b.id, 5))
+
+
+@pytest.mark.parametrize("was_connected", [True, False])
+def test_a_revoked_member_is_sent_nothing_until_it_has_a_new_certificate(
+    tmp_path: Path, members: list[Member], caplog: pytest.LogCaptureFixture, was_connected: bool
+) -> None:
+    """The journal has the credentials of mounts, also those that replace the ones it has seen."""
+    authority = Authority(tmp_path)
+    own, revoked = (authority.issue(name, HOST, unit=NODE_UNIT) for name in ("a", "b"))
+    a, admission = secure_member(members, own)
+    b, _ = secure_member(members, revoked)
+    if was_connected:
+        a.transport.set_peers([b.peer])
+        send_until_answered(a, append(a.id, b.id, 1))
+        send_until_answered(a, heartbeat(a.id, b.id, 2))
+
+    admission.revoked = frozenset({serial_of(revoked)})
+    a.transport.set_peers([b.peer])
+    late = [append(a.id, b.id, 3), heartbeat(a.id, b.id, 4)]
+
+    def is_refused() -> bool:
+        a.transport.send(late)
+        return all(text in caplog.text for text in ("gets no data", "gets no heartbeat"))
+
+    wait_until(is_refused, what="the end of both streams")
+
+    authority.issue("b", HOST, unit=NODE_UNIT)
+    send_until_answered(a, heartbeat(a.id, b.id, 5))
+    send_until_answered(a, append(a.id, b.id, 6))
+    assert not [request for request in late if request in b.messages]

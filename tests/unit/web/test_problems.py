@@ -117,7 +117,6 @@ CASES = {
         beside("/d/f", 7),
     ),
     "incomplete-files": ({"leftover_count": 2, "leftover_paths": ["/d/f"]}, "/d/f and 1 other", "alluxio fs rm"),
-    "masters-without-links": ({"unlinked_peers": ["h2:19200"]}, "a link to h2:19998", "journal.direct.port"),
     "unshared-root": ({"unshared_root": ("Each host has its own.", "Set the root.")}, "Each host", "Set the root"),
     "unshared-folder": ({"unshared_folders": ("Each has its own.", "Mount a bucket.")}, "Each has", "Mount a bucket"),
 }

@@ -70,13 +70,13 @@
 
 {{/* The ports of a role that `properties` may set as well, with their properties, as JSON. */}}
 {{- define "alluxio.furtherPorts" -}}
-{{- $master := dict "job" "alluxio.job.master.rpc.port" "direct" "alluxio.master.rpc.direct.port" "embedded-direct" "alluxio.master.embedded.journal.direct.port" -}}
+{{- $master := dict "job" "alluxio.job.master.rpc.port" "direct" "alluxio.master.rpc.direct.port" -}}
 {{ get (dict "master" $master "worker" (dict "direct" "alluxio.worker.rpc.direct.port")) . | default dict | toJson }}
 {{- end }}
 
 {{/* All ports of a role by name, as JSON. One that a property leaves to chance, with 0, cannot be declared. */}}
 {{- define "alluxio.ports" -}}
-{{- $ports := deepCopy (get (index . 0).Values (index . 1)).ports -}}
+{{- $ports := omit (get (index . 0).Values (index . 1)).ports "embedded-direct" -}}
 {{- $given := include "alluxio.givenProperties" . | fromJson -}}
 {{- range $name, $key := include "alluxio.furtherPorts" (index . 1) | fromJson -}}
 {{- if hasKey $given $key }}{{ $_ := set $ports $name (int (get $given $key)) }}{{ end -}}

@@ -254,7 +254,7 @@ async def _check_others(cache: HostCache, configuration: conf.Configuration, sha
                     f"The master {each.host} does not answer. Start it; or, if it is lost, run `alluxio leave "
                     f"{each.host}` on another master. Then repeat this command."
                 )
-            addresses += [f"{each.host}:{port}" for port in (each.journal_port, settings.link_port(each.journal_port))]
+            addresses.append(f"{each.host}:{each.journal_port}")
     async with await AsyncFileSystem.connect(configuration=configuration, may_fall_back=False) as fs:
         workers = await WorkerAdministration(fs.context.master).workers()
         await cache.read_storages(fs)

@@ -3,7 +3,7 @@
 With TLS, a caller needs a certificate that is valid for the host of a member. Without TLS, it must call from an address
 to which a member's name resolves. Members are those of the quorum, those that the properties list, and those that a
 superuser admits; a property adds further hosts. In secure mode a revoked certificate is refused, and loses its open
-streams and links. A member that shows one at its own port is sent nothing.
+streams. A member that shows one at its own port is sent nothing.
 
 A caller must also be admitted to the ports of this process at all (`wire/server/admission.py`).
 """
@@ -107,7 +107,7 @@ class Admission:
             socket.create_connection((_host(address), int(address.rpartition(":")[2])), timeout_s) as plain,
             context.wrap_socket(plain, server_hostname=_host(address)) as connection,
         ):
-            return self.serial_of(SocketPeer(connection))
+            return self.serial_of(_TlsPeer(connection))
 
     def set_members(self, addresses: Iterable[str]) -> None:
         """Set the members, with or without a vote, as `host:port`.
@@ -199,17 +199,17 @@ class Admission:
         return _Guarded(handler, self)
 
 
-class SocketPeer:
-    """The other end of a socket, described as gRPC describes its callers."""
+class _TlsPeer:
+    """The other end of a TLS connection, described as gRPC describes its callers."""
 
-    def __init__(self, connection: socket.socket) -> None:
+    def __init__(self, connection: ssl.SSLSocket) -> None:
         self._connection = connection
 
     def peer(self) -> str:
         return peer_name(self._connection.getpeername())
 
     def auth_context(self) -> dict[str, list[bytes]]:
-        return auth_context_of(self._connection.getpeercert() if isinstance(self._connection, ssl.SSLSocket) else None)
+        return auth_context_of(self._connection.getpeercert())
 
 
 class _Guarded(grpc.GenericRpcHandler):  # type: ignore[misc]  # grpc has no types

@@ -50,7 +50,6 @@ class GrpcTransport:
     admission      decides which callers are allowed; None: all
     more_handlers  further services for the port, such as Ratis' client and admin services
     holder_of      returns the process that uses a port, for the message of ConfigurationError
-    on_stream_opened  is called with a listed peer that has connected, on any thread
     """
 
     def __init__(
@@ -64,9 +63,7 @@ class GrpcTransport:
         admission: Admission | None = None,
         more_handlers: Sequence[grpc.GenericRpcHandler] = (),
         holder_of: Callable[[int], str] | None = None,
-        on_stream_opened: Callable[[PeerId], None] = lambda peer: None,
     ) -> None:
-        self._on_stream_opened = on_stream_opened
         self._self_peer = self_peer
         self._listen = (listen_host, listen_port)
         self._options = options or TransportOptions()
@@ -192,7 +189,6 @@ class GrpcTransport:
         link = self._links.get(peer)
         if link is not None:
             link.heard_of()
-            self._on_stream_opened(peer)
 
     def _watch_clock(self) -> None:
         """Report stopped peers, break silent streams, end streams without a known sender."""

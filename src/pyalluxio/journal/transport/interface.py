@@ -5,13 +5,13 @@ Rule 2: it never blocks the driver. Messages that do not fit into a peer's bound
         `unreachable`.
 Rule 3: replies are sent with `send`, like requests; the transport finds the stream or the call that waits for one.
 
-`GrpcTransport` speaks Ratis 2.4.1's services, and `DirectTransport` adds faster links to it. The simulator has its own.
+`GrpcTransport` speaks Ratis 2.4.1's services. The simulator has its own.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Protocol, runtime_checkable
+from typing import Protocol
 
 from pyalluxio.raft.messages import Message, Peer, PeerId
 
@@ -52,22 +52,3 @@ class Transport(Protocol):
 
     def stop(self, timeout_s: float) -> None:
         """Close the port and all streams, and end all threads. May be repeated, and called without `start`."""
-
-
-@runtime_checkable
-class Sockets(Protocol):
-    """A transport whose sockets the driver's thread serves while it waits for its inbox."""
-
-    @property
-    def link_count(self) -> int:
-        """The number of peers that appends reach over these sockets; for any thread."""
-
-    @property
-    def blocked_peers(self) -> list[str]:
-        """The addresses of the peers whose offer of a link could not be used; for any thread."""
-
-    def wait(self, timeout_s: float) -> list[Message]:
-        """Wait at most `timeout_s` for the network or for `wake`; return the messages that have arrived."""
-
-    def wake(self) -> None:
-        """End the current or the next `wait`; from any thread."""

@@ -148,7 +148,7 @@ class RaftWire:
         previous = _read_position(proto.previousLog) if proto.HasField("previousLog") else None
         entries = tuple(_entry(each) for each in proto.entries)
         if entries:
-            check_entries(sender, term, previous, entries)
+            _check_entries(sender, term, previous, entries)
         return AppendRequest(
             sender,
             self.self_id,
@@ -434,7 +434,7 @@ def _entry(proto: ratis_pb2.LogEntryProto) -> Entry:
         raise RemoteProtocolError(str(error)) from error
 
 
-def check_entries(sender: PeerId, term: Term, previous: LogPosition | None, entries: Sequence[Entry]) -> None:
+def _check_entries(sender: PeerId, term: Term, previous: LogPosition | None, entries: Sequence[Entry]) -> None:
     """Raise unless the entries follow `previous` in one leader's log."""
     last_term = NO_TERM
     if previous is not None and previous.term != NO_TERM:

@@ -37,8 +37,6 @@ from pyalluxio.journal.quorum.survivors import ask_journal
 from pyalluxio.journal.quorum.who_may_join import WhoMayJoin
 from pyalluxio.journal.transport.admission import ALLOWED as JOURNAL_ALLOWED
 from pyalluxio.journal.transport.admission import Admission
-from pyalluxio.journal.transport.direct import handshake
-from pyalluxio.journal.transport.direct.direct_transport import DirectTransport
 from pyalluxio.journal.transport.grpc_transport import GrpcTransport
 from pyalluxio.journal.transport.interface import Transport
 from pyalluxio.journal.transport.options import TransportOptions
@@ -204,10 +202,7 @@ class MasterProcess:
             return None
         conf, own = self._conf, self._own_journal_address
         limit = conf.size_bytes("alluxio.master.embedded.journal.transport.max.inbound.message.size")
-        kind: Callable[..., Transport] = GrpcTransport
-        if conf.boolean("alluxio.master.embedded.journal.direct.enabled"):
-            kind = functools.partial(DirectTransport, direct_port=conf.integer(handshake.PORT))
-        return kind(
+        return GrpcTransport(
             Peer.at(own),
             conf.text("alluxio.master.bind.host"),
             split(own)[1],
@@ -244,16 +239,7 @@ class MasterProcess:
         )
         metastore = Path(conf.text("alluxio.master.metastore.dir"))
         disk = JournalDiskWatch(Path(conf.text("alluxio.master.journal.folder")), state.snapshots, metastore)
-        pages = MasterPages(
-            master,
-            node.status,
-            disk,
-            self._host,
-            self._own_journal_address,
-            rpc_address,
-            node.unlinked_peers,
-            self._tls,
-        )
+        pages = MasterPages(master, node.status, disk, self._host, self._own_journal_address, rpc_address, self._tls)
         backups = Backups(conf, lambda: state.frozen(self._shorten(node)), master.clock.now_ms)
         numbers = MasterNumbers(master, node, state, disk, backups, rpc_address, pages.recent_problems, self._tls)
         level = LevelRise(master, master.pipeline.submit, node.status, lambda: master.configuration.conf, master.clock)

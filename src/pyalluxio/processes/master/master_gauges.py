@@ -386,7 +386,7 @@ class MasterNumbers:
             "alluxio_backups_total": {(state.value,): count for state, count in self._backups.ended.items()},
             "alluxio_failover_seconds": {_NO_LABELS: takeovers.failovers},
             "alluxio_journal_commit_seconds": {_NO_LABELS: self._node.commit_times},
-            "alluxio_journal_direct_links": {_NO_LABELS: self._node.direct_link_count},
+            "alluxio_journal_direct_links": {_NO_LABELS: 0},
             "alluxio_journal_fsync_seconds": {_NO_LABELS: self._node.fsync_times},
             "alluxio_journal_log_bytes": {_NO_LABELS: journal.log_size_bytes},
             "alluxio_journal_term": {_NO_LABELS: journal.term},

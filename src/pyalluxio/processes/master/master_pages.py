@@ -82,14 +82,12 @@ class MasterPages:
         host: str,
         journal_address: str,
         rpc_address: Callable[[str], str],
-        unlinked_peers: Callable[[], Sequence[str]] = tuple,
         tls: Tls | None = None,
     ) -> None:
         """rpc_address  gives where clients reach the member of the quorum with this id"""
         self._master = master
         self._status = status
         self._disk = disk
-        self._unlinked_peers = unlinked_peers
         self._tls = tls
         self._host = host
         self._journal_address = journal_address
@@ -298,7 +296,6 @@ class MasterPages:
             unshared_folders=master.unshared_root.folders.problem(),
             age_costs=[cache_use.age_cost(cost) for cost in age_costs],
             slow_clients=master.metrics.slow_clients.recent(now_ms),
-            unlinked_peers=self._unlinked_peers(),
             journal_disk=disk,
             storage_types={
                 mount.mount_id: master.file_system.under_storages.type_of(mount.mount_id) for mount in mounts

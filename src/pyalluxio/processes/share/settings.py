@@ -82,14 +82,8 @@ class Share:
                 addresses.JOURNAL_ADDRESSES: ",".join(
                     f"{each}:{journal_port}" for each in sorted({self.host, *others})
                 ),
-                "alluxio.master.embedded.journal.direct.port": str(link_port(journal_port)),
             }
         return properties
-
-
-def link_port(journal_port: int) -> int:
-    """Return the port of the masters' direct links. It is fixed, so that a firewall can open it."""
-    return journal_port + 1
 
 
 def uploads_of(user: str) -> str:

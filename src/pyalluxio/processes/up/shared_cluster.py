@@ -155,7 +155,7 @@ def ports_of(members: Iterable[Member]) -> list[int]:
     for member in members:
         ports.append(member.ports["rpc"])
         if member.role == settings.MASTER:
-            ports += [member.ports["journal"], settings.link_port(member.ports["journal"])]
+            ports.append(member.ports["journal"])
     return ports
 
 

@@ -64,7 +64,6 @@ class MasterFacts(Struct, frozen=True):
     unshared_root    what follows from a root folder that each host has for itself, and the next step
     unshared_folders  the same for the folders that are mounted below the root
     slow_clients     hosts that cannot open links, each with the address of such a worker
-    unlinked_peers   the journals of the masters to which this one cannot open a link
     journal_disk     None while it does not respond
     host_reports     of the leader, its standbys and the live workers, by their addresses
     standbys         those that report to this leader
@@ -117,7 +116,6 @@ class MasterFacts(Struct, frozen=True):
     lost_version_paths: Sequence[str] = ()
     age_costs: Sequence[Mapping[str, Any]] = ()  # see `client.admin.cache_use.age_cost`
     slow_clients: Sequence[tuple[str, str]] = ()
-    unlinked_peers: Sequence[str] = ()
     journal_disk: JournalDisk | None = None
     storage_types: Mapping[int, str] = field(default_factory=dict)
     configured_ms: int = 0

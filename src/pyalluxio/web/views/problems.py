@@ -43,7 +43,7 @@ def problems(facts: MasterFacts, members: QuorumView) -> tuple[Problem, ...]:
         own += [*host_problems.of_storages(facts), *_of_namespace(facts), *_of_space(facts), *_of_workers(facts)]
         own += [*host_problems.of_crashes(facts), *host_problems.of_unreached_masters(facts, members)]
         own += [*host_problems.of_versions(facts), *host_problems.of_settings(facts), *_of_work(facts)]
-        own += [*_of_write_type(facts), *_of_links(facts, members), *host_problems.of_unreached_workers(facts)]
+        own += [*_of_write_type(facts), *_of_links(facts), *host_problems.of_unreached_workers(facts)]
         own += _of_security(facts)
     own = [each._replace(servers=each.servers[:SERVERS_MAX] or (each.subject,) * bool(each.subject)) for each in own]
     return merged([*own, *facts.peer_reports.problems], has_leader=members.leader is not None)
@@ -220,19 +220,13 @@ def _of_work(facts: MasterFacts) -> Iterator[Problem]:
         yield Problem("persists-fail", WARNING, text, fix, link="/persisting")
 
 
-def _of_links(facts: MasterFacts, members: QuorumView) -> Iterator[Problem]:
+def _of_links(facts: MasterFacts) -> Iterator[Problem]:
     live = {worker.address.name for worker in facts.in_state(WorkerState.LIVE)}
     if pairs := [pair for pair in facts.slow_clients if pair[1] in live]:
         hosts, workers = (named(sorted(set(column))) for column in zip(*pairs, strict=True))
         text = f"Programs on {hosts} cannot open links to {workers}, so they read by the slower gRPC."
         fix = "Let plain TCP through to the workers' RPC port, or to alluxio.worker.rpc.direct.port if that is set."
         yield Problem("clients-without-links", WARNING, text, fix)
-    if peers := [
-        each.address for each in members.members if each.journal in facts.unlinked_peers and not each.is_silent
-    ]:
-        text = f"{facts.address} cannot open a link to {named(peers)}, so commits use the slower gRPC."
-        fix = "Set alluxio.master.embedded.journal.direct.port to a port that is open between the masters."
-        yield Problem("masters-without-links", WARNING, text, fix, facts.address)
 
 
 def _of_security(facts: MasterFacts) -> Iterator[Problem]:

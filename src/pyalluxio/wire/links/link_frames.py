@@ -1,4 +1,4 @@
-"""The frames of all private links: direct calls, appends of the journal, and the links between a server's processes.
+"""The frames of all private links: direct calls, and the links between a server's processes.
 
     length of the body | number | code | length of the head | head | body
 
