@@ -42,7 +42,9 @@ class Site:
         self.top, self.mounts, self.user, self.front, self.buckets = top, mounts, user, front, buckets
         self.socket = top / "socket"
         self.endpoint = _s3_client(user.endpoint, KEY_ID)
-        self.same_keys, self.other_keys = (_s3_client(front.endpoint, each) for each in KEY_IDS[:2])
+        self.same_keys = _s3_client(front.endpoint, KEY_IDS[0])
+        # SeaweedFS fails some of the first writes to a bucket, while it makes a volume for them.
+        self.other_keys = _s3_client(front.endpoint, KEY_IDS[1], attempt_count=5)
         self.numbers = itertools.count()
         self._turns = threading.Semaphore(PROGRAMS_AT_ONCE)
         self._queue = threading.Lock()
@@ -113,8 +115,9 @@ class Place:
             self.site.front.damaged.discard(key)
 
 
-def _s3_client(endpoint: str, key_id: str) -> Any:
-    config = Config(retries={"total_max_attempts": 1}, read_timeout=clients.TIMEOUT_S, parameter_validation=False)
+def _s3_client(endpoint: str, key_id: str, attempt_count: int = 1) -> Any:
+    retries = {"total_max_attempts": attempt_count}
+    config = Config(retries=retries, read_timeout=clients.TIMEOUT_S, parameter_validation=False)
     keys = {"aws_access_key_id": key_id, "aws_secret_access_key": SECRET}
     return Session().create_client("s3", "us-east-1", endpoint_url=endpoint, config=config, **keys)
 
