@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from functools import partial
 
 import pytest
 
-from pyalluxio.errors import DirectoryNotEmpty, FailedPrecondition, OtherVersionKept, UfsAccessDenied
+from pyalluxio.errors import DirectoryNotEmpty, FailedPrecondition, FileDoesNotExist, OtherVersionKept, UfsAccessDenied
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Stored
@@ -106,6 +107,24 @@ async def test_a_file_that_a_reused_listing_has_missed_survives_one_deletion(key
         assert key in bucket.objects
         await master.delete(f"/{key}")
         assert key not in bucket.objects
+
+
+@pytest.mark.parametrize("is_reused", [False, True])
+async def test_a_folder_that_was_still_shown_as_missing(is_reused: bool) -> None:
+    """`aws s3 cp --recursive` copied nothing and succeeded, and `aws s3 rm --recursive` then found the file."""
+    bucket = MemoryBucket(["other"])
+    async with bucket.disk().master() as master:
+        with pytest.raises(FileDoesNotExist):
+            await master.names("/a/d")
+        store_now(master, bucket, "a/d/new")
+        if is_reused:
+            with pytest.raises(FileDoesNotExist):
+                await master.names("/a/d")
+        master.clock.ms += HOUR_MS
+        assert await master.names("/a/d") == ["/a/d/new"]
+        with pytest.raises(OtherVersionKept) if is_reused else nullcontext():
+            await master.delete("/a/d/new")
+        assert ("a/d/new" in bucket.objects) == is_reused
 
 
 async def test_a_file_that_a_reused_listing_has_missed_in_a_file_system() -> None:

@@ -141,6 +141,16 @@ class Listing(Children):
                 tree.only_new, tree.is_synced = True, was_synced
         if not tree.is_synced:
             await self._look_up(tree)
+        if not tree.only_new and self._master.inode_at(path) is None:
+            self._note_absence(tree)
+
+    def _note_absence(self, tree: _Tree) -> None:
+        """The endpoint shows a missing folder as an empty one, which is as old as the answer that it is missing."""
+        with self._master.view() as context, suppress(InvalidPath):  # the listing reports that
+            found = lookup(context.tx, tree.path)
+            first_missing = found.path_of(len(found.inodes))
+            if all(self._times.confirmed_s(each, tree.top) < self._began_s for each in (first_missing, tree.path)):
+                self._metadata.missed.note_absent(tree.path, self._master.freshness.now_s())
 
     async def _look_up(self, tree: _Tree) -> None:
         """Make the status of a listed path young enough, unless it is a directory: its listing confirms that."""

@@ -36,6 +36,10 @@ class MissedFiles:
         """Record that a caller gets a listing which is older than its call."""
         self._reused_s[folder] = now_s
 
+    def note_absent(self, folder: str, now_s: float) -> None:
+        """Record that a caller gets no listing of a folder, which was missing before its call."""
+        self._missed_s[folder] = now_s
+
     def was_reused(self, folder: str) -> bool:
         return folder in self._reused_s
 
