@@ -59,8 +59,12 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
     empty_upload = [Step("endpoint", "begin", "a", number=1), Step("endpoint", "complete", "a", number=1)]
     of_endpoint = [Step("endpoint", "write", "a", size=9), Step("mount", "chown", "a", number=1)]
     append = Step("mount", "append", "a", size=9, number=2)
+    edit = append._replace(call="edit")
+    create = append._replace(call="create", number=1)
     programs = [
         Program("bucket", [written, append, tagged, append._replace(number=3)]),
+        Program("bucket", [Step(OTHER, "write", "a", options=("tags",)), edit, tagged, edit._replace(number=3)]),
+        Program("folder", [Step(OTHER, "symlink", "a", "missing"), create, Step("mount", "stat", "a", number=2)]),
         Program("folder", of_endpoint),
         Program("bucket", [listed, below._replace(by=OTHER), Step("cache_s3", "delete", "a/below", number=3)]),
         Program("bucket", [*empty_upload, Step("mount", "rename", "a", "b", number=2)]),

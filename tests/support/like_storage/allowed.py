@@ -129,7 +129,8 @@ def _has_no_type(it: Situation, wrong: Mismatch) -> bool:
 
 
 def _is_deleted_in_part(it: Situation, wrong: Mismatch) -> bool:
-    return it.step.call == "delete_tree" and wrong.name in it.names and not wrong.part and wrong.found is None
+    deleted = wrong.expected if wrong.part == "hard_link" else None if wrong.part else wrong.name
+    return it.step.call == "delete_tree" and deleted in it.names and wrong.found is None
 
 
 def _is_staged_upload(it: Situation, wrong: Mismatch) -> bool:
@@ -201,7 +202,8 @@ REFUSALS = {
         lambda it: it.step.call not in ON_FOLDERS and any(map(it.is_hidden, it.names)),
     ),
     "a copy or deletion of a folder with such names": Refusal(
-        "ENOTEMPTY|ENOENT|ENAMETOOLONG|InvalidPath|InvalidArgument|FailedPrecondition|CommandFailed|.*cannot be a path",
+        "ENOTEMPTY|ENOENT|ENAMETOOLONG|InvalidPath|InvalidArgument|FailedPrecondition|CommandFailed"
+        "|.*cannot be (a path|paths)",
         lambda it: (
             it.step.call in ("download", "delete_tree", "rename_folder")
             and any(it.is_hidden(name) or (not name.endswith("/") and it.clashes(name)) for name in it.names[1:])
@@ -236,6 +238,9 @@ REFUSALS = {
     "a write through a link that leads nowhere": Refusal(
         "EEXIST|ENOENT|EIO|ESTALE|PreconditionFailed|CommandFailed.*already exists|.*which does not exist",
         lambda it: any(map(it.is_broken_link, it.names)),
+    ),
+    "`chown` of a link to a file": Refusal(
+        "EPERM", lambda it: it.step.call == "chown" and "link" in it.contents.get(it.step.name, {})
     ),
     "`fs cp` and `fs mv` onto a file": Refusal(
         "CommandFailed.*(already exists|Cannot overwrite)", lambda it: it.names[-1] in it.contents

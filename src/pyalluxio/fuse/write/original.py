@@ -20,7 +20,7 @@ from pyalluxio.fuse.kernel.refusals import replaced
 from pyalluxio.fuse.rules.drafts import DraftState
 from pyalluxio.fuse.write import admission, changes, linked_files
 from pyalluxio.fuse.write.content import Streamed
-from pyalluxio.ufs.attributes import AS_OF, for_new_content
+from pyalluxio.ufs.attributes import AS_OF, WRITTEN, for_new_content, of_object
 
 
 class Original:
@@ -104,7 +104,9 @@ class Original:
             facts.set_lineage(facts.lineage)
         self._gives_mode = self._state.is_new or (facts.mode != self.attributes.mode and facts.group_bits is None)
         is_own = not self._state.needs_free_name  # any condition is the mount's, and not the program's
-        options = {"overwrite": is_own, "weak": is_own, "xattr": facts.xattr}
+        # Without this mark, the master would never again ask the bucket for the object's attributes.
+        mark = {AS_OF: WRITTEN} if of_object(facts.xattr) else {}
+        options = {"overwrite": is_own, "weak": is_own, "xattr": {**facts.xattr, **mark}}
         if self._gives_mode:
             return options | {"mode": facts.mode}
         # The master passes on the owner and the ACL, too.

@@ -176,6 +176,6 @@ class LocalUfs(Ufs):
         usage = await self._run(shutil.disk_usage, self.root)
         return usage.total, usage.total - usage.free  # the blocks that are reserved for root count as used
 
-    async def write_refusal(self, directory: str) -> AlluxioError | None:
-        """Return the error that a new file in a directory would get, if that is known beforehand."""
-        return await self._run(write_refusal, local_path(directory))
+    async def write_refusal(self, path: str) -> AlluxioError | None:
+        """Return the error that a new file at a path would get, if that is known beforehand."""
+        return await self._run(write_refusal, local_path(path))

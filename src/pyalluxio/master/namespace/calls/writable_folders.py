@@ -10,7 +10,6 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 
-from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -21,7 +20,7 @@ from pyalluxio.ufs.local.local import LocalUfs
 
 
 async def require_writable(master: FileSystemMaster, user: str, path: str) -> None:
-    """Raise ReadOnly or PermissionDenied if a folder would refuse a new version of the file at a path."""
+    """Raise the error with which a folder would refuse a new version of the file at a path."""
     with master.view(user) as context:
         ufs_path, mount = context.mounts.resolve(path)
         ufs = master.under_storages.of_mount(mount.mount_id)
@@ -29,7 +28,7 @@ async def require_writable(master: FileSystemMaster, user: str, path: str) -> No
             return
     health, refusal = master.under_storages.health(mount.mount_id), None
     with suppress(AlluxioError):  # a storage that is away may be back before the file is closed
-        refusal = await health.ask(partial(ufs.write_refusal, paths.parent(ufs_path)), f'"{path}" cannot be written')
+        refusal = await health.ask(partial(ufs.write_refusal, ufs_path), f'"{path}" cannot be written')
     if refusal is not None:
         with master.view(user) as context:  # the refusal names a path of the storage, so it comes second
             checks.check_parent_permission(context, lookup(context.tx, path), WRITE)
