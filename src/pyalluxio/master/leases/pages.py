@@ -74,9 +74,9 @@ class Pages:
         if may_list and kept(before, oldest_s) is None and revalidation.lists_pages(folder):
             first = kept("", NEVER_S)  # most folders have no second page
             after = "" if first is None or first.upto > before else before
-            if await revalidation.directory(folder, top, Wanted(), ages, now_s):
-                area = Area(folder, recursive=False, loads=False)
-                await revalidation.list_page(area, after, Wanted(), oldest_s)
+            if not await revalidation.directory(folder, top, Wanted(), ages, now_s):
+                return pb.Page(isFolderMissing=True)
+            await revalidation.list_page(Area(folder, recursive=False, loads=False), after, Wanted(), oldest_s)
         if (segment := kept(before, oldest_s)) is None:
             return pb.Page()
         with self._master.view() as context:
