@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, NotFound
 from tests.sim.cluster.bucket import SimObjects
-from tests.sim.cluster.data_set import PATHS, TOP, Site
+from tests.sim.cluster.data_set import OTHER, OTHERS, PATHS, TOP, Site
 from tests.sim.cluster.workload import key_of
 from tests.support.scale import rounds
 
@@ -176,3 +176,46 @@ def test_a_paused_worker_keeps_its_objects_for_an_outage(pause_s):
         assert sum(worker.blocks.store.block_count for worker in site.workers.values()) == len(PATHS)
 
     Site(script).run()
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_listing_of_the_parent_during_a_pause_shows_only_whether_a_folder_exists(is_deleted):
+    """It made all cached objects below unreadable in the next outage, although it had shown no version of them."""
+
+    async def script(site: Site) -> None:
+        await site.own(OTHERS)
+        for path in OTHERS * is_deleted:
+            site.bucket.remove(key_of(path))
+        await asyncio.sleep(6.0)
+        for worker in site.workers.values():
+            worker.process.pause(8.0)
+        listed = await site.fs.list_status(paths.parent(OTHER), with_ids=False)
+        assert (OTHER in {each.path for each in listed}) != is_deleted
+        await asyncio.sleep(10.0)
+        site.bucket.is_away = True
+        for path, content in zip(OTHERS, await site.read(OTHERS), strict=True):
+            assert not content if is_deleted else content == path.encode()
+
+    Site(script, "1h").run()
+
+
+@pytest.mark.parametrize("cause", ["chmod", "pause"])
+def test_a_renamed_folder_stays_cached_although_its_rows_were_void(cause):
+    """Its objects moved without inodes, so they were fetched again and kept twice."""
+
+    async def script(site: Site) -> None:
+        await site.own(PATHS)
+        if cause == "chmod":
+            await site.fs.set_attribute(TOP, mode=0o750)
+        else:
+            for worker in site.workers.values():
+                worker.process.pause(8.0)
+            await site.fs.list_status(TOP, with_ids=False)
+            await asyncio.sleep(10.0)
+        await site.fs.rename(TOP, f"{TOP}-moved")
+        await asyncio.sleep(3.0)
+        site.bucket.is_away = True
+        moved = [path.replace(TOP, f"{TOP}-moved") for path in PATHS]
+        assert await site.read(moved) == [path.encode() for path in PATHS]
+
+    Site(script, "1h").run()

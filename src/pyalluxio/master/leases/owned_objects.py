@@ -118,11 +118,14 @@ class OwnedObjects:
                 with suppress(DiskFull):  # this leader knows it all the same
                     await self._master.write(None, emit)
 
-    async def note_bypass(self, path: str) -> None:
+    async def note_bypass(self, path: str, is_spared: Callable[[str], bool] | None = None) -> None:
         history = self._recalls.history
         absence_count = self._recalls.ledger.absence_count
         with self._master.view() as context:
-            if not (tops := history.unmarked_around(context.tx, path, absence_count)):
+            tops = history.unmarked_around(context.tx, path, absence_count)
+            if is_spared is not None:
+                tops = [top for top in tops if not (paths.is_below(top, path) and is_spared(_name_below(path, top)))]
+            if not tops:
                 return
             ages, _ = self._master.freshness.ages_at(context, path, Wanted(), Descendants.ALL)
         if ages is not IMMUTABLE or self._metadata.times.is_declared_stale(path, Descendants.ALL):
@@ -373,6 +376,10 @@ class OwnedObjects:
         options = replace(self._options, accessed_ms=owned.accessedMs)
         load_metadata.load_path(context, path, {**dict.fromkeys(new, bucket.implied), path: status}, options)
         return status
+
+
+def _name_below(folder: str, path: str) -> str:
+    return paths.relative(path, folder).partition("/")[0]
 
 
 def _asked_s(owned: pb.OwnedObject, sent_s: float) -> float:

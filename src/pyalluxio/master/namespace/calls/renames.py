@@ -43,6 +43,7 @@ async def rename(
     await master.published.until_looked_up(request.path)
     await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
     await metadata.take_over(request.path, Descendants.ALL)  # or its objects would not stay cached
+    await metadata.load_void(request.path)
     if not metadata.freshness.has_max_age(request.path):
         # Its pages do not move along, and a later deletion would refuse the objects that they have shown.
         await metadata.revalidation.load_listed(request.path, wanted, Descendants.ALL)

@@ -96,8 +96,11 @@ class Owners(Protocol):
     async def note_deleted(self, path: str) -> None:
         """Keep a path from returning in an outage, after its deletion has found that it does not exist."""
 
-    async def note_bypass(self, path: str) -> None:
-        """Keep absent workers from serving older versions later, before the bucket's word on a path is shown."""
+    async def note_bypass(self, path: str, is_spared: Callable[[str], bool] | None = None) -> None:
+        """Keep absent workers from serving older versions later, before the bucket's word on a path is shown.
+
+        is_spared  whether that word says nothing about the subfolder with a name, or only that it exists
+        """
 
     def void_below(self, folder: str) -> list[str]:
         """Return the latest paths that were handed over, but get their inodes only when the bucket is asked."""

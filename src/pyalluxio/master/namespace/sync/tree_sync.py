@@ -377,7 +377,11 @@ class TreeSync:
             await self._owners().take_over_all(area, span.after, span.upto)
         if not (area.only_new or (area.loads and area.recursive)):
             tally.owned_count += await self._owners().compare(area, span, part.found.directories)
-        await self.note_bypass(area.path)
+
+        def is_spared(name: str) -> bool:
+            return not span.after < f"{name}/" <= span.upto or f"{name}/" in part.found.directories
+
+        await self._owners().note_bypass(area.path, None if area.recursive else is_spared)
         # A comparison that keeps no page may still replace pages, whose names callers have seen.
         has_page = spans is not None or span.page is not None or (listing.is_current and not part.found)
         differences, new = await self._compare_part(area, part, wanted, listing, has_page=has_page)

@@ -140,7 +140,11 @@ class Metadata:
         if lists:
             await self._bring_back_below(path, descendants)
         if descendants is Descendants.ALL:
-            await for_each(self.owners().void_below(path), self.load_object, LOADED_AT_ONCE)
+            await self.load_void(path)
+
+    async def load_void(self, folder: str) -> None:
+        """Ask the bucket about the objects in a tree that were handed over void. Unchanged ones keep their ids."""
+        await for_each(self.owners().void_below(folder), self.load_object, LOADED_AT_ONCE)
 
     async def _bring_back_below(self, path: str, descendants: Descendants) -> None:
         if not descendants:
