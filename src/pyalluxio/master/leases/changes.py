@@ -81,6 +81,7 @@ def claimed_paths(
             add(path_of(committed, old), old.is_directory)
         if new is None or (old is not None and (old.parent_id, old.name) == (new.parent_id, new.name)):
             continue
+        # A created or moved inode claims its new path, and waits for that. A loaded one changes no answer.
         if old is not None or not loaded.repeats_storage(batch, inode_id):
             add(path_of(batch, new), new.is_directory)
         elif not new.is_directory:

@@ -230,7 +230,7 @@ class HostCache:
         if self.share and self.share.host != self.bound_host and conf.Machine().has_interface_for(self.share.host):
             self.bound_host = self.share.host
         storages = [asdict(each) for each in self.storages.values()]
-        given = {each["path"]: each.pop("given") for each in storages}  # version 0.4 would refuse the field there
+        given = {each["path"]: each.pop("given") for each in storages}  # the format has it beside the storages
         content = {"version": FORMAT_VERSION, "storages": storages, "given": given}
         earlier = [each for each in self.settings if each not in self.folders][-EARLIER_FOLDERS_MAX:]
         content["settings"] = {each: self.settings[each] for each in (*earlier, *self.folders)}

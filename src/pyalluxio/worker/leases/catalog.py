@@ -4,7 +4,7 @@ Rule 1: an id stands for one version of one object. Masters hear of its block on
 Rule 2: a claim makes rows void. They keep their bytes until a release, or until an inode has taken them (`copies.py`).
 Rule 3: all rows are void when the holder changes, since it may have missed claims.
 Rule 4: a row outlives its block for a while, so that the eviction policy recognizes an object that returns.
-Rule 5: where others have asked the bucket while this worker was away, its rows are *overtaken*: they are void, and
+Rule 5: where others have asked the bucket while this worker was away, its rows are *bypassed*: they are void, and
         do not count even in an outage.
 Rule 6: once others have asked the bucket, the rows in the slots that this worker has lost are void, too.
 """
@@ -170,7 +170,7 @@ class Catalog:
     def is_void(self, path: str, row: Row) -> bool:
         return self.head.is_void(path.encode(), row)
 
-    def is_overtaken(self, path: str, row: Row) -> bool:
+    def is_bypassed(self, path: str, row: Row) -> bool:
         trees = self.state.overtaken_ms
         return bool(trees) and any(row.confirmed_s * 1000 < trees[top] for top in upwards(path) if top in trees)
 

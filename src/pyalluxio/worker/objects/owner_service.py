@@ -115,7 +115,7 @@ class OwnerService:
         owned.mountPointId = catalog.form_of(row).mount_point_id
         age_s = (catalog.now_s() - row.confirmed_s) / CLOCK_RATE_MIN
         if catalog.is_void(owned.path, row):
-            owned.voidAgeS = math.inf if catalog.is_overtaken(owned.path, row) else age_s
+            owned.voidAgeS = math.inf if catalog.is_bypassed(owned.path, row) else age_s
             if catalog.head.has_moved(owned.path.encode(), row):
                 owned.formerHolder = self._renewals.last.holder
         else:

@@ -223,7 +223,7 @@ class Requests:
             raise Declined
 
     async def _report(self, reader: Reader, request: Request) -> None:
-        """Apply rule 2. A claim ends the wait, so that readers of the new block find the content."""
+        """Apply rule 2, and then rule 1 again. A claim ends the wait, so the new block's readers find the content."""
         question = reader.question()
         question.seen.SetInParent()  # it stays empty for an object that is gone
         if (version := request.version) is not None:
