@@ -52,8 +52,8 @@ PLAIN_WRITER = Writer()
 def supports_conditions(context: ReadContext) -> bool:
     """Return whether `if_file_id` counts.
 
-    While an official master may become the leader, this one ignores the condition, as that one does. The client then gets
-    the same refusal from both.
+    While an official master may become the leader, this one ignores the condition, as that one does. The client then
+    gets the same refusal from both.
     """
     return features.is_on(context.tx, features.Feature.EXTENSIONS)
 
