@@ -231,15 +231,18 @@ def test_a_rename_takes_four_requests_and_a_deletion_one(folder: Folder) -> None
 
 
 def test_a_first_look_into_a_large_folder_lists_one_page(folder: Folder) -> None:
-    """A mount that asks for exactly one page of the bucket makes the leader fetch the second one, too."""
+    """A program that only looks whether a folder is empty must not pay for more."""
+    keys = [f"{name}/{number:04}.csv" for name in ("probed", "large") for number in range(1005)]
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(lambda number: folder.put(f"{number:04}", b"x"), range(1005)))
-    assert folder.here.is_dir()
+        list(pool.map(lambda key: folder.put(key, b"x"), keys))
+    # The first long listing of a service also tests its order of keys.
+    assert len(os.listdir(folder.here / "probed")) == 1005
+    assert (folder.here / "large").is_dir()
     folder.requests()
-    with os.scandir(folder.here) as entries:
-        assert next(entries).name == "0000"
+    with os.scandir(folder.here / "large") as entries:
+        assert next(entries).name == "0000.csv"
     assert folder.requests().count("LIST") == 1
-    assert len(list(folder.here.iterdir())) == 1005
+    assert len(os.listdir(folder.here / "large")) == 1005
 
 
 @pytest.mark.full

@@ -20,8 +20,7 @@ from pyalluxio.obs.log import once
 
 log = logging.getLogger(__name__)
 
-# Somewhat fewer than a bucket lists at once. The leader reads beyond a page, which must not take a second request.
-PAGE_ENTRIES = 990
+PAGE_ENTRIES = 1000
 _LEFT_OUT = "The listing of %s lacks names with more than %d bytes. Rename them with `alluxio fs mv`."
 
 
