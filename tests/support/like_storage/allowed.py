@@ -148,7 +148,9 @@ def _is_about_broken_link(it: Situation, wrong: Mismatch) -> bool:
         return bool(below) and all(map(it.is_broken_link, below))
     if it.step.call == "abandon":  # only the program's exit status can report the refusal
         return it.is_broken_link(it.step.name) and not wrong.part and wrong.found is None
-    return wrong.name == it.step.name and not wrong.part and it.is_broken_link(wrong.name)
+    is_by_keys = (it.step.by, it.step.call) == ("endpoint", "delete_tree")  # no request names the folder
+    is_meant = wrong.name == it.step.name or (is_by_keys and wrong.name.startswith(f"{it.step.name}/"))
+    return is_meant and not wrong.part and it.is_broken_link(wrong.name)
 
 
 def _is_copy_for_link(it: Situation, wrong: Mismatch) -> bool:
