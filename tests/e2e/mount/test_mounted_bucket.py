@@ -236,13 +236,13 @@ def test_a_first_look_into_a_large_folder_lists_one_page(folder: Folder) -> None
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda key: folder.put(key, b"x"), keys))
     # The first long listing of a service also tests its order of keys.
-    assert len(os.listdir(folder.here / "probed")) == 1005
+    assert len(list((folder.here / "probed").iterdir())) == 1005
     assert (folder.here / "large").is_dir()
     folder.requests()
     with os.scandir(folder.here / "large") as entries:
         assert next(entries).name == "0000.csv"
     assert folder.requests().count("LIST") == 1
-    assert len(os.listdir(folder.here / "large")) == 1005
+    assert len(list((folder.here / "large").iterdir())) == 1005
 
 
 @pytest.mark.full
