@@ -92,9 +92,13 @@ def _is_empty_folder(it: Situation, wrong: Mismatch) -> bool:
 
 
 def _is_unlisted_marker(it: Situation, wrong: Mismatch) -> bool:
-    key = f"{it.step.name}/{wrong.name}".lstrip("/")
-    is_marker = (key.endswith("/") or not key) and wrong[3:] == (None, 0)
-    return is_marker and it.step.call in ("list", "walk") and any(n.startswith(key) and n != key for n in it.contents)
+    if (it.step.by, it.step.call) == ("endpoint", "delete_tree"):  # it deletes the keys that are listed
+        key = wrong.name
+        is_marker = key.endswith("/") and key in it.contents and not wrong.part and wrong.expected is None
+    else:
+        key = f"{it.step.name}/{wrong.name}".lstrip("/")
+        is_marker = (key.endswith("/") or not key) and wrong[3:] == (None, 0) and it.step.call in ("list", "walk")
+    return is_marker and any(name.startswith(key) and name != key for name in it.contents)
 
 
 def _is_marker_without_slash(it: Situation, wrong: Mismatch) -> bool:
