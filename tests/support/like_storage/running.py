@@ -228,6 +228,8 @@ class _Run:
             self._moved.add(step.other)
             if step.name in self._unseen:
                 self._unseen.add(step.other)
+            if step.by == "mount" and step.name in self._read_by_mount:
+                self._read_by_mount[step.other] = self._read_by_mount[step.name]
             if step.name in self._linked:
                 self._linked.add(step.other)
         elif step.call == "link":
