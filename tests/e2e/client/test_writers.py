@@ -168,8 +168,8 @@ def test_a_stored_file_that_appears_is_not_replaced(cluster: Cluster, fs: FileSy
     folder.mkdir()
     assert fs.list_status(f"/{folder.name}") == []
     (folder / "before").write_bytes(b"theirs")
-    with pytest.raises(AlreadyExists, match="another program"):
-        fs.write_bytes(f"/{folder.name}/before", b"ours", write_type=write_type)
+    with pytest.raises(AlreadyExists, match='before" already exists'):  # at the open, not only at the close
+        fs.create_file(f"/{folder.name}/before", write_type=write_type)
     file = fs.create_file(f"/{folder.name}/during", write_type=write_type)
     file.write(b"x" * BLOCK)
     (folder / "during").write_bytes(b"theirs")
