@@ -7,6 +7,7 @@ import mmap
 import os
 import random
 import subprocess
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
@@ -196,6 +197,20 @@ def test_lookups_without_opens_soon_stop_to_fetch(folder: Folder, kind: str) -> 
     for name in names:
         assert (folder.here / name).exists() == (kind != "missing")
     assert folder.requests().count("GET") <= EXPECTED_READS
+
+
+def test_a_lookup_after_a_second_listing_fetches_nothing(folder: Folder) -> None:
+    """`mv` deletes by its second listing. A file that its copy had missed counted as read, and was destroyed."""
+    for name in "abcdefgh":
+        folder.put(name, b"data")
+    assert len(list(folder.here.iterdir())) == 8
+    assert {(folder.here / name).read_bytes() for name in "gbec"} == {b"data"}
+    assert len(list(folder.here.iterdir())) == 8
+    expired_s = time.monotonic() + 1.2  # the kernel keeps a name for a second
+    wait_until(lambda: time.monotonic() > expired_s)
+    folder.requests()
+    assert {(folder.here / name).stat().st_size for name in "hfda"} == {4}
+    assert "GET" not in folder.requests()
 
 
 @pytest.mark.parametrize("is_learned", [False, True])
