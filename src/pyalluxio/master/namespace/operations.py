@@ -93,6 +93,7 @@ from pyalluxio.master.state.intents import NUMBER_BITS
 from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_uri
 from pyalluxio.master.state.tx import BLOCKS, INODES, WRITERS, Store
 from pyalluxio.path import has_prefix, is_temporary
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import ConditionFailed
 from pyalluxio.ufs.registry import use_of_server_rights
 from pyalluxio.wire.auth.groups import GroupMapping
@@ -104,6 +105,7 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 PLANS_MAX = 5
+EMPTY_FOLDERS_MAX = 1000
 _ROOT_OPTION = "alluxio.master.mount.table.root.option."
 
 
@@ -199,6 +201,7 @@ class FileSystemMaster:
             CurrentNames(self.view, locks, self.freshness.is_young, self.freshness.listed_after),
         )
         self.costly_writes = CostlyWrites()
+        self.empty_folders_asked_s: BoundedMap[str, float] = BoundedMap(EMPTY_FOLDERS_MAX)  # see `empty_prefixes`
         self.clashes = NameClashes(self.view, self.under_storages, clock.monotonic_s)
         self._store = store
         self._locations = locations

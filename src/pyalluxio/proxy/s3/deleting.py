@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from xml.etree.ElementTree import Element
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.shown_status import shown_file
@@ -25,7 +26,7 @@ from pyalluxio.schemes import is_bucket
 from pyalluxio.wire.key_folders import FOLDER, IMPLIED, MISSING_KEY_ID, WRITTEN
 
 KEYS_MAX = 1000
-AT_ONCE = 32  # they share their commits
+AT_ONCE = 50  # they begin together, so that they share their commits and their request to the bucket
 _OTHER_CONDITIONS = ("x-amz-if-match-size", "x-amz-if-match-last-modified-time", "Size", "LastModifiedTime")
 
 
@@ -34,7 +35,8 @@ async def delete(request: Request) -> None:
     headers = request.exchange.headers
     if any(name in headers for name in _OTHER_CONDITIONS):
         raise _other_condition()
-    path = await _delete(request, request.address, headers.get("if-match"))
+    only_etag = headers.get("if-match")
+    path = await _delete(request, request.address, only_etag, await _status(request, request.address, only_etag))
     if path is None:
         await request.bucket()
     else:
@@ -51,17 +53,19 @@ async def delete_many(request: Request) -> None:
     keys = [key for each in objects for key in documents.texts(each, "Key")]
     await request.bucket()
     is_quiet = (document.findtext("Quiet") or "").strip().lower() == "true"
-    room, deleted, reports = asyncio.Semaphore(AT_ONCE), [], [""] * len(keys)
+    deleted: list[str] = []
+    reports = [""] * len(keys)
 
-    async def delete_one(number: int) -> None:
+    async def delete_one(number: int, together: asyncio.Barrier) -> None:
         key, wanted = keys[number], objects[number]
+        address, only_etag = Address(request.address.bucket, key), wanted.findtext("ETag")
         try:
-            if any(wanted.find(name) is not None for name in _OTHER_CONDITIONS):
-                raise _other_condition()
-            if wanted.findtext("VersionId") not in (None, "", "null"):
-                raise Refusal("NoSuchVersion", "Objects have no versions here: leave VersionId out.")
-            async with room:
-                path = await _delete(request, Address(request.address.bucket, key), wanted.findtext("ETag"))
+            try:
+                _require_known_options(wanted)
+                found = await _status(request, address, only_etag)
+            finally:
+                await together.wait()
+            path = await _delete(request, address, only_etag, found)
         except (AlluxioError, Refusal) as error:
             refusal = Refusal.of(error)
             reports[number] = documents.group("Error", documents.fields(Key=key, Code=refusal.code, Message=str(error)))
@@ -69,16 +73,29 @@ async def delete_many(request: Request) -> None:
         deleted.extend([] if path is None else [path])
         reports[number] = "" if is_quiet else documents.group("Deleted", documents.fields(Key=key))
 
+    async def delete_together(numbers: list[int]) -> None:
+        together = asyncio.Barrier(len(numbers))
+        await asyncio.gather(*(delete_one(number, together) for number in numbers))
+
     async def work() -> str:
-        await asyncio.gather(*(delete_one(number) for number, key in enumerate(keys) if not key.endswith("/")))
+        files = [number for number, key in enumerate(keys) if not key.endswith("/")]
+        for first in range(0, len(files), AT_ONCE):
+            await delete_together(files[first : first + AT_ONCE])
         # Folders come last, the innermost first: by then they may be empty.
         for number in sorted((n for n, key in enumerate(keys) if key.endswith("/")), key=lambda n: -len(keys[n])):
             await folders.prune(request, [path for path in deleted if path.startswith(_below(request, keys[number]))])
-            await delete_one(number)
+            await delete_together([number])
         await folders.prune(request, deleted)
         return "".join(reports)
 
     await request.answer_patiently("DeleteResult", work())
+
+
+def _require_known_options(wanted: Element) -> None:
+    if any(wanted.find(name) is not None for name in _OTHER_CONDITIONS):
+        raise _other_condition()
+    if wanted.findtext("VersionId") not in (None, "", "null"):
+        raise Refusal("NoSuchVersion", "Objects have no versions here: leave VersionId out.")
 
 
 def _below(request: Request, key: str) -> str:
@@ -86,10 +103,9 @@ def _below(request: Request, key: str) -> str:
 
 
 async def _delete(
-    request: Request, address: Address, only_etag: str | None, *, is_repeated: bool = False
+    request: Request, address: Address, only_etag: str | None, found: FileInfo | None, *, is_repeated: bool = False
 ) -> str | None:
-    """Delete a key; return its path if that is gone now, None if nothing was there to remove."""
-    found = await _status(request, address, only_etag)
+    """Delete a key with this `_status`; return its path if that is gone now, None if nothing was there to remove."""
     if request.settings.deletes_stored and await _may_be_hidden(request, address, found):
         await hidden_objects.delete(request.fs, address, only_etag)
         return None
@@ -107,14 +123,14 @@ async def _delete(
     except OtherVersionKept:
         if only_etag is None or is_repeated:
             raise
-        return await _delete(request, address, only_etag, is_repeated=True)  # the condition decides about that version
+        return await _delete_again(request, address, only_etag)  # the condition decides about that version
     except FailedPrecondition:
         now = await request.status(found.path)
         if now is not None and now.file_id != found.file_id and now.stable_id == found.stable_id:
             raise Unavailable(f"{found.path} was not deleted, since its id has expired; try again.") from None
         if now is not None and now.file_id != found.file_id and not is_repeated:
             # The new file may be that of an earlier write, whose outcome the leader has only just found out.
-            return await _delete(request, address, only_etag, is_repeated=True)
+            return await _delete_again(request, address, only_etag)
         if now is None or now.file_id != found.file_id:
             return None  # replaced meanwhile: as if this request had come first
         if not now.is_directory:
@@ -123,6 +139,10 @@ async def _delete(
         await request.fs.set_attribute(found.path, xattr={FOLDER: IMPLIED})
         return f"{found.path}/"  # its last key may have been deleted meanwhile
     return None
+
+
+async def _delete_again(request: Request, address: Address, only_etag: str | None) -> str | None:
+    return await _delete(request, address, only_etag, await _status(request, address, only_etag), is_repeated=True)
 
 
 async def _status(request: Request, address: Address, only_etag: str | None) -> FileInfo | None:

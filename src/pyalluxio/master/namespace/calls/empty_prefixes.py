@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Iterable
 from contextlib import aclosing, suppress
 from functools import partial
@@ -139,12 +140,15 @@ async def _unmark(master: FileSystemMaster, path: str) -> None:
 async def _forget_if_ended(master: FileSystemMaster, path: str) -> bool:
     """Remove an empty directory from the namespace if its bucket no longer has it; return whether it was removed."""
     fence = master.pipeline.fence()
+    emptied_s = master.freshness.now_s()
     with master.view() as context:
         ufs_path, mount = context.mounts.resolve(path)
         ufs = master.under_storages.of_mount(mount.mount_id)
         if not isinstance(ufs, ObjectUfs) or _empty(master, context, path) is None:
             return False
     async with master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
+        if master.empty_folders_asked_s.get(path, -math.inf) > emptied_s:
+            return False  # deletions that end together share one request
         await master.pipeline.submit(lambda batch: None)
         with master.view() as context:
             directory = _empty(master, context, path)
@@ -155,7 +159,9 @@ async def _forget_if_ended(master: FileSystemMaster, path: str) -> bool:
                 await ufs.keep_parent(f"{ufs_path}/key")
             return False
         try:
+            asked_s = master.freshness.now_s()
             has_only_marker = await _has_only_marker(ufs, ufs_path)
+            master.empty_folders_asked_s[path] = asked_s
         except UfsFileDoesNotExist:
             if ufs.lists_emptied_folders:
                 async with fence.confirmed():
