@@ -8,6 +8,7 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -174,9 +175,10 @@ def test_options_go_into_the_bucket(
 
     put_whole(s3, bucket, "theirs")
     assert client.get_object(Bucket=bucket, Key="theirs")["SSEKMSKeyId"] == "hr"
-    before = len(line.seen(lambda request: bucket in request.path))
+    about_keys = partial(line.seen, lambda request: request.path.rpartition(f"{bucket}/")[2] in (*keys, "theirs"))
+    before = len(about_keys())  # meanwhile, the leader sweeps a new bucket for leftovers
     assert [options_of(client, bucket, key) for key in (*keys, "theirs")] == [STORED] * 5
-    assert len(line.seen(lambda request: bucket in request.path)) == before
+    assert about_keys()[before:] == []
 
     client.put_object(Bucket=bucket, Key="folder/", **options)
     assert is_public(s3, bucket, "folder/")
