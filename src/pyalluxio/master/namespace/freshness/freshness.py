@@ -155,6 +155,8 @@ class Freshness:
     def status_since_s(self, subject: Subject, path: str, ages: Ages, now_s: float) -> float:
         age_s = ages.known_s if subject.inode is not None and subject.path == path else ages.listing_s
         since_s = self.times.since_s(path, Descendants.NONE, now_s - age_s)
+        if subject.inode is None and subject.path != path:  # a deleted object may have hidden a folder
+            since_s = max(since_s, self.times.file_removed_s(subject.path))
         return self.times.since_s(subject.path, Descendants.NONE, since_s, is_missing=subject.inode is None)
 
     def listing_since_s(

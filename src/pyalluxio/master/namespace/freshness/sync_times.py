@@ -461,6 +461,10 @@ class SyncTimes:
         forgotten_s = max(self._forgotten.latest_s(paths.parent(path), Descendants.ONE), self._forgotten.dropped_s)
         return self.is_removed(path, asked_s) or max(self._lost_removal_s, invalid_s, forgotten_s) >= asked_s
 
+    def file_removed_s(self, path: str) -> float:
+        """Return when a file was last removed from a path; NEVER_S if that is not known."""
+        return self._removed_s.get(path, NEVER_S)
+
     def is_removed(self, position: str, since_s: float) -> bool:
         """Return whether an absolute position, or a directory above it, was removed after a time."""
         while self._last_removal_s > since_s and position:
