@@ -7,7 +7,6 @@ import mmap
 import os
 import random
 import subprocess
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
@@ -17,6 +16,7 @@ from uuid import uuid4
 import pytest
 
 from pyalluxio.client import FileSystem
+from pyalluxio.errors import OtherVersionKept
 from pyalluxio.fuse.inodes.tree import EXPECTED_READS
 from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX
 from tests.support.e2e import cluster, mounted, proxy
@@ -199,18 +199,39 @@ def test_lookups_without_opens_soon_stop_to_fetch(folder: Folder, kind: str) -> 
     assert folder.requests().count("GET") <= EXPECTED_READS
 
 
-def test_a_lookup_after_a_second_listing_fetches_nothing(folder: Folder) -> None:
-    """`mv` deletes by its second listing. A file that its copy had missed counted as read, and was destroyed."""
-    for name in "abcdefgh":
-        folder.put(name, b"data")
-    assert len(list(folder.here.iterdir())) == 8
-    assert {(folder.here / name).read_bytes() for name in "gbec"} == {b"data"}
-    assert len(list(folder.here.iterdir())) == 8
-    expired_s = time.monotonic() + 1.2  # the kernel keeps a name for a second
-    wait_until(lambda: time.monotonic() > expired_s)
-    folder.requests()
-    assert {(folder.here / name).stat().st_size for name in "hfda"} == {4}
-    assert "GET" not in folder.requests()
+@pytest.mark.parametrize("length", [4, LARGE * 2])
+@pytest.mark.parametrize("use", ["prefetch", "prefetch and read", "read on the mount", "copy"])
+def test_only_a_program_reads_a_file_that_a_listing_has_missed(folder: Folder, use: str, length: int) -> None:
+    """A prefetch counted as a read. So a move destroyed the file, although its copy lacked it."""
+    top = f"/b/{folder.here.name}"
+    with FileSystem(properties=folder.client) as fs:
+
+        def is_missed(name: str) -> bool:
+            fs.list_status(top)
+            folder.put(name, bytes(length))
+            return name not in {each.name for each in fs.list_status(top)}
+
+        folder.put("first", b"data")
+        name = next(filter(is_missed, map(str, range(20))))  # the listing may expire just then
+        path = f"{top}/{name}"
+        wait_until(lambda: name in {each.name for each in fs.list_status(top)})
+        if use.startswith("prefetch"):
+            folder.requests()
+            with fs.prefetch([path]):
+                wait_until(lambda: "GET" in folder.requests())
+        if use == "prefetch":
+            with pytest.raises(OtherVersionKept):
+                fs.delete(path)
+            assert len(folder.stored(name)) == length
+        elif use == "prefetch and read":
+            assert len(fs.read_bytes(path)) == length
+        elif use == "copy":
+            fs.copy(path, f"{path}.copy")
+        else:
+            assert [len((folder.here / each).read_bytes()) for each in ("first", name)] == [4, length]
+            (folder.here / name).unlink()
+            return
+        fs.delete(path)
 
 
 @pytest.mark.parametrize("is_learned", [False, True])

@@ -243,7 +243,7 @@ def test_no_answer_is_older_than_the_maximum_age(s3, endpoint):
     bucket = mounted(s3, fs, {} if IS_FULL else {MAX_AGE: "1s"})
     # For each key its ETags, None while it is absent, and by when each had been replaced.
     versions = {key: [[None, math.inf]] for key in KEYS}
-    calls, old_answers = Calls(chance), 0
+    calls, old_answers, written_directly = Calls(chance), 0, set()
 
     def check(key, etag, since_s):
         assert any(each == etag and end_s >= since_s for each, end_s in versions[key]), (
@@ -266,7 +266,12 @@ def test_no_answer_is_older_than_the_maximum_age(s3, endpoint):
             if chance.random() < 0.6:
                 etag = client.put_object(Bucket=bucket, Key=key, Body=chance.randbytes(20))["ETag"]
             else:
-                etag = client.delete_object(Bucket=bucket, Key=key).get("ETag")
+                etag = None
+                if answer(client, bucket, "delete_object", {"Key": key}) == 409:
+                    assert key in written_directly, "only another program's version is kept, and only once"
+                    client.delete_object(Bucket=bucket, Key=key)
+            is_theirs = etag is not None and client is not cached
+            written_directly = written_directly | {key} if is_theirs else written_directly - {key}
             # A change through the endpoint shows at once.
             earlier = [] if client is cached else [[each, min(end, time.monotonic())] for each, end in versions[key]]
             versions[key] = [*earlier, [etag, math.inf]]

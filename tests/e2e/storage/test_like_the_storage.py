@@ -82,8 +82,9 @@ def test_moves_out_of_the_cache_lose_nothing(cache: site.Site) -> None:
     """They destroyed a file that a cached listing had lacked, and a version that a request for tags had found."""
     written = Step(OTHER, "write", "d/a", size=9)
     programs = [
-        Program(storage, [written, Step(by, "delete_tree", "d", number=1, event="added")])
+        Program(storage, [written, Step(by, "delete_tree", "d", number=number, event="added")])
         for storage in STORAGES
+        for number in (1, 2, 3)  # a file that looks like a link, a plain one, and one that the caller reads later
         for by in ("endpoint", "mount", "python", "fsspec")
     ]
     programs.append(Program("bucket", [written, Step("endpoint", "take", "d/a", number=1, event="replaced")]))

@@ -21,6 +21,7 @@ from tests.support.waiting import wait_until
 
 KERNEL_AGE_S = 1  # for which a mount keeps names and attributes
 MARGIN_S = 0.1
+LINK_BYTES = 1067
 REFUSAL_MAX_S = 20  # a call that takes this long has waited as for an outage
 SHRINKING_S = rounds("PYALLUXIO_SHRINKING_S", 90)
 _READS = {"read", "stat", "pin", *LISTINGS}
@@ -157,7 +158,8 @@ class _Run:
 
     def _move_folder_out(self, deletion: Step) -> None:
         """The copy may lack a new file for the maximum age. The deletion must then leave that file."""
-        added = Step(OTHER, "write", f"{deletion.name}/added", size=9, number=deletion.number + 100)
+        size = LINK_BYTES if deletion.number % 2 else 9  # a mount fetches such a file, to see whether it is a link
+        added = Step(OTHER, "write", f"{deletion.name}/added", size=size, number=deletion.number + 100)
         self._take(deletion._replace(call="list", event=""))
         self._change_directly(added)
         was_added = added.name in self._contents
@@ -165,6 +167,10 @@ class _Run:
             copy = self._place.through_cache(deletion._replace(call="download"))
         self._wait_for_age(deletion)
         self._take(deletion._replace(call="list", event=""))
+        if deletion.number % 3 == 0 and deletion.by != "shell":  # the consumer of a spool is not refused
+            for call in ("read", "delete"):
+                self._take(Step(deletion.by, call, added.name, number=deletion.number))
+            return
         self._take(deletion)
         if was_added and isinstance(copy, dict) and "added" not in copy and added.name not in self._contents:
             self._result.findings.append(Finding(self._storage, deletion, "destroys a file that the copy lacks"))
@@ -200,6 +206,8 @@ class _Run:
         if any(situation.contents.get(name) != self._contents.get(name) for name in linked):
             self._note_unseen(linked)  # a file's other names show a change within the maximum age
         if situation.contents.get(step.name) != self._contents.get(step.name):
+            if step.name not in self._contents and any(name.startswith(f"{step.name}/") for name in self._contents):
+                self._note_unseen(set())  # and so does a folder that a deleted object has hidden
             self._read_by_mount.pop(step.name, None)
         if self._contents != expected_contents:
             unlike = comparing.of_contents(self._contents, expected_contents)

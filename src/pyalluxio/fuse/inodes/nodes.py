@@ -47,7 +47,6 @@ class Node:
     opened_s    when the cluster last allowed to open the file for reading, or a file in the directory
     is_dirty    `attributes` describe a draft that the cluster does not have yet
     is_deleted  it was unlinked or replaced through this mount
-    is_relisted a program has read the directory again, and none has opened one of its files since
     last_parent the directory that it is in, or was in before it was detached
     was_listed  a program has read the directory
     leased      the stamp of a worker's status, and `known_s` as long as `attributes` are those of that status
@@ -68,7 +67,7 @@ class Node:
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
         *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
         *("former", "is_pinned", "leased", "locked", "read_bytes", "readers", "shown_bytes", "was_resized"),
-        *("cached_attributes", "cached_name", "expired_s", "damage", "found_s", "has_moved", "is_relisted"),
+        *("cached_attributes", "cached_name", "expired_s", "damage", "found_s", "has_moved"),
     )
 
     def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
@@ -89,7 +88,6 @@ class Node:
         self._is_dirty = False
         self.is_deleted = self.was_listed = self.was_read = self.is_pinned = self.was_resized = False
         self.has_moved = False
-        self.is_relisted = False
         self.damage = ""
         self.shown_bytes: int | None = None
         self.cached_name: tuple[float, float] | None = None

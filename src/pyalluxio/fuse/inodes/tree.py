@@ -133,10 +133,8 @@ class Tree:
             self._kernel_read_ahead = read_ahead_bytes(self.device), now_s + READ_AHEAD_VALID_S
         return self._kernel_read_ahead[0]
 
-    def note_open(self, node: Node, opened: FileInfo | Hit) -> None:
+    def note_open(self, opened: FileInfo | Hit) -> None:
         """Note that a program has opened a file for reading."""
-        if node.parent is not None:
-            node.parent.is_relisted = False
         if self._opens_early and opened.length <= DATA_BYTES_MAX:
             self.early_opens.earn()
         if _was_uncached(opened) if isinstance(opened, Hit) else is_cold(opened):
@@ -225,19 +223,17 @@ class Tree:
         may_be_created = known is None and asked_s - parent.changed_s < CHANGING_S
         is_new, folder_may_lag = confirm_absence or may_be_created, self._folder_may_lag(known, asked_s)
         # Open the file too, if the kernel will probably do so next. Threads outside the pid namespace share id 0.
-        # Not after a second listing, by which `mv` deletes: the master would take a fetched file for a copied one.
-        may_open = not (is_new or parent.is_relisted) and pid != 0 and self._may_open_early(known, asked_s)
-        will_read = self._expected_reads > 0 and not parent.is_relisted
+        may_open = not is_new and pid != 0 and self._may_open_early(known, asked_s)
         opens = may_open and not self.fs.prefetcher.scheduler.is_wanted(path) and self.early_opens.guess()
         expects_missing = may_be_created and asked_s - parent.found_s >= CHANGING_S
         lookup = self.fs.routes.stat(
             path,
             confirm_absence=confirm_absence,
-            will_read=will_read,
+            will_read=self._expected_reads > 0,
             expects_missing=expects_missing,
             folder_may_lag=folder_may_lag,
             passes_folder=folder_may_lag and not (is_new or self.options.kernel_checks_permissions),
-            may_fetch=will_read and run is None and (opens or known is None),
+            may_fetch=self._expected_reads > 0 and run is None and (opens or known is None),
             early_open_bytes=self.page_cache.bytes_to_bring(known) if opens else None,
         )
         status = await self._answer(known, path, lookup, confirm_absence)
@@ -340,7 +336,7 @@ class Tree:
         fs, path = self.fs, self.nodes.path(node)
         hit = self.early_opens.take(node, (self.acting.name, pid), monotonic()) or await self._ask_to_open(node, path)
         if hit is not None:
-            self.note_open(node, hit)
+            self.note_open(hit)
             if hit.data:  # so it needs no reader, which would report these
                 fs.prefetcher.opening(path, read_type := fs.context.defaults_at(path).read_type)
                 if hit.is_fetched:

@@ -644,7 +644,7 @@ class Files:
             nodes.update(node, None, asked_s)
             raise stale() from None
         fs, status = self._tree.fs, file.status if isinstance(file, Hit) else file.version
-        self._tree.note_open(node, file if isinstance(file, Hit) else status)
+        self._tree.note_open(file if isinstance(file, Hit) else status)
         try:
             if not nodes.update(node, Attributes.of(status), asked_s):
                 raise stale()

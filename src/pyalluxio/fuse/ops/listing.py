@@ -86,8 +86,6 @@ class Listing:
             self._page = [status for status in page if len(status.name.encode()) <= NAME_BYTES_MAX]
             self._name_before, self._last_name = self._last_name, page[-1].name if page else None
             self._has_more, self.asked_s = has_more and bool(page), asked_s
-            if self._name_before is None and self.node.was_listed:
-                self.node.is_relisted = True
             self._own_change, self.node.was_listed = own_change, True
             if len(self._page) < len(page):
                 once(log, logging.WARNING, _LEFT_OUT, path, NAME_BYTES_MAX)

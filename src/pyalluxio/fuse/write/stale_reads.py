@@ -3,6 +3,9 @@
 `mv` to another file system reads a file, and then deletes it. The read may have got an old version, within the maximum
 age. The master refuses such a deletion only while it has that version, too, and the kernel's lookup before the unlink
 may have just made it load the new one. So the mount compares that with what it has delivered.
+
+The master also keeps an unread file that a listing has missed. It hears of no read that the mount has answered from an
+early open or a kept status. So the mount repeats the deletion of the very version that it has delivered.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ import math
 import stat
 from time import monotonic, time
 
+from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.shown_status import shown_file
 from pyalluxio.errors import OtherVersionKept
 from pyalluxio.fuse.inodes.nodes import Node
@@ -37,25 +41,37 @@ class StaleReads:
         try:
             if read is not None and read.id not in self._refused and await self._has_hidden(read, path):
                 raise OtherVersionKept.at(path)
-            await self._tree.fs.delete(path, part_of=self._tree.nodes.named_path(parent, name))
+            await self._delete(path, self._tree.nodes.named_path(parent, name), read)
         except OtherVersionKept:
             if read is not None:
                 self._refused[read.id] = None
             raise
 
+    async def _delete(self, path: str, named_path: str, read: Node | None) -> None:
+        fs = self._tree.fs
+        try:
+            await fs.delete(path, part_of=named_path)
+        except OtherVersionKept:
+            if read is None or (found := await shown_file(fs, path)) is None or not _is_version_of(read, found):
+                raise
+            await fs.delete(path, part_of=named_path, file_id=found.file_id)
+
     async def _has_hidden(self, read: Node, path: str) -> bool:
         """Return whether the file at a path was written while the mount still showed the one that it has read."""
-        known = read.attributes.ufs_fingerprint
-        if read.is_dirty or not known:
+        if read.is_dirty or not read.attributes.ufs_fingerprint:
             return False
         found = await shown_file(self._tree.fs, path)
         if found is None or not found.loaded_id:
             return False  # what the cluster's own clients write is never hidden
-        is_same = found.origin_id == read.attributes.version.origin_id
-        if is_same or fingerprint.is_same_content(known, found.ufs_fingerprint):
+        if _is_version_of(read, found):
             return False
         shown_until_s = time() - (monotonic() - read.known_s) + SLACK_S
         return found.last_modification_time_ms <= shown_until_s * 1000
+
+
+def _is_version_of(read: Node, found: FileInfo) -> bool:
+    is_same_file = found.origin_id == read.attributes.version.origin_id
+    return is_same_file or fingerprint.is_same_content(read.attributes.ufs_fingerprint, found.ufs_fingerprint)
 
 
 def _was_read(node: Node) -> bool:

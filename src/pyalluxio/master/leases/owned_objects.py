@@ -303,6 +303,8 @@ class OwnedObjects:
         for each in reply.objects:
             if each.voidAgeS < math.inf:  # no page has contradicted it
                 self._metadata.replaced.note_shown(each.path)
+            if not each.isUnopened:
+                self._metadata.missed.note_seen(each.path)
             other = self._void.pop(each.path, None)
             if not each.HasField("ageS"):  # several workers may have had the path, and the youngest record counts
                 is_older = other is not None and _asked_s(*other) > _asked_s(each, sent_s)

@@ -97,7 +97,7 @@ async def source_of(request: Request, *, described: bool = False) -> FileInfo:
         raise Refusal("InvalidArgument", f"Invalid {SOURCE}: {text[:80]!r}. Write BUCKET/KEY, encoded as in a URL.")
     if query not in ("", "versionId=null"):
         raise Refusal("NoSuchVersion", "Objects have no versions here: leave versionId out.")
-    source = await request.object(address, described=described, with_tags=described)
+    source = await request.object(address, described=described, with_tags=described, will_read=True)
     etag = etags.as_named(source, conditions.listed_etags(headers, f"{SOURCE}-"))
     if conditions.verdict(headers, etag, source.last_modification_time_ms, f"{SOURCE}-") is not Verdict.GO_ON:
         raise conditions.failure(etag)

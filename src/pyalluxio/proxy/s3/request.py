@@ -113,7 +113,7 @@ class Request(Struct):
         """Return the file or directory of a key, by default the request's. Raises Refusal; PermissionDenied.
 
         described, with_tags  with the attributes that it has in its bucket, see `get_object_status`
-        will_read             its content is sent next
+        will_read             its content is sent or copied next
         """
         address = address or self.address
         path, found, is_below_file = address.path, None, False

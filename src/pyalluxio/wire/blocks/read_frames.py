@@ -97,6 +97,11 @@ STORAGE_WAIT_S: Final = 3.0
 _UNUSED: Final = (0,) * _SUMS_MAX
 
 
+def is_opened_by_program(flags: int) -> bool:
+    """Return whether a PATH request is certainly for a program that reads the file."""
+    return flags & (OPENS | IS_GUESS) == OPENS
+
+
 def needs_id(flags: int) -> bool:
     """Return whether the caller of a PATH keeps the status, and may read the file in parts."""
     return flags & (WITH_STATUS | ONLY_HEADERS) == WITH_STATUS

@@ -410,7 +410,7 @@ class OwnerResponse(_message.Message):
     def __init__(self, objects: _Optional[_Iterable[_Union[OwnedObject, _Mapping]]] = ..., hasMore: _Optional[bool] = ..., vacated: _Optional[str] = ..., confirmedCount: _Optional[int] = ..., forgotten: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class OwnedObject(_message.Message):
-    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions", "mountPointId", "formerHolder")
+    __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions", "mountPointId", "formerHolder", "isUnopened")
     PATH_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -421,6 +421,7 @@ class OwnedObject(_message.Message):
     PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINTID_FIELD_NUMBER: _ClassVar[int]
     FORMERHOLDER_FIELD_NUMBER: _ClassVar[int]
+    ISUNOPENED_FIELD_NUMBER: _ClassVar[int]
     path: str
     ufsPath: str
     fileId: int
@@ -431,7 +432,8 @@ class OwnedObject(_message.Message):
     permissions: BucketPermissions
     mountPointId: int
     formerHolder: int
-    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ..., mountPointId: _Optional[int] = ..., formerHolder: _Optional[int] = ...) -> None: ...
+    isUnopened: bool
+    def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ..., mountPointId: _Optional[int] = ..., formerHolder: _Optional[int] = ..., isUnopened: _Optional[bool] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
     __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "awayMounts", "nowS", "heldS", "objectSettings", "holderCount", "bypassed", "lastBypass", "ownersVersion", "slots")

@@ -41,6 +41,7 @@ class Row(Struct, array_like=True, gc=False):
     stamp        rises with each row that is written, and with each claim; 0 if it is void
     confirmed_s  when the bucket was asked, by `ObjectsHead.shift_s` later than on the host's clock
     is_listed    that was a listing of the leader, which goes on as long as it hears of uses
+    is_unopened  only lookups and guesses have asked for it; see `master/namespace/sync/missed_files.py`
     """
 
     block_id: BlockId
@@ -56,6 +57,7 @@ class Row(Struct, array_like=True, gc=False):
     stamp: int = 0
     confirmed_s: float = -math.inf
     is_listed: bool = False
+    is_unopened: bool = False
 
 
 class ObjectsHead(Struct, array_like=True, gc=False):

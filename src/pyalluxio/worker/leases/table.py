@@ -42,6 +42,7 @@ from pyalluxio.wire.blocks.read_frames import (
     LOOKS,
     OPENS,
     WITH_ATTRIBUTES,
+    is_opened_by_program,
 )
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.gen.grant_pb2 import Grant
@@ -282,7 +283,7 @@ class LeaseTable:
             return None
         if row.length > form.length_max or (row.xattr is None and flags & WITH_ATTRIBUTES):
             return None
-        if is_access_due(row, form, flags) or not self._may_read(tx, identity, path, form.acls, now_s):
+        if is_open_noted(row, form, flags) or not self._may_read(tx, identity, path, form.acls, now_s):
             return None
         if (spent > 1 - EXPIRING_SHARE or row.is_listed) and len(self._used) < USES_MAX and path not in self._used:
             self._note("used", path)
@@ -380,6 +381,11 @@ def _is_within_limits(identity: Identity, path: str) -> bool:
 
 def _expires_soon(leased: Leased, now_s: float) -> bool:
     return bool(leased.same_upto_ms) and now_s >= leased.fresh_s - leased.age_s * AHEAD_SHARE
+
+
+def is_open_noted(row: Row, form: Form, flags: int) -> bool:
+    """Return whether a request changes a row, which only the main process can do."""
+    return (row.is_unopened and is_opened_by_program(flags)) or is_access_due(row, form, flags)
 
 
 def is_access_due(row: Row, form: Form, flags: int) -> bool:

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from contextlib import nullcontext
 from functools import partial
 
@@ -33,7 +32,7 @@ from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import OWNED_BYTES_MAX
 from pyalluxio.worker.leases.folder_leases import FolderLease
 from pyalluxio.worker.leases.renewals import Renewals
-from pyalluxio.worker.leases.table import AHEAD_SHARE, LeaseTable, Owned, is_access_due
+from pyalluxio.worker.leases.table import AHEAD_SHARE, LeaseTable, Owned, is_open_noted
 from pyalluxio.worker.objects import steps, versions
 from pyalluxio.worker.objects.contents import Contents, block_of
 from pyalluxio.worker.objects.loaded_files import LoadedFiles
@@ -250,8 +249,8 @@ class Lookups:
         wish = lookup.reader.wish
         row = known.row
         form = known.form
-        if is_access_due(row, form, wish.flags):
-            row.accessed_ms = int(time.time() * 1000)
+        if is_open_noted(row, form, wish.flags):
+            versions.note_open(row, form, wish.flags)
             self._catalog.put(path, row, form)
         owned = Owned(path.encode(), row, form, self._catalog.head.places, self._table.head())
         if (request := lookup.request_for(row.block_id)) is not None and request.content:

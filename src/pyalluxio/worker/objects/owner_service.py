@@ -110,6 +110,7 @@ class OwnerService:
         version.contentHash = row.content_hash
         version.isHashOpaque = row.is_hash_opaque
         owned.accessedMs = row.accessed_ms
+        owned.isUnopened = row.is_unopened
         version.xattr.update(row.xattr or {})
         owned.permissions.CopyFrom(catalog.form_of(row).permissions)
         owned.mountPointId = catalog.form_of(row).mount_point_id

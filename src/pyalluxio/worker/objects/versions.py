@@ -14,7 +14,7 @@ from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.patience import briefly
 from pyalluxio.ufs.reserved_paths import is_backup
-from pyalluxio.wire.blocks.read_frames import KEEPS_ACCESS_TIME, OPENS
+from pyalluxio.wire.blocks.read_frames import FETCHES, KEEPS_ACCESS_TIME, OPENS, is_opened_by_program
 from pyalluxio.worker.leases.catalog import Catalog
 from pyalluxio.worker.leases.folder_leases import FolderLease
 from pyalluxio.worker.leases.object_table import Form, Row
@@ -111,12 +111,20 @@ def _appeared_by_s(version: Version) -> float:
     return math.inf if _OF_PARTS.search(version.content_hash) else version.modified_ms / 1000 + CLOCK_S
 
 
+def note_open(row: Row, form: Form, flags: int) -> None:
+    """Record in a row what a request with some flags says about its use."""
+    if is_opened_by_program(flags):
+        row.is_unopened = False
+    if is_access_due(row, form, flags):
+        row.accessed_ms = max(int(time.time() * 1000), row.modified_ms)
+
+
 def record(
     catalog: Catalog, lease: FolderLease, path: str, version: Version, confirmed_s: float, *, flags: int = 0
 ) -> Row | None:
     """Write the row of a usable version; None if there is no id for it. See `Catalog.put`.
 
-    flags  of the reader, for the access time
+    flags  of the reader, for `note_open`; a load has only FETCHES
     """
     if not (stable_id := lease.stable_id(path, version.content_hash, version.length)):
         return None
@@ -130,12 +138,14 @@ def record(
     elif catalog.containers and not is_backup(path):  # ACLs do not decide who may read a backup
         found = version.length, version.modified_ms, version.content_hash, version.is_hash_opaque
         row = Row(block_id(catalog.containers.popleft(), 0), *found, None, now_ms, version.modified_ms, 0, b"")
+        row.is_unopened = flags != FETCHES
+        if flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
+            row.accessed_ms = max(now_ms, row.modified_ms)
     else:
         return None
     if version.xattr is not None:
         row.xattr = dated(version.xattr, version.modified_ms, now_ms - int((catalog.now_s() - confirmed_s) * 1000))
-    if is_access_due(row, form, flags) or (row is not old and flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS):
-        row.accessed_ms = max(now_ms, row.modified_ms)
+    note_open(row, form, flags)
     row.stable_id = stable_id
     row.confirmed_s = confirmed_s
     catalog.put(path, row, form)

@@ -32,8 +32,7 @@ class Wish(NamedTuple):
     @property
     def is_open(self) -> bool:
         """Whether a program has named the path, and a young listing does not prove to it that the path is missing."""
-        is_sure = self.flags & (frames.OPENS | frames.IS_GUESS) == frames.OPENS
-        return is_sure or bool(self.flags & frames.CONFIRMS_ABSENCE)
+        return frames.is_opened_by_program(self.flags) or bool(self.flags & frames.CONFIRMS_ABSENCE)
 
     @property
     def fetched_bytes_max(self) -> int:

@@ -163,6 +163,14 @@ async def test_a_new_file_that_no_caller_can_have_missed_is_deleted_at_once(why:
         assert "d/new" not in bucket.objects
 
 
+async def test_a_folder_that_a_deleted_object_has_hidden_is_found() -> None:
+    """A copy of `a/below` failed as missing, right after the deletion of `a`."""
+    bucket = MemoryBucket(["a", "a/below"])
+    async with bucket.disk().master() as master:
+        await master.delete("/a")
+        assert await length(master, "/a/below") == bucket.objects["a/below"].length_bytes
+
+
 @pytest.mark.parametrize("waited_ms", [2000, HOUR_MS])
 async def test_reading_tags_shows_no_version(waited_ms: int) -> None:
     """GET, GetObjectTagging and DELETE destroyed a version that only the request for the tags had found."""

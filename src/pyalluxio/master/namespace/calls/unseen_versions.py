@@ -28,7 +28,6 @@ from pyalluxio.master.namespace.freshness.max_ages import REUSE_S
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.sync.missed_files import MissedFiles
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import delete, older_version
 from pyalluxio.master.ops.context import OpContext, ReadContext
@@ -44,7 +43,6 @@ from pyalluxio.ufs import fingerprint
 log = logging.getLogger(__name__)
 
 REFUSALS_MAX = 10_000
-CLOCK_S = 1.0  # by which the storage's clock may be ahead
 
 
 class UnseenVersions:
@@ -70,7 +68,7 @@ class UnseenVersions:
             return
         descendants = Descendants.ALL if request.recursive else Descendants.NONE
         await self._metadata.revalidation.load_listed(request.path, wanted, descendants)
-        shown = Shown(master, wanted, self._metadata.missed)
+        shown = Shown(master, wanted, self._metadata)
         await master.read_in_parts(None, lambda context: _visit(context, request, shown.record))
         # After a fail-over, the objects that workers have shown get no inodes until the bucket is asked again.
         records = self._metadata.owners().void_versions(request.path)
@@ -90,6 +88,9 @@ class UnseenVersions:
             error = OtherVersionKept.at(shown.hidden if master.may_know(user, shown.hidden) else request.path)
             with suppress(AlluxioError):
                 await self._remember(request, error)
+                if not request.recursive:  # the version may come from a page, and have been replaced again
+                    await self._metadata.path_sync.resync(request.path)
+                    self._forget_replaced(request)
             raise error
 
     @asynccontextmanager
@@ -131,8 +132,8 @@ class Shown:
     missed  all those that a listing has missed
     """
 
-    def __init__(self, master: FileSystemMaster, wanted: Wanted, missed_files: MissedFiles) -> None:
-        self._missed_files = missed_files
+    def __init__(self, master: FileSystemMaster, wanted: Wanted, metadata: Metadata) -> None:
+        self._metadata = metadata
         self._freshness = master.freshness
         self._wanted = wanted
         self._epoch_ms = master.clock.now_ms() - master.clock.monotonic_s() * 1000
@@ -145,7 +146,7 @@ class Shown:
 
     @property
     def is_empty(self) -> bool:
-        return not (self._files or self._objects or self._replaced or self._listings or self._missed_files.has_any)
+        return not (self._files or self._objects or self._replaced or self._listings or self._metadata.missed.has_any)
 
     def record(self, context: ReadContext, path: str, inode: Inode) -> None:
         """Note a path before the comparison."""
@@ -167,7 +168,7 @@ class Shown:
         """Examine a path after the comparison."""
         if inode.is_directory or context.tx.get(LOADED, inode.id) is None:
             return
-        if self._was_missed(context, path, inode):
+        if self._metadata.is_missed(path, inode):
             self.missed.append(path)
             self.hidden = self.hidden or path
         if self.hidden is not None:
@@ -180,12 +181,6 @@ class Shown:
             until_ms = max(until_ms, self._until_ms(self._replaced[path], age_s))
         if inode.last_modified_ms <= until_ms:
             self.hidden = path
-
-    def _was_missed(self, context: ReadContext, path: str, file: Inode) -> bool:
-        """Return whether a file existed when a listing without it was last shown, and has not been read since."""
-        if file.last_modified_ms > self._epoch_ms + (self._missed_files.missed_s(path) + CLOCK_S) * 1000:
-            return False
-        return file.last_accessed_ms <= file.last_modified_ms and not any(map(context.locations, file.block_ids))
 
     def _other_file_until_ms(self, path: str, inode: Inode) -> float:
         known, until_ms = self._files.get(path, ("", -math.inf))

@@ -3,6 +3,9 @@
 `mv` copies a folder by one listing, and deletes it by a second one. If the first is a few seconds old, it lacks what
 another program has just added. The second has that file, so it would be deleted without a copy, which cannot happen on
 the storage. `calls/unseen_versions.py` therefore keeps it once.
+
+Only a program's open counts as a read. That a file is cached proves nothing, since the cache fetches by guesses, too.
+So the leader leases no status of such a file, and a worker says at a hand-over whether its object was opened.
 """
 
 from __future__ import annotations

@@ -33,6 +33,7 @@ from pyalluxio.master.namespace.sync.stale_marks import StaleMarks
 from pyalluxio.master.namespace.sync.tree_sync import TreeSync
 from pyalluxio.master.ops import load_metadata
 from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.wire.key_folders import BOOKKEEPING
@@ -40,6 +41,7 @@ from pyalluxio.wire.key_folders import BOOKKEEPING
 __all__ = ["FirstSync", "Metadata", "Needs", "StorageFailed", "Wanted"]
 
 LOADED_AT_ONCE = 16
+CLOCK_S = 1.0  # by which the storage's clock may be ahead
 
 
 class FirstSync(Enum):
@@ -102,6 +104,14 @@ class Metadata:
         began_s  by the event loop's clock, if the call has waited for that storage before
         """
         return await health_at(self._master, path).insist(attempt, now_s() if began_s is None else began_s)
+
+    def is_missed(self, path: str, file: Inode) -> bool:
+        """Return whether a file existed when a listing without it was last shown, and no program has read it since."""
+        if not self.missed.has_any:
+            return False
+        clock = self._master.clock
+        written_s = clock.monotonic_s() - (clock.now_ms() - file.last_modified_ms) / 1000
+        return written_s <= self.missed.missed_s(path) + CLOCK_S
 
     def wrote(self, path: str) -> None:
         """Note that a client has just written a file: the namespace is as current as any answer of the storage."""

@@ -294,6 +294,8 @@ class LeaseService:
         inode = found.inode
         if inode is None or not statuses.is_leasable(context, path, inode):
             return
+        if not inode.is_directory and self._metadata.is_missed(path, inode):  # the leader has to hear of its open
+            return
         ages, fresh_s = self._metadata.freshness.fresh_until(context, path)
         if fresh_s is None or not self._recalls.ledger.hand_out(holder, path, now_s):
             return

@@ -35,7 +35,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.object_times import known_upto_ms
 from pyalluxio.wire.auth import users
-from pyalluxio.wire.blocks.read_frames import FETCHES, KEEPS_ACCESS_TIME, OPENS, WITH_ATTRIBUTES
+from pyalluxio.wire.blocks.read_frames import FETCHES, KEEPS_ACCESS_TIME, OPENS, WITH_ATTRIBUTES, is_opened_by_program
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import QUESTIONS_PER_CALL, may_be_fetched
 
@@ -164,7 +164,8 @@ class Openings:
             opening.isUnconfirmed = True
             opening.status.sameUptoMs = same_upto_ms(inode)
         self._answer(opening.status, context, found)
-        self._metadata.missed.note_seen(path)
+        if is_opened_by_program(question.flags):
+            self._metadata.missed.note_seen(path)
         opening.isOwner = is_owner
         if question.flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
             self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)

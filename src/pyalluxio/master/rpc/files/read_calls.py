@@ -162,7 +162,7 @@ class ReadCalls:
             else:
                 ages = young
             data: bytes = get_status.run(context, path, opens=opens)
-        if opens:
+        if self._metadata.missed.has_any and _is_for_program(options, opens=opens):
             self._metadata.missed.note_seen(path)
         if self._metadata.replaced and (opens or _shows_version(options)):
             self._metadata.replaced.note_shown(path)
@@ -492,6 +492,11 @@ def _confirms_absence(options: Any) -> bool:
     if options.HasField("confirmsAbsence"):
         return bool(options.confirmsAbsence)
     return bool(options.withObjectAttributes or options.HasField("accessMode"))
+
+
+def _is_for_program(options: Any, *, opens: bool) -> bool:
+    """Return whether a program reads the file next. A prefetch and the lookup of a mount confirm no absence."""
+    return (opens or options.willRead) and _confirms_absence(options)
 
 
 def _reader(path: str, options: Any, call: Call) -> Reader | None:
