@@ -24,7 +24,7 @@ class MissedFiles:
     def __init__(self) -> None:
         self._reused_s: BoundedMap[str, float] = BoundedMap(PATHS_MAX)  # by folder
         self._missed_s: BoundedMap[str, float] = BoundedMap(PATHS_MAX)  # by file, or by the top of a new tree
-        self._seen: BoundedMap[str, None] = BoundedMap(PATHS_MAX)  # files in these trees
+        self._seen: BoundedMap[str, float] = BoundedMap(PATHS_MAX)  # by file: the time of the mark that has ended
 
     @property
     def has_any(self) -> bool:
@@ -50,15 +50,16 @@ class MissedFiles:
         """Record a name that the listing of its folder from a time has lacked."""
         if (reused_s := self._reused_s.get(paths.parent(path), -math.inf)) > listed_s:
             self._missed_s[path] = reused_s
-            self._seen.pop(path, None)
 
     def note_seen(self, path: str) -> None:
         """Record that a file was opened, or named in the refusal of its deletion."""
-        if self._missed_s and self._missed_s.pop(path, None) is None and self.missed_s(path) > -math.inf:
-            self._seen[path] = None
+        if (missed_s := self.missed_s(path)) > -math.inf:
+            self._seen[path] = missed_s
+            self._missed_s.pop(path, None)
 
     def missed_s(self, path: str) -> float:
         """Return when a caller last got a listing without a file; -inf if none did, or if it was seen since."""
-        if not self._missed_s or path in self._seen:
+        if not self._missed_s:
             return -math.inf
-        return max(self._missed_s.get(each, -math.inf) for each in paths.upwards(path))
+        missed_s = max(self._missed_s.get(each, -math.inf) for each in paths.upwards(path))
+        return missed_s if missed_s > self._seen.get(path, -math.inf) else -math.inf
