@@ -40,6 +40,7 @@ from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.calls.overwritten_files import OverwrittenFiles
 from pyalluxio.master.namespace.calls.unlisted_files import UnlistedFiles
 from pyalluxio.master.namespace.calls.unseen_versions import UnseenVersions
+from pyalluxio.master.namespace.freshness.freshness import subject_of
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.reserved_files import SMALL_WRITE_S, USABLE_S
@@ -160,6 +161,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             if request.options.HasField("session") and has_extensions:
                 creation.session = requests.session_of(request.options.session, call.user)
             is_append = request.options.HasField("appenderId") and has_extensions
+        await self._compare_file_above(creation.path, request.options.commonOptions)
         if creation.write_type.is_through or creation.write_type.is_async:
             object_options.require_new_objects(self._master, creation.path)
         if creation.xattr:
@@ -205,6 +207,13 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             else:
                 self._sessions.leftovers.add(reply.fileInfo.fileId)
         return reply
+
+    async def _compare_file_above(self, path: str, common: Any) -> None:
+        """A file that another program has deleted must not refuse the paths below its name for good."""
+        with self._master.view() as context:
+            above = subject_of(context, path)
+        if above.inode is not None and above.path != path:
+            await self._metadata.access(above.path, requests.metadata_wanted(common), Descendants.NONE)
 
     async def _begin_append(
         self, user: str, request: CreateFileRequest, writer: Writer, options: messages.CreateFilePOptions
