@@ -8,6 +8,7 @@ and listings have no place for it.
 
 from __future__ import annotations
 
+import hashlib
 import re
 
 ETAG = "s3_etag"
@@ -17,3 +18,13 @@ _LIKE_MD5 = re.compile(r"[0-9a-fA-F]{32}")
 def etag_of(content_hash: str, *, is_opaque: bool) -> bytes:
     """Return the value of the attribute ETAG for a file with this hash; `is_opaque` as in `UfsStatus`."""
     return (f"{content_hash}-1" if is_opaque and _LIKE_MD5.fullmatch(content_hash) else content_hash).encode()
+
+
+def is_like_s3(etag: bytes) -> bool:
+    """Return whether a value of the attribute ETAG has a form that S3 gives."""
+    return bool(_LIKE_MD5.fullmatch(etag.decode(errors="replace").strip('"').partition("-")[0]))
+
+
+def made_up(version: str) -> bytes:
+    """Return an ETag for the text that tells a version from all others. Its suffix says that it is no MD5."""
+    return f"{hashlib.blake2b(version.encode(errors='replace'), digest_size=16).hexdigest()}-1".encode()

@@ -61,6 +61,8 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
     append = Step("mount", "append", "a", size=9, number=2)
     edit = append._replace(call="edit")
     create = append._replace(call="create", number=1)
+    odd = "back\\slash"
+    stat_of_odd, rewritten_odd = Step("endpoint", "stat", odd), Step(OTHER, "write", odd, size=9, number=1)
     programs = [
         Program("bucket", [written, append, tagged, append._replace(number=3)]),
         Program("bucket", [Step(OTHER, "write", "a", options=("tags",)), edit, tagged, edit._replace(number=3)]),
@@ -73,6 +75,10 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
         Program("bucket", [written, tagged, Step("mount", "edit", "a", size=9, number=2)]),
         Program("bucket", [listed, Step("endpoint", "tag", "a", number=1), Step("endpoint", "stat", "a", number=2)]),
         Program("bucket", [listed, Step("python", "delete", "f/a", number=1, event="expired")]),
+        Program(
+            "bucket", [listed, Step("python", "pin", "a"), Step(OTHER, "delete", "a"), below._replace(by="python")]
+        ),
+        Program("folder", [Step(OTHER, "write", odd, size=9), stat_of_odd, rewritten_odd, stat_of_odd]),
         Program("folder", [*linked, Step("mount", "rename", "link", "a", number=2)]),
     ]
     assert [str(each) for result in running.run_all(cache, programs) for each in result.findings] == []
@@ -87,6 +93,8 @@ def test_moves_out_of_the_cache_lose_nothing(cache: site.Site) -> None:
         for number in (1, 2, 3)  # a file that looks like a link, a plain one, and one that the caller reads later
         for by in ("endpoint", "mount", "python", "fsspec")
     ]
+    again = [Step("endpoint", "delete_tree", "e", number=number, event="added") for number in (3, 4)]
+    programs.append(Program("bucket", [written, *again]))  # an earlier file of that name was read
     programs.append(Program("bucket", [written, Step("endpoint", "take", "d/a", number=1, event="replaced")]))
     assert [str(each) for result in running.run_all(cache, programs) for each in result.findings] == []
 

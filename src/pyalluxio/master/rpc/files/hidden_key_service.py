@@ -239,7 +239,9 @@ async def left_out_entries(master: FileSystemMaster, user: str, folder: str, aft
 
 
 def _etag_of(status: UfsStatus) -> bytes:
-    return stored_etag.etag_of(status.content_hash or "", is_opaque=status.is_hash_opaque)
+    """A key has no id from which the endpoint could make up an ETag. So one of another form is made up here."""
+    etag = stored_etag.etag_of(status.content_hash or "", is_opaque=status.is_hash_opaque)
+    return etag if stored_etag.is_like_s3(etag) else stored_etag.made_up(f"{status.content_hash} {status.stamp}")
 
 
 def _description(status: UfsStatus | None, *, with_attributes: bool) -> pb.Description:
