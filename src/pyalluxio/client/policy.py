@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
 
 READ_POLICY = "alluxio.user.ufs.block.read.location.policy"
+WRITE_POLICY = "alluxio.user.block.write.location.policy.class"
 FILE_SHARE_OF_WORKER = 1 / 4
 
 
@@ -89,15 +90,23 @@ class LocalFirst(Policy):
 
 
 @dataclass(slots=True)
+class LocalUntilFull(LocalFirst):
+    """The default for writes: the blocks of a file that is written through pass over a full host (`write/room.py`)."""
+
+
+@dataclass(slots=True)
 class PathOwner(Policy):
     """LocalFirst for the blocks of one file: among the nearest workers, the one that readers ask for its path.
 
     So one worker receives, stores and serves the whole file. A file that would take more than `FILE_SHARE_OF_WORKER`
     of its cache goes on at the next worker in that order.
+
+    with_room  if none of the nearest workers is among these, the nearest of these take their place
     """
 
     needs_usage = False
     path: str
+    with_room: Collection[WorkerAddress] = ()
 
     def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:
         return self.pick_for(None, 0, candidates, locality)
@@ -107,7 +116,10 @@ class PathOwner(Policy):
     ) -> WorkerInfo:
         if len(candidates) == 1:
             return candidates[0]
-        workers = ranked(slot_of(self.path.encode()), _nearest(candidates, locality))
+        nearest = _nearest(candidates, locality)
+        if self.with_room and not any(one.address in self.with_room for one in nearest):
+            nearest = _nearest([one for one in candidates if one.address in self.with_room] or nearest, locality)
+        workers = ranked(slot_of(self.path.encode()), nearest)
         if block_id is None or not (number := sequence_number(block_id)):
             return workers[0]
         counts = (max(1, int(one.capacity_bytes * FILE_SHARE_OF_WORKER) // max(1, length_bytes)) for one in workers)
@@ -220,6 +232,8 @@ def policy_of(conf: Configuration, key: str, chance: random.Random) -> Policy:
     """
     if key == READ_POLICY and not conf.is_set_by_user(key):
         return Owner(chance)
+    if key == WRITE_POLICY and not conf.is_set_by_user(key):
+        return LocalUntilFull(chance)
     name = conf.text(key).rpartition(".")[2]
     if name in ("DeterministicHashPolicy", "CapacityBasedDeterministicHashPolicy"):
         shards = max(1, conf.integer("alluxio.user.ufs.block.read.location.policy.deterministic.hash.shards"))

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.client.options import Defaults
-from pyalluxio.client.policy import READ_POLICY, LocalFirst, Locality, Owner, Policy, policy_of
+from pyalluxio.client.policy import READ_POLICY, WRITE_POLICY, LocalFirst, Locality, Owner, Policy, policy_of
 from pyalluxio.concurrency.retry import RetryPolicy
 from pyalluxio.runtime.portable import IS_LINUX
 from pyalluxio.wire.bucket_waits import BUCKET_STEP_MAX_S
@@ -99,7 +99,7 @@ class Settings:
             short_circuit_preferred=conf.boolean("alluxio.user.short.circuit.preferred"),
             passive_cache=conf.boolean(PASSIVE_CACHE),
             copies_at_once=conf.boolean(PASSIVE_CACHE) and conf.is_set_by_user(PASSIVE_CACHE),
-            write_policy=policy_of(conf, "alluxio.user.block.write.location.policy.class", chance),
+            write_policy=policy_of(conf, WRITE_POLICY, chance),
             ufs_read_policy=read_policy,
             reader_chunk_bytes=conf.size_bytes("alluxio.user.streaming.reader.chunk.size.bytes"),
             writer_chunk_bytes=conf.size_bytes("alluxio.user.streaming.writer.chunk.size.bytes"),

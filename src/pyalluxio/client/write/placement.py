@@ -18,7 +18,8 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
-from pyalluxio.client.policy import LocalFirst, PathOwner, Policy, worker_for_block
+from pyalluxio.client.policy import LocalFirst, LocalUntilFull, PathOwner, Policy, worker_for_block
+from pyalluxio.client.write.room import Room
 from pyalluxio.concurrency.retry import RESTARTING, TRANSIENT, Retry, RetryPolicy, is_retryable
 from pyalluxio.errors import (
     AlluxioError,
@@ -60,7 +61,8 @@ class Placement:
     def __init__(
         self, context: Context, settings: Settings, path: str, policy: Policy, avoid: Collection[WorkerAddress]
     ) -> None:
-        self.policy = PathOwner(path) if type(policy) is LocalFirst else policy
+        self.policy = PathOwner(path) if type(policy) in (LocalFirst, LocalUntilFull) else policy
+        self._room = context.shared(Room) if type(policy) is LocalUntilFull else None
         self.failed = set(avoid)
         self.can_start_over = False
         self.patience_s = math.inf
@@ -70,6 +72,16 @@ class Placement:
         self._avoided = frozenset(avoid)
         self._full: set[WorkerAddress] = set()  # unlike a failure of the storage or the network, that does not pass
         self._shortage: Retry | None = None  # the wait for descriptors or for dead workers, until a worker accepts
+
+    async def prefer_room(self, size_bytes: int) -> None:
+        """Let the following steps pass over the nearest workers if those would have to evict for so many bytes."""
+        if self._room is not None:
+            self.policy = PathOwner(self._path, await self._room.workers_with(size_bytes, self._settings.locality))
+
+    def count_cached(self, size_bytes: int) -> None:
+        """Note bytes that were sent to a cache."""
+        if self._room is not None:
+            self._room.written_bytes += size_bytes
 
     async def open(
         self,

@@ -22,6 +22,7 @@ from pyalluxio.client.write.block_writer import BlockWriter, LocalBlockWriter, R
 from pyalluxio.concurrency.parallel import finish_all
 from pyalluxio.errors import AlluxioError, ResourceExhausted, Unavailable, Unimplemented
 from pyalluxio.ids import first_block_id
+from pyalluxio.schemes import is_bucket
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress
@@ -47,6 +48,9 @@ class StreamedWrite:
     async def open_storage(self) -> StorageStream | None:
         """Return the stream to the under storage, which the first call opens; None unless it is written through."""
         if self._storage is None and self._attempt.options.is_through:
+            # The stream goes where the first block will. A folder, however, may be missing on other hosts.
+            if is_bucket(self._attempt.file.created.ufs_path):
+                await self._prefer_room()
             self._storage = await StorageStream.open(self._attempt)
         return self._storage
 
@@ -105,7 +109,10 @@ class StreamedWrite:
 
     async def _write_to_block(self, part: memoryview, offset: int) -> None:
         if not offset:
+            if self.position or not is_bucket(self._attempt.file.created.ufs_path):
+                await self._prefer_room()
             await self._open_block()
+        self._attempt.workers.count_cached(len(part))
         await _all([replica.write(part) for replica in self._current])
         if offset + len(part) == self._attempt.block_size_bytes:
             await _all([replica.flush() for replica in self._current])
@@ -113,6 +120,13 @@ class StreamedWrite:
             self._current = []
             if len(self._filled) > BLOCKS_OPEN_MAX:
                 await _all([replica.commit() for replica in self._filled.pop(0)])
+
+    async def _prefer_room(self) -> None:
+        """Look for room for the next block, unless it is the only copy: that should not depend on a second host."""
+        attempt = self._attempt
+        if self._is_cached and attempt.options.is_through:
+            left_bytes = max(0, (attempt.expected_bytes or 0) - self.position)
+            await attempt.workers.prefer_room(min(left_bytes, attempt.block_size_bytes))
 
     async def _open_block(self) -> None:
         """Open the next block on as many workers as it shall have replicas; only the first replica is required."""
