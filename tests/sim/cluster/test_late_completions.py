@@ -218,7 +218,8 @@ class Endpoint:
             return await self.complete(*failed, may_be_lost=True) or await self.complete(*rival)
         if step == "deletion":
             with admin.making(cluster.history.begin(PATH, "delete", ABSENT)):
-                await deleting._delete(self._request(), self.address, None)
+                request = self._request()
+                await deleting._delete(request, self.address, None, await deleting._status(request, self.address, None))
             return None
         if step == "rename":
             data = await cluster.write(admin, "CACHE_THROUGH", "/b/0")
